@@ -17,6 +17,7 @@ const benchmarks: readonly string[] = [
   'scheduler',
   'metrics',
   'pipeline',
+  'idle',
   'ingress',
   'network',
   'dns',

@@ -11,7 +11,7 @@ import { Engine } from '../test/e2e/lib/engine.ts';
 import { type Host, makeTestBed } from '../test/e2e/lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from '../test/e2e/lib/images.ts';
 import { canRunEngine } from './lib/bed.ts';
-import { memoryOf, print, printHeading, printTable, processorSeconds } from './lib/figures.ts';
+import { mebibytes, memoryOf, print, printHeading, printTable, processorSeconds } from './lib/figures.ts';
 import { benchServiceSpec } from './lib/services.ts';
 
 const { values } = parseArgs({
@@ -34,7 +34,6 @@ async function idle(name: string, worker: Daemon): Promise<string[]> {
   await delay(idleSeconds * 1_000);
   const share = (100 * (processorSeconds(worker.pid) - before)) / idleSeconds;
   const { rss, anonymous } = memoryOf(worker.pid);
-  const mebibytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
   return [name, mebibytes(rss), mebibytes(anonymous), `${share.toFixed(2)} %`];
 }
 

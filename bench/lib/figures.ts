@@ -83,6 +83,11 @@ export function memoryOf(pid: number): { readonly rss: number; readonly anonymou
   return { rss: bytes('VmRSS'), anonymous: bytes('RssAnon') };
 }
 
+/** Bytes as `123 MiB`. */
+export function mebibytes(bytes: number): string {
+  return `${(bytes / 1024 ** 2).toFixed(0)} MiB`;
+}
+
 /** Processor seconds a process has used so far, its own and the kernel's for it. */
 export function processorSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');

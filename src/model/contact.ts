@@ -26,7 +26,7 @@ export function withoutWatch(contact: Contact, seenMs: number): Contact {
 }
 
 /** Heartbeats that a node may send over its watch between two whole ones. */
-export const SHORT_BEATS_MAX = 8;
+export const SHORT_BEATS_MAX = 64;
 
 /** How long a connection with heartbeats every `everyMs` may be silent, when so many of them go over the watch. */
 export function silenceOf(everyMs: number, shortBeats: number, heartbeatMs: number): number {

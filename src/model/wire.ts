@@ -171,8 +171,8 @@ export interface HeartbeatAnswer {
   readonly heartbeatMs: number;
   /** When to send the next one; later than that only while the node has a watch. */
   readonly nextMs: number;
-  /** The next ones may be questions over the watch: they are answered within a period. */
-  readonly short?: boolean;
+  /** So many of the next ones may be questions over the watch: they are answered within a period. */
+  readonly shortBeats?: number;
   /** Present: the node is to open a watch (rpc/watch.ts) to this manager, with this token. */
   readonly watch?: string;
 }

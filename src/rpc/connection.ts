@@ -32,6 +32,7 @@ import type {
   RpcHandlers,
   RpcStream,
 } from './types.ts';
+import { closeWhenUnanswered } from './unanswered.ts';
 import { escalateAssertion } from './wire-error.ts';
 
 /** What a connection is made of. */
@@ -85,11 +86,9 @@ export class PeerConnection implements RpcConnection {
   readonly #gone = new AbortController();
   #resolveClosed: (reason: string) => void = () => {};
   #closing: { readonly reason: string; readonly error: SwarmdError } | null = null;
-  readonly #stopKeepalive: () => void;
+  #stopKeepalive: () => void;
   #cutTimer: Timer | null = null;
   #silentTicks = 0;
-  /** Ticks at which this connection is left alone: to look at a thousand idle ones every second costs a leader, too. */
-  #restTicks = 0;
   #bytesRead = 0;
 
   constructor(options: PeerConnectionOptions) {
@@ -181,7 +180,16 @@ export class PeerConnection implements RpcConnection {
   }
 
   allowSilence(silenceMs: number): void {
-    this.#restTicks = Math.floor(silenceMs / this.#options.limits.pingIntervalMs);
+    if (this.#closing !== null) return;
+    const { limits, clock, ticks, transport } = this.#options;
+    if (silenceMs > limits.restUnansweredMs) closeWhenUnanswered(transport, limits.restUnansweredMs);
+    // The end of the certificate is seen at a tick, so no rest goes beyond it.
+    const validMs = (this.peer?.certificateExpiresAtMs ?? Infinity) - clock.nowMs();
+    const restTicks = Math.floor(Math.max(0, Math.min(silenceMs, validMs)) / limits.pingIntervalMs);
+    // In this order the ticks keep their pace where this is their only follower.
+    const stop = this.#stopKeepalive;
+    this.#stopKeepalive = ticks.follow(() => this.#onKeepalive(), restTicks);
+    stop();
     this.#silentTicks = 0;
   }
 
@@ -317,10 +325,6 @@ export class PeerConnection implements RpcConnection {
    */
   #onKeepalive(): void {
     if (this.#closing !== null) return;
-    if (this.#restTicks > 0) {
-      this.#restTicks--;
-      return;
-    }
     const { socket, transport, limits, clock } = this.#options;
     const isHeard = transport.bytesRead !== this.#bytesRead;
     if (isHeard) this.#silentTicks = 0;

@@ -38,6 +38,8 @@ export interface RpcLimits {
   readonly pingTimeoutMs: number;
   /** Milliseconds without an answer of the peer's machine after which the kernel cuts the connection; 0: it does not. */
   readonly unansweredMs: number;
+  /** The same for a connection that may be silent for longer than this (`allowSilence`). */
+  readonly restUnansweredMs: number;
   /** Milliseconds a closing connection waits for the peer's farewell before it is cut. */
   readonly closeTimeoutMs: number;
 }
@@ -58,6 +60,7 @@ export const defaultLimits: RpcLimits = {
   pingIntervalMs: 1000,
   pingTimeoutMs: 3000,
   unansweredMs: 0,
+  restUnansweredMs: 30_000,
   closeTimeoutMs: 1000,
 };
 

@@ -21,6 +21,9 @@ export class Ticks {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #followers = new Set<() => void>();
+  /** Followers that rest, by the number of the last tick that they sit out: until then they cost nothing. */
+  readonly #resting = new Map<number, Set<() => void>>();
+  #count = 0;
   #timer: Timer | null = null;
 
   constructor(clock: Clock, intervalMs: number) {
@@ -28,13 +31,18 @@ export class Ticks {
     this.#intervalMs = intervalMs;
   }
 
-  /** Calls `onTick` at each tick until the returned function is called. */
-  follow(onTick: () => void): () => void {
-    this.#followers.add(onTick);
+  /** Calls `onTick` at each tick but the next `restTicks`, until the returned function is called. */
+  follow(onTick: () => void, restTicks = 0): () => void {
+    const until = this.#count + restTicks;
+    const resting = this.#resting;
+    if (restTicks === 0) this.#followers.add(onTick);
+    else resting.set(until, (resting.get(until) ?? new Set<() => void>()).add(onTick));
     if (this.#timer === null) this.#schedule();
     return () => {
       this.#followers.delete(onTick);
-      if (this.#followers.size > 0) return;
+      resting.get(until)?.delete(onTick);
+      if (resting.get(until)?.size === 0) resting.delete(until);
+      if (this.#followers.size + resting.size > 0) return;
       this.#timer?.cancel();
       this.#timer = null;
     };
@@ -43,6 +51,8 @@ export class Ticks {
   #schedule(): void {
     this.#timer = this.#clock.setTimer(this.#intervalMs, () => {
       this.#schedule();
+      for (const onTick of this.#resting.get(this.#count) ?? []) this.#followers.add(onTick);
+      this.#resting.delete(this.#count++);
       for (const onTick of this.#followers) onTick();
     });
   }

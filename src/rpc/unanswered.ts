@@ -4,7 +4,7 @@
  * It closes one when the peer's machine did not acknowledge what was sent to it, or answer its questions on an idle
  * connection, for as long as pings would wait. It cannot tell a process that hangs from one that is well.
  */
-import type { TLSSocket } from 'node:tls';
+import type { Socket } from 'node:net';
 import { IPPROTO_TCP, type SystemLibrary, systemLibrary, TCP_USER_TIMEOUT } from '../system/library.ts';
 import { defaultLimits, type RpcLimits } from './limits.ts';
 
@@ -22,13 +22,16 @@ export function kernelKeptLimits(library: SystemLibrary | null = systemLibrary()
   };
 }
 
-/** Has the kernel close the connection once its peer's machine gave no answer for so long. */
-export function closeWhenUnanswered(socket: TLSSocket, unansweredMs: number): void {
+/**
+ * Has the kernel close the connection once its peer's machine gave no answer for so long. It asks after a third of that, which
+ * also keeps an idle connection in the tables of firewalls on its way.
+ */
+export function closeWhenUnanswered(socket: Socket, unansweredMs: number): void {
   const library = systemLibrary();
   const { fd = -1 } = (socket as unknown as { readonly _handle?: { readonly fd?: number } })._handle ?? {};
   if (library === null || fd < 0) return;
   const { functions, addressOf } = library;
   const timeout = new Uint32Array([unansweredMs]);
   functions.setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, addressOf(timeout), 4);
-  socket.setKeepAlive(true, ASK_MS, ASK_MS, 1);
+  socket.setKeepAlive(true, Math.max(ASK_MS, unansweredMs / 3), ASK_MS, 1);
 }

@@ -9,7 +9,7 @@ import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { type Random, randomBelow } from '../base/random.ts';
-import { type Contact, heardUntil, SHORT_BEATS_MAX, silenceOf, withoutWatch } from '../model/contact.ts';
+import { type Contact, heardUntil, silenceOf, withoutWatch } from '../model/contact.ts';
 import { CUT_OFF_HEARTBEATS } from '../model/defaults.ts';
 import type { NodeDescription } from '../model/objects.ts';
 import type {
@@ -433,11 +433,16 @@ class Session {
       const request: HeartbeatRequest = { sessionId: this.id ?? '', withdrawal };
       const askedMs = this.#dependencies.clock.monotonicMs();
       const answer = await this.#connection.call('dispatcher.heartbeat', request, options);
-      const { heartbeatMs = this.#heartbeatMs, nextMs = heartbeatMs, watch, short } = readAnswer(answer);
+      const {
+        heartbeatMs = this.#heartbeatMs,
+        nextMs = heartbeatMs,
+        watch,
+        shortBeats = 0,
+      } = readAnswer(answer);
       this.#heartbeatMs = heartbeatMs;
       this.#isDoubted = false;
       const delayMs = this.#watch.stands ? nextMs : Math.min(nextMs, heartbeatMs);
-      this.#shortBeats = short === true && this.#watch.stands ? SHORT_BEATS_MAX : 0;
+      this.#shortBeats = this.#watch.stands ? shortBeats : 0;
       this.#connection.allowSilence(Math.max(0, silenceOf(delayMs, this.#shortBeats, heartbeatMs)));
       this.#answered(askedMs, delayMs);
       this.#confirmed = withdrawal;
@@ -472,12 +477,12 @@ class Session {
 
 /** What the leader wants of heartbeats now, as far as it says so. */
 function readAnswer(answer: unknown): Partial<HeartbeatAnswer> {
-  const { heartbeatMs, nextMs, watch, short } = (answer ?? {}) as Readonly<Record<string, unknown>>;
-  const isTime = (value: unknown): value is number => typeof value === 'number' && value > 0;
+  const { heartbeatMs, nextMs, watch, shortBeats } = (answer ?? {}) as Readonly<Record<string, unknown>>;
+  const isPositive = (value: unknown): value is number => typeof value === 'number' && value > 0;
   return {
-    ...(isTime(heartbeatMs) ? { heartbeatMs } : {}),
-    ...(isTime(nextMs) ? { nextMs } : {}),
+    ...(isPositive(heartbeatMs) ? { heartbeatMs } : {}),
+    ...(isPositive(nextMs) ? { nextMs } : {}),
     ...(typeof watch === 'string' ? { watch } : {}),
-    ...(short === true ? { short } : {}),
+    ...(isPositive(shortBeats) ? { shortBeats: Math.floor(shortBeats) } : {}),
   };
 }

@@ -36,8 +36,8 @@ export class FakeManager {
   nextMs: number | undefined;
   /** What it wants a watch to be opened with; undefined: it wants none. */
   watch: string | undefined;
-  /** Whether it lets heartbeats go over the watch. */
-  short = false;
+  /** Heartbeats that it lets go over the watch. */
+  shortBeats = 0;
   /** Not null: refuses sessions, naming this leader (or none). */
   notLeader: { readonly leaderAddress: string | null } | null = null;
   /** No connection can be made. */
@@ -124,8 +124,8 @@ export class FakeManager {
     if (method === 'dispatcher.heartbeat') {
       this.heartbeats += 1;
       this.confirmed = (params as HeartbeatRequest).withdrawal ?? 0;
-      const { heartbeatMs, nextMs = heartbeatMs, watch, short } = this;
-      return { heartbeatMs, nextMs, watch, short };
+      const { heartbeatMs, nextMs = heartbeatMs, watch, shortBeats } = this;
+      return { heartbeatMs, nextMs, watch, shortBeats };
     }
     if (this.refusesReports) throw new SwarmdError('RESOURCE_EXHAUSTED', 'later');
     for (const { taskId, status } of (params as StatusReport).updates) {

@@ -176,7 +176,7 @@ export class DispatcherCore {
     // Those of managers are as close as in a small cluster, but among many others they cost nothing over the watch.
     const mayBeShort = session.isWatched && (periods > 1 || this.#beatPeriods(this.#sessions.size) > 1);
     const plainMs = plainBeat(this.#sessions.size, heartbeatMs, this.#beatsASecond);
-    const nextMs = nextBeat(nowMs, mayBeShort ? heartbeatMs * periods : plainMs);
+    const nextMs = mayBeShort ? heartbeatMs * periods : nextBeat(nowMs, plainMs);
     const restMs = session.isWatched ? restOfWatched(heartbeatMs) : Math.max(0, nextMs - heartbeatMs);
     session.contact = { heardMs: nowMs, restMs };
     session.excusedMs = 0;
@@ -189,7 +189,7 @@ export class DispatcherCore {
   heard(nodeId: NodeId, nowMs: number): void {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return;
-    session.contact = { ...session.contact, heardMs: nowMs };
+    session.contact = { heardMs: nowMs, restMs: session.contact.restMs };
     session.excusedMs = 0;
   }
 

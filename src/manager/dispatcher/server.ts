@@ -262,7 +262,7 @@ export class DispatcherServer {
     const session = this.#sessions.get(nodeId);
     if (mayBeShort && this.#shortBeats.expect(nodeId, session?.watch, nextMs, heartbeatMs)) {
       context.connection.allowSilence(silenceOf(nextMs, SHORT_BEATS_MAX, heartbeatMs));
-      return { heartbeatMs, nextMs, short: true };
+      return { heartbeatMs, nextMs, shortBeats: SHORT_BEATS_MAX };
     }
     context.connection.allowSilence(restMs);
     if (!wantsWatch || session === undefined) return { heartbeatMs, nextMs };
@@ -469,8 +469,8 @@ export class DispatcherServer {
       this.#end(nodeId, null);
       log.warn('node is down: heartbeats missed', { node: nodeId });
       void this.#serially(nodeId, () => this.#markDown(nodeId));
+      this.#flushSoon();
     }
-    this.#flushSoon();
     this.#arm();
   }
 

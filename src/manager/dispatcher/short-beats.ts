@@ -2,17 +2,22 @@
  * Heartbeats of nodes over their watches, answered together once a period: a thousand of them cost the leader a wake-up, not
  * a thousand, and no TLS (ADR 16).
  *
- * Data owned: when each node is to ask next, and the timer while there is one. Invariant: what is not asked in time is not
- * waited for; the node then sends a whole heartbeat.
+ * Data owned: in which round each node is to have asked, and the timer while there is one. Rounds are a period apart on a fixed
+ * grid, as the questions of a node are, so that one look finds each. Invariant: what is not asked in time is not waited for;
+ * the node then sends a whole heartbeat.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Watch } from '../../rpc/types.ts';
 
 interface Expected {
-  readonly watch: Watch;
-  readonly everyMs: number;
-  dueMs: number;
+  readonly nodeId: NodeId;
+  readonly answer: () => boolean;
+  /** Rounds from one question to the next. */
+  readonly periods: number;
+  round: number;
+  /** Rounds in a row that found no question. */
+  misses: number;
 }
 
 /** Periods after which a node that did not ask is expected no more. */
@@ -22,6 +27,9 @@ export class ShortBeats {
   readonly #clock: Clock;
   readonly #onBeat: (nodeId: NodeId, nowMs: number) => void;
   readonly #expected = new Map<NodeId, Expected>();
+  readonly #byRound = new Map<number, Set<Expected>>();
+  /** The next round. Its time is this many periods of the monotonic clock. */
+  #round = 0;
   #timer: Timer | null = null;
 
   constructor(clock: Clock, onBeat: (nodeId: NodeId, nowMs: number) => void) {
@@ -29,39 +37,60 @@ export class ShortBeats {
     this.#onBeat = onBeat;
   }
 
-  /** Lets the node ask over `watch` every so many milliseconds from now on; false: it cannot be answered there. */
+  /**
+   * Lets the node ask over `watch` every `everyMs`, a whole number of periods, from now on; false: it cannot be answered there.
+   * `heartbeatMs`, the period, stays the same until {@link clear}.
+   */
   expect(nodeId: NodeId, watch: Watch | null | undefined, everyMs: number, heartbeatMs: number): boolean {
     if (watch?.answer === undefined) return false;
-    this.#expected.set(nodeId, { watch, everyMs, dueMs: this.#clock.monotonicMs() + everyMs });
-    if (this.#timer === null) this.#arm(heartbeatMs);
+    const before = this.#expected.get(nodeId);
+    if (before !== undefined) this.#byRound.get(before.round)?.delete(before);
+    const round = Math.ceil(this.#clock.monotonicMs() / heartbeatMs);
+    const periods = Math.round(everyMs / heartbeatMs);
+    const expected = { nodeId, answer: watch.answer, periods, round, misses: 0 };
+    this.#expected.set(nodeId, expected);
+    this.#putOff(expected, periods);
+    if (this.#timer === null) {
+      this.#round = round;
+      this.#arm(heartbeatMs);
+    }
     return true;
   }
 
   /** Answers nobody until it is expected again. */
   clear(): void {
     this.#expected.clear();
+    this.#byRound.clear();
     this.#timer?.cancel();
     this.#timer = null;
   }
 
+  #putOff(expected: Expected, rounds: number): void {
+    expected.round += rounds;
+    const others = this.#byRound.get(expected.round);
+    if (others === undefined) this.#byRound.set(expected.round, new Set([expected]));
+    else others.add(expected);
+  }
+
   #arm(heartbeatMs: number): void {
-    this.#timer = this.#clock.setTimer(heartbeatMs, () => {
-      this.#timer = null;
-      this.#answerAll(heartbeatMs);
+    const delayMs = Math.max(0, this.#round * heartbeatMs - this.#clock.monotonicMs());
+    this.#timer = this.#clock.setTimer(delayMs, () => {
+      this.#answerRound();
       if (this.#expected.size > 0) this.#arm(heartbeatMs);
+      else this.clear();
     });
   }
 
-  #answerAll(heartbeatMs: number): void {
+  #answerRound(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [nodeId, expected] of this.#expected) {
-      if (nowMs < expected.dueMs) continue;
-      if (expected.watch.answer?.() === true) {
-        expected.dueMs = nowMs + expected.everyMs - heartbeatMs;
-        this.#onBeat(nodeId, nowMs);
-      } else if (nowMs >= expected.dueMs + LATE_PERIODS_MAX * heartbeatMs) {
-        this.#expected.delete(nodeId);
-      }
+    for (const expected of this.#byRound.get(this.#round) ?? []) {
+      if (expected.answer()) {
+        expected.misses = 0;
+        this.#putOff(expected, expected.periods);
+        this.#onBeat(expected.nodeId, nowMs);
+      } else if (expected.misses++ < LATE_PERIODS_MAX) this.#putOff(expected, 1);
+      else this.#expected.delete(expected.nodeId);
     }
+    this.#byRound.delete(this.#round++);
   }
 }

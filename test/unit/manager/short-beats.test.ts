@@ -37,7 +37,23 @@ describe('heartbeats over watches', () => {
       const askedMs = 8_000 * (index + 1);
       assert.ok(atMs >= askedMs && atMs <= askedMs + PERIOD_MS, `asked at ${askedMs}, answered at ${atMs}`);
     }
-    assert.ok(looks.length <= 20, `${looks.length} looks`);
+    assert.deepEqual(looks, heard);
+  });
+
+  it('follow a node whose questions slip into a later round', () => {
+    const { heard, looks, node, pass } = setUp();
+    node.nextMs = 8_010;
+    pass(26_000);
+    assert.deepEqual(heard, [9_000, 17_000, 25_000]);
+    assert.deepEqual(looks, [8_000, ...heard]);
+  });
+
+  it('are counted from the last whole heartbeat, on the watch that the node has then', () => {
+    const { beats, heard, looks, pass } = setUp();
+    pass(2_500);
+    beats.expect(n1, { ...aWatch(), answer: () => true }, 8_000, PERIOD_MS);
+    pass(17_000);
+    assert.deepEqual([looks, heard], [[], [11_000, 19_000]]);
   });
 
   it('are waited for no longer than three periods, and not after the end of the term', () => {

@@ -316,6 +316,16 @@ describe('handshake', () => {
     assert.match(await connection.closed, /certificate expired/);
   });
 
+  it('does so too where the peer may be silent for longer than its certificate lasts', async () => {
+    const shift = { ms: 0 };
+    const clock = { ...systemClock(), nowMs: () => Date.now() + shift.ms };
+    const server = await net.listen(manager, {});
+    const connection = await net.connect(server, asNode(worker), { clock, limits: { pingIntervalMs: 10 } });
+    shift.ms = (connection.peer?.certificateExpiresAtMs ?? 0) - Date.now() - 50;
+    connection.allowSilence(dayMs);
+    assert.match(await connection.closed, /certificate expired/);
+  });
+
   after(() => net.stop());
 });
 

@@ -23,4 +23,15 @@ describe('ticks', () => {
     clock.advance(1_000);
     assert.equal(seen.at(-1), 'third');
   });
+
+  it('leave out one who rests, and do not come back to one who left meanwhile', () => {
+    const clock = new ManualClock(0);
+    const ticks = new Ticks(clock, 1_000);
+    const seen: number[] = [];
+    const leave = ticks.follow(() => assert.fail('it left'), 2);
+    ticks.follow(() => seen.push(clock.monotonicMs()), 2);
+    leave();
+    for (let tick = 0; tick < 4; tick++) clock.advance(1_000);
+    assert.deepEqual(seen, [3_000, 4_000]);
+  });
 });

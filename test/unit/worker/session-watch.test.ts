@@ -88,7 +88,7 @@ describe('the watch of a session', () => {
         if (isAnswering) resolve();
       });
     const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ask }));
-    manager.short = true;
+    manager.shortBeats = 8;
     await pass(2 * HEARTBEAT_MS);
     const whole = manager.heartbeats;
     await pass(8 * NEXT_MS);
@@ -117,7 +117,7 @@ describe('the watch of a session', () => {
     const answers: (() => void)[] = [];
     const ask = (): Promise<void> => new Promise((resolve) => answers.push(resolve));
     const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ask }));
-    Object.assign(manager, { short: true, nextMs: HEARTBEAT_MS });
+    Object.assign(manager, { shortBeats: 8, nextMs: HEARTBEAT_MS });
     await pass(2 * HEARTBEAT_MS);
     const whole = manager.heartbeats;
     for (let period = 1; period <= 8; period++) {

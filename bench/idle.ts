@@ -1,0 +1,48 @@
+/**
+ * What the leader of three managers costs while nothing happens: alone, and with many workers that send heartbeats.
+ *
+ * `node bench/idle.ts [--nodes 1000] [--settle-seconds 60] [--minutes 3]`. Needs nothing but Node; the cluster is that of
+ * lib/fleet.ts, with default settings. Every minute after the settling is printed, and their mean: a garbage collection
+ * or a round of whole heartbeats falls into some minutes only. Nothing is asserted.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { mebibytes, memoryOf, print, printHeading, processorSeconds } from './lib/figures.ts';
+import { startManagers, startWorkers } from './lib/fleet.ts';
+
+const { values } = parseArgs({
+  options: {
+    nodes: { type: 'string', default: '1000' },
+    'settle-seconds': { type: 'string', default: '60' },
+    minutes: { type: 'string', default: '3' },
+  },
+});
+const nodes = Number(values.nodes);
+
+/** Prints the share of a processor that all threads of the process take, in the kernel too. */
+async function measure(title: string, pid: number, minutes: number): Promise<void> {
+  // Workers get their watches, V8 compiles and tidies up what ran.
+  await sleep(Number(values['settle-seconds']) * 1_000);
+  const percents: number[] = [];
+  while (percents.length < minutes) {
+    const before = processorSeconds(pid);
+    await sleep(60_000);
+    percents.push((100 * (processorSeconds(pid) - before)) / 60);
+  }
+  const mean = percents.reduce((sum, percent) => sum + percent) / minutes;
+  const each = percents.map((percent) => percent.toFixed(2)).join(' ');
+  print(
+    `${title}: ${mean.toFixed(2)} % of a processor (by minute: ${each}), ${mebibytes(memoryOf(pid).rss)}`,
+  );
+}
+
+const { cluster, leader } = await startManagers();
+printHeading('an idle leader of 3 managers; target: under 1 % with 1,000 workers');
+await measure('alone', leader.pid, 1);
+await startWorkers(leader, nodes);
+await measure(`with ${nodes.toLocaleString('en')} workers`, leader.pid, Number(values.minutes));
+const ready = (await leader.call('node.list', {})).filter(({ status }) => status.state === 'ready');
+const lost = leader.log().match(/node is down/g) ?? [];
+print(`${ready.length} of ${nodes + 3} nodes are ready; ${lost.length} were taken for lost meanwhile`);
+cluster.remove();
+process.exit(0);

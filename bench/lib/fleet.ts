@@ -1,0 +1,156 @@
+/**
+ * A large cluster on one machine. The three managers are daemons of their own. The workers are the product's own links to the
+ * leader, all in this process: they hold sessions, send heartbeats and take tasks, but run none.
+ */
+import { hostname } from 'node:os';
+import { systemClock } from '../../src/base/clock.ts';
+import { SwarmdError } from '../../src/base/errors.ts';
+import { silentLogger } from '../../src/base/log.ts';
+import { seededRandom } from '../../src/base/random.ts';
+import type { TaskId } from '../../src/model/ids.ts';
+import type { NodeDescription, Task, TaskStatus } from '../../src/model/objects.ts';
+import type { JoinAnswer, JoinRequest, SessionMessage } from '../../src/model/wire.ts';
+import { parseJoinToken } from '../../src/pki/join-token.ts';
+import { generatePrivateKey } from '../../src/pki/key-pair.ts';
+import { createSigningRequest } from '../../src/pki/signing-request.ts';
+import { connect } from '../../src/rpc/client.ts';
+import type { ClientCredentials } from '../../src/rpc/types.ts';
+import { openWatch } from '../../src/rpc/watch.ts';
+import { ManagerLink } from '../../src/worker/manager-link.ts';
+import type { Daemon } from '../../test/e2e/lib/daemon.ts';
+import { addressOf, LocalCluster } from '../../test/integration/lib/cluster.ts';
+
+/** What a worker is told of its tasks. */
+export type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
+
+/** Workers that join at once. */
+const JOINS_MAX = 20;
+const clock = systemClock();
+const forever = new AbortController();
+
+/** Three managers that take no tasks. `flags` are the leader's. */
+export async function startManagers(...flags: string[]): Promise<{ cluster: LocalCluster; leader: Daemon }> {
+  const cluster = new LocalCluster();
+  const leader = await cluster.init('m1', ...flags);
+  for (const name of ['m2', 'm3']) await cluster.join(name, leader, 'manager');
+  for (const { id } of await leader.call('node.list', {})) await drain(leader, id);
+  return { cluster, leader };
+}
+
+/** Resolves once so many workers have joined and have their sessions. */
+export async function startWorkers(
+  leader: Daemon,
+  count: number,
+  onAssignments: (message: Assignments) => void = () => {},
+): Promise<ManagerLink[]> {
+  const { worker } = await leader.call('cluster.tokens', { rotate: null });
+  const [host = '', port = ''] = (await addressOf(leader)).split(':');
+  const links: ManagerLink[] = [];
+  const start = (): Promise<ManagerLink> => startWorker(worker, host, Number(port), onAssignments);
+  while (links.length < count) {
+    const length = Math.min(JOINS_MAX, count - links.length);
+    links.push(...(await Promise.all(Array.from({ length }, start))));
+  }
+  return links;
+}
+
+/** Whether the task is to end. Workers report at once that it has. */
+export function isUnwanted({ desiredState }: Task): boolean {
+  return desiredState === 'shutdown' || desiredState === 'remove';
+}
+
+const endedStatus = (): TaskStatus => ({ state: 'shutdown', at: clock.nowMs(), message: '', error: '' });
+
+/** Joins as a worker and holds a session until the end. */
+async function startWorker(
+  token: string,
+  host: string,
+  port: number,
+  onAssignments: (message: Assignments) => void,
+): Promise<ManagerLink> {
+  const parsed = parseJoinToken(token);
+  if (!parsed.ok) throw new Error('the join token cannot be read');
+  const keyPem = await generatePrivateKey();
+  const request: JoinRequest = {
+    token,
+    csrPem: await createSigningRequest(keyPem),
+    address: '127.0.0.1',
+    port: 1,
+    hostname: hostname(),
+  };
+  const open = (credentials: ClientCredentials): ReturnType<typeof connect> =>
+    connect({
+      host,
+      port,
+      credentials,
+      handlers: { calls: {}, streams: {}, notifications: {} },
+      clock,
+      log: silentLogger,
+      signal: forever.signal,
+      connectTimeoutMs: 60_000,
+    });
+  const joining = await open({ kind: 'pinned-root', digest: parsed.value.digest });
+  const answer = (await joining.call('node.join', request, { signal: forever.signal })) as JoinAnswer;
+  joining.close('joined');
+  const { rootPem, certificatePem } = answer;
+  const description: NodeDescription = {
+    hostname: answer.nodeId,
+    platform: { os: 'linux', architecture: 'x86_64' },
+    resources: { nanoCpus: 64e9, memoryBytes: 256 * 1024 ** 3, generic: {} },
+    runtimes: ['docker'],
+    engineVersion: '28.0.0',
+    engineLabels: {},
+    plugins: [],
+    swarmdVersion: '0',
+    networkRung: 'host-ports',
+  };
+  const ended = new Set<TaskId>();
+  return await new Promise((resolve) => {
+    const link = new ManagerLink(
+      {
+        connect: () => open({ kind: 'node', rootPem, certificatePem, keyPem }),
+        openWatch: (address, secret, signal) => openWatch(address, secret, clock, signal),
+        handlers: { calls: {}, streams: {}, notifications: {} },
+        clock,
+        random: seededRandom(port),
+        log: silentLogger,
+        nodeAddress: '127.0.0.1',
+        rpcAddress: '',
+        description: () => description,
+        onMessage: (message) => {
+          if (message.kind === 'welcome') resolve(link);
+          if (message.kind !== 'assignments') return Promise.resolve();
+          for (const item of message.put)
+            if (item.kind === 'task' && isUnwanted(item.value)) ended.add(item.id);
+          onAssignments(message);
+          if (ended.size > 0) link.reportSoon();
+          return Promise.resolve();
+        },
+        nextReport: () => [...ended].map((taskId) => ({ taskId, status: endedStatus() })),
+        onAcknowledged: (updates) => {
+          for (const { taskId } of updates) ended.delete(taskId);
+        },
+        onCutOff: () => {},
+      },
+      [`${host}:${port}`],
+    );
+    link.start();
+  });
+}
+
+/** Keeps tasks away from a manager. It has only just joined, so its node may change under the request. */
+async function drain(leader: Daemon, id: string): Promise<void> {
+  for (;;) {
+    const { meta, spec } = await leader.call('node.inspect', { ref: id });
+    try {
+      await leader.call('node.update', {
+        ref: id,
+        version: meta.version,
+        spec: { ...spec, availability: 'drain' },
+      });
+      return;
+    } catch (error) {
+      if (!(error instanceof SwarmdError) || error.code !== 'CONFLICT') throw error;
+    }
+  }
+}
