@@ -10,6 +10,7 @@
  * workers left and before their nodes count as down: what 1,000 machines read is not read on these processors then.
  */
 import { parseArgs } from 'node:util';
+import { connectApi } from '../src/http/client.ts';
 import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { aServiceSpec } from '../test/support/builders.ts';
@@ -76,6 +77,14 @@ async function forEach<T>(items: readonly T[], run: (item: T) => Promise<unknown
   await Promise.all(Array.from({ length: REQUESTS_MAX }, work));
 }
 
+/** Makes the services with a request each, as one client. */
+async function createEach(leader: Daemon, specs: readonly ServiceSpec[]): Promise<void> {
+  const api = connectApi(`unix://${leader.socketPath}`);
+  const signal = AbortSignal.timeout(STEP_MS_MAX);
+  await forEach(specs, (spec) => api.call('service.create', { spec }, { signal }));
+  api.close();
+}
+
 /** Prints what it takes from the first request until the last task was received; then everything is removed again. */
 async function measure(leader: Daemon, shape: string): Promise<void> {
   const [services = 1, replicas = 1] = shape.split('x').map(Number);
@@ -84,7 +93,7 @@ async function measure(leader: Daemon, shape: string): Promise<void> {
   );
   const before = processorSeconds(leader.pid);
   const startedMs = performance.now();
-  await forEach(specs, (spec) => leader.call('service.create', { spec }, STEP_MS_MAX));
+  await createEach(leader, specs);
   await until(services * replicas);
   const seconds = [(performance.now() - startedMs) / 1_000, processorSeconds(leader.pid) - before];
   const [took, processor] = seconds.map((value) => `${value.toFixed(2)} s`);
@@ -95,8 +104,7 @@ async function measure(leader: Daemon, shape: string): Promise<void> {
 
 /** How services are made: a request each, or as a stack is deployed. */
 const ways = {
-  'one by one': (leader, specs) =>
-    forEach(specs, (spec) => leader.call('service.create', { spec }, STEP_MS_MAX)),
+  'one by one': createEach,
   together: (leader, specs) => {
     const services = specs.map((spec) => ({ spec, specVersion: null }));
     return leader.call('service.deploy', { services, remove: [] }, STEP_MS_MAX);

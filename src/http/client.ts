@@ -1,5 +1,5 @@
 /** The typed client of swarmd's own API, over the daemon's unix socket (or plain TCP to a trusted address). */
-import type { ClientRequest, IncomingMessage } from 'node:http';
+import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type {
@@ -24,11 +24,14 @@ export interface ClientCertificates {
 }
 
 // An import of these modules reads all that they export, and loads a WebSocket and `fetch` that no command needs.
-const { request } = process.getBuiltinModule('node:http');
-const { request: secureRequest } = process.getBuiltinModule('node:https');
+const { request, Agent: PlainAgent } = process.getBuiltinModule('node:http');
+const { request: secureRequest, Agent: SecureAgent } = process.getBuiltinModule('node:https');
 
-type Door = Target & Partial<ClientCertificates>;
+/** With an agent connections are kept; without, each request has its own. */
+type Door = Target & Partial<ClientCertificates> & { readonly agent?: Agent };
 
+/** Time for which an unused connection is kept, milliseconds: well below the five seconds after which the daemon closes it. */
+const KEPT_MS = 1_000;
 /** Largest answer taken, bytes. */
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
 /** Longest line of a log stream, characters. */
@@ -36,10 +39,16 @@ const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
 
 /**
  * A client for the daemon at `host`: `unix:///path/to.sock`, a plain path, or `tcp://host:port`.
- * Throws INVALID_ARGUMENT for another form. Connects anew for each call.
+ * Throws INVALID_ARGUMENT for another form. Calls that follow each other closely use the same connections: a busy daemon
+ * takes one new connection a turn, so that changes on new ones would each be committed alone.
  */
 export function connectApi(host: string, certificates?: ClientCertificates): ApiClient & { close(): void } {
   const target = { ...parseTarget(host), ...certificates };
+  const agent = new (certificates === undefined ? PlainAgent : SecureAgent)({
+    keepAlive: true,
+    timeout: KEPT_MS,
+  });
+  const kept = { ...target, agent };
   const stop = new AbortController();
   return {
     async call<M extends ApiMethod>(
@@ -48,7 +57,7 @@ export function connectApi(host: string, certificates?: ClientCertificates): Api
       { signal }: { readonly signal: AbortSignal },
     ): Promise<ApiResult<M>> {
       const either = AbortSignal.any([signal, stop.signal]);
-      const answer = await post(target, host, method, params, either);
+      const answer = await post(kept, host, method, params, either);
       const value = await readJson(answer, host, either);
       if (answer.statusCode !== 200) throw errorOf(value, answer.statusCode ?? 0);
       return value as ApiResult<M>;
@@ -56,7 +65,10 @@ export function connectApi(host: string, certificates?: ClientCertificates): Api
     serviceLogs: (params, { signal }) => logs(target, host, params, AbortSignal.any([signal, stop.signal])),
     openChannel: (params, { signal }) =>
       new ClientChannel(openChannel(target, host, params, AbortSignal.any([signal, stop.signal]))),
-    close: () => stop.abort(new SwarmdError('CANCELLED', 'the client is closed')),
+    close: () => {
+      stop.abort(new SwarmdError('CANCELLED', 'the client is closed'));
+      agent.destroy();
+    },
   };
 }
 
@@ -170,7 +182,7 @@ function post(
       path: `${API_PREFIX}/${method}`,
       headers,
       signal,
-      agent: false as const,
+      agent: target.agent ?? false,
     };
     const send = target.cert === undefined ? request : secureRequest;
     const call: ClientRequest = send(options, resolve);

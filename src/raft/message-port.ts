@@ -159,6 +159,7 @@ export class MessageBatch {
   #isQueued = false;
   #applied: Message | null = null;
   #timer: NodeJS.Timeout | null = null;
+  #endOfTurn: NodeJS.Immediate | undefined;
 
   constructor(send: (packed: PackedMessages) => void) {
     this.#send = send;
@@ -175,6 +176,11 @@ export class MessageBatch {
     this.#messages.push(message);
     // Somebody waits for it, and the turn may have more to do.
     if (message.kind === 'apply' || message.kind === 'restore') return this.#flush();
+    if (message.kind === 'read' && 'id' in message) {
+      // Every request begins with one, in a callback of its own: those of a turn wake the other thread once.
+      this.#endOfTurn ??= setImmediate(() => this.#flush());
+      return;
+    }
     if (this.#isQueued) return;
     this.#isQueued = true;
     queueMicrotask(() => this.#flush());
@@ -191,6 +197,8 @@ export class MessageBatch {
   #flush(): void {
     this.#takeApplied();
     this.#isQueued = false;
+    clearImmediate(this.#endOfTurn);
+    this.#endOfTurn = undefined;
     if (this.#messages.length === 0) return;
     const messages = this.#messages;
     this.#messages = [];

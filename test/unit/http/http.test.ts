@@ -224,9 +224,9 @@ describe('HTTP API: the client and its host', () => {
 
   it('does not fail on what is not a daemon, nor when it breaks off', async () => {
     const answers = [
-      'HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n<htm>',
+      'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 5\r\n\r\n<htm>',
       'HTTP/1.1 200 OK\r\nContent-Length: 500\r\n\r\n{"half":',
-      'HTTP/1.1 500 Oh\r\nContent-Length: 2\r\n\r\n{}',
+      'HTTP/1.1 500 Oh\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}',
       'nonsense\r\n\r\n',
     ];
     const sockets = new Set<Socket>();
