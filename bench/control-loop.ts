@@ -49,11 +49,11 @@ const random = seededRandom(1);
 
 /** One turn as src/manager/control-loop.ts takes it. */
 function turn(store: Store, nowMs: number, byPlanner: Map<string, number>): Action[] {
-  return store.tentatively(nowMs, (apply) => {
+  return store.tentatively(nowMs, (apply, conclude) => {
     for (const planner of planners) {
       const startedMs = performance.now();
       const { actions } = planner.plan(store, { nowMs, random });
-      const refusal = actions.length === 0 ? null : apply(actions);
+      const refusal = actions.length === 0 ? null : (planner.concludes ? conclude : apply)(actions);
       if (refusal !== null) throw new Error(`${planner.name}: ${JSON.stringify(refusal)}`);
       byPlanner.set(planner.name, (byPlanner.get(planner.name) ?? 0) + performance.now() - startedMs);
     }

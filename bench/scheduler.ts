@@ -79,8 +79,8 @@ function specOf(isFull: true | undefined): ReturnType<typeof makeTaskSpec> {
 
 /** One turn: plans on a tentative copy, as the control loop does, and applies the result. */
 function schedule(store: Store): number {
-  const actions = store.tentatively(planContext().nowMs, (apply) => {
-    apply(planScheduling(store, planContext()).actions);
+  const actions = store.tentatively(planContext().nowMs, (_, conclude) => {
+    conclude(planScheduling(store, planContext()).actions);
   });
   applyAll(store, actions);
   return actions.length;

@@ -56,7 +56,8 @@ const BASE36 = '0123456789abcdefghijklmnopqrstuvwxyz';
 
 /** `length` characters of 0-9a-z, uniform. */
 export function randomBase36(random: Random, length: number): string {
-  let text = '';
-  for (let i = 0; i < length; i++) text += BASE36[randomBelow(random, 36)];
-  return text;
+  // Made at once: a text that grows by characters is a chain of pieces, which every table lookup has to follow.
+  const codes: number[] = [];
+  for (let i = 0; i < length; i++) codes.push(BASE36.charCodeAt(randomBelow(random, 36)));
+  return String.fromCharCode(...codes);
 }

@@ -14,8 +14,7 @@ export function sameData(a: unknown, b: unknown): boolean {
   }
   const left = a as Record<string, unknown>;
   const right = b as Record<string, unknown>;
-  return (
-    Object.keys(left).every((name) => sameData(left[name], right[name])) &&
-    Object.keys(right).every((name) => right[name] === undefined || left[name] !== undefined)
-  );
+  for (const name in left) if (!sameData(left[name], right[name])) return false;
+  for (const name in right) if (right[name] !== undefined && left[name] === undefined) return false;
+  return true;
 }

@@ -9,12 +9,12 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
 import type { LogFields, Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
-import type { Action, Proposer, Refusal } from './state/actions.ts';
+import type { Proposer } from './state/actions.ts';
 import type { NamedPlanner } from './forecast/planner-chain.ts';
 import { type Attention, attentionOf } from './state/attention.ts';
 import { byNode } from './state/by-node.ts';
 import { proposeAll } from './api/propose-all.ts';
-import type { Store } from './state/store.ts';
+import type { Step, Store } from './state/store.ts';
 
 export interface ControlLoopDependencies {
   readonly store: Store;
@@ -130,7 +130,9 @@ export class ControlLoop {
       attention.lookAtEverything();
       this.#steadySinceMs = nowMs;
     }
-    const actions = store.tentatively(nowMs, (apply) => this.#plan(nowMs, attention, apply));
+    const actions = store.tentatively(nowMs, (apply, conclude) =>
+      this.#plan(nowMs, attention, apply, conclude),
+    );
     const plannedMs = clock.nowMs();
     const wakeAt = attention.nextWake;
     if (wakeAt !== null) this.#wakeAt(wakeAt);
@@ -179,7 +181,7 @@ export class ControlLoop {
   }
 
   /** Lets every planner plan on what those before it planned. */
-  #plan(nowMs: number, attention: Attention, apply: (actions: readonly Action[]) => Refusal | null): void {
+  #plan(nowMs: number, attention: Attention, apply: Step, conclude: Step): void {
     const { store, planners, random, log } = this.#dependencies;
     const scope = attention.begin(nowMs);
     const clock = { nowMs, steadySinceMs: this.#steadySinceMs };
@@ -191,7 +193,8 @@ export class ControlLoop {
         for (const note of plan.notes) log.info(note.message, { planner: planner.name, ...note.fields });
         if (plan.wakes !== undefined) attention.wake(plan.wakes);
         else if (plan.wakeAt !== null) attention.wake([['', plan.wakeAt]]);
-        const refusal = plan.actions.length === 0 ? null : apply(plan.actions);
+        const step = planner.concludes ? conclude : apply;
+        const refusal = plan.actions.length === 0 ? null : step(plan.actions);
         if (refusal !== null) log.error('plan does not apply', { planner: planner.name, refusal });
       } catch (error) {
         // One object that one planner cannot cope with must not stop the work of all the others.

@@ -191,15 +191,15 @@ export function object<T extends object>(
         if (names.has(name) || source[name] === undefined) continue;
         problems.push(`${path}.${name}: unknown field; the fields are ${[...names].join(', ')}`);
       }
-      const members: [string, unknown][] = [];
+      const members: Record<string, unknown> = {};
       for (const [name, field] of declared) {
         const member = Object.hasOwn(source, name) ? source[name] : undefined;
         const at = path === '' ? name : `${path}.${name}`;
-        if (member !== undefined) members.push([name, field.read(member, at, problems)]);
-        else if (field.absent.kind === 'default') members.push([name, field.absent.value]);
+        if (member !== undefined) members[name] = field.read(member, at, problems);
+        else if (field.absent.kind === 'default') members[name] = field.absent.value;
         else if (field.absent.kind === 'refuse' && isObject(value)) problems.push(`${at}: is missing`);
       }
-      return Object.fromEntries(members) as T;
+      return members as T;
     },
     () => objectSchema(declared),
   );

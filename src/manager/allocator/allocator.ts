@@ -7,11 +7,11 @@
  * in its status, written when it changes, and is tried again at every plan; ended tasks hold nothing.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
-import type { Network, NetworkAttachment, Service, Task } from '../../model/objects.ts';
+import type { Network, NetworkAttachment, Service, Task, TaskStatus } from '../../model/objects.ts';
 import type { NetworkId } from '../../model/ids.ts';
 import type { NetworkAttachmentConfig } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
-import type { Plan, PlanContext } from '../state/planner.ts';
+import type { Arrivals, Plan, PlanContext } from '../state/planner.ts';
 import { connectedServices } from '../state/connected-services.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
@@ -23,6 +23,9 @@ import { findVirtualIpNeeds, giveVirtualIps } from './virtual-ips.ts';
 
 /** Status text of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
+
+/** One list for all tasks that have nothing in it. */
+const NONE: readonly never[] = [];
 
 /** A network a task joins, and how. */
 interface WantedNetwork {
@@ -42,7 +45,9 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const ports = planPorts(view);
   const waiting: { readonly task: Task; readonly wanted: Result<readonly WantedNetwork[]> }[] = [];
   for (const task of view.derived(waitingTasks).new.values()) {
-    const wanted = wantedNetworks(task, view, networks, ports);
+    const last = waiting.at(-1);
+    const isAlike = last?.task.spec === task.spec && last.task.serviceId === task.serviceId;
+    const wanted = isAlike ? last.wanted : wantedNetworks(task, view, networks, ports);
     if (wanted !== null) waiting.push({ task, wanted });
   }
   const ingress = ports.usesIngress ? networks.ingress : null;
@@ -58,9 +63,9 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const attachments = planAttachmentActions(needs, pools);
   const reasons = new Map(ports.reasons);
   const services = giveVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
-  const taskActions = waiting.flatMap(({ task, wanted }) =>
-    allocateTask(task, wanted, { services, reasons }, pools, context.nowMs),
-  );
+  const plan = { services, reasons };
+  const pending: TaskStatus = { state: 'pending', at: context.nowMs, message: PENDING_MESSAGE, error: '' };
+  const taskActions = waiting.flatMap(({ task, wanted }) => allocateTask(task, wanted, plan, pools, pending));
   return {
     actions: [...networks.actions, ...serviceActions(view, services), ...attachments.actions, ...taskActions],
     wakeAt: null,
@@ -80,7 +85,7 @@ export function serviceActions(view: StateView, planned: ReadonlyMap<string, Ser
 }
 
 /** Plans only the gateways of nodes: cheap enough to follow every round of scheduling. */
-export function planAttachments(view: StateView): Plan {
+export function planAttachments(view: StateView, arrivals?: Arrivals): Plan {
   const networks = new Map<string, Network>();
   let ingress: Network | null = null;
   for (const network of view.all('network')) {
@@ -89,7 +94,7 @@ export function planAttachments(view: StateView): Plan {
   }
   let usesIngress = false;
   for (const service of view.derived(connectedServices).all()) usesIngress ||= usesIngressNetwork(service);
-  const needs = findAttachmentNeeds(view, networks, usesIngress ? ingress : null);
+  const needs = findAttachmentNeeds(view, networks, usesIngress ? ingress : null, arrivals);
   const { actions, notes } = planAttachmentActions(needs, buildPools(view, networks, poolIds(needs)));
   return { actions, wakeAt: null, notes };
 }
@@ -148,12 +153,12 @@ function allocateTask(
   wanted: Result<readonly WantedNetwork[]>,
   plan: ServicePlan,
   pools: ReadonlyMap<string, NetworkPool>,
-  nowMs: number,
+  pending: TaskStatus,
 ): readonly Action[] {
   const missing = plan.reasons.get(task.serviceId);
-  if (wanted.ok && missing !== undefined) return explain(task, missing, nowMs);
+  if (wanted.ok && missing !== undefined) return explain(task, missing, pending.at);
   const addresses = wanted.ok ? takeAddresses(wanted.value, pools) : wanted;
-  if (!addresses.ok) return explain(task, addresses.reason, nowMs);
+  if (!addresses.ok) return explain(task, addresses.reason, pending.at);
   return [
     {
       kind: 'patch-task',
@@ -161,8 +166,8 @@ function allocateTask(
       expect: task.meta.version,
       patch: {
         networks: addresses.value,
-        endpointPorts: plan.services.get(task.serviceId)?.endpoint.ports ?? [],
-        status: { state: 'pending', at: nowMs, message: PENDING_MESSAGE, error: '' },
+        endpointPorts: plan.services.get(task.serviceId)?.endpoint.ports ?? NONE,
+        status: pending,
       },
     },
   ];
@@ -185,7 +190,7 @@ function takeAddresses(
     for (const earlier of taken) pools.get(earlier.networkId)?.release(earlier);
     return attachment;
   }
-  return ok(taken);
+  return ok(taken.length === 0 ? NONE : taken);
 }
 
 /** Writes why the task waits, unless it already says so. */

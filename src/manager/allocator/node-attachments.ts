@@ -8,7 +8,7 @@
 import type { AttachedContainer, ClusterNode, Network, NetworkAttachment } from '../../model/objects.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
-import type { PlanNote } from '../state/planner.ts';
+import type { Arrivals, PlanNote } from '../state/planner.ts';
 import { networkedNodes } from '../state/networked-nodes.ts';
 import type { StateView } from '../state/view.ts';
 import type { NetworkPool } from './network-pools.ts';
@@ -30,22 +30,25 @@ export function findAttachmentNeeds(
   view: StateView,
   networks: ReadonlyMap<string, Network>,
   ingress: Network | null,
+  arrivals?: Arrivals,
 ): readonly AttachmentNeed[] {
   const needs: AttachmentNeed[] = [];
   const networked = view.derived(networkedNodes);
   for (const node of view.all('node')) {
     const joinsIngress = ingress !== null && node.description.networkRung === 'overlay';
-    const hasTasks = networked.has(node.id);
+    const arriving = arrivals?.get(node.id);
+    const hasTasks = arriving !== undefined || networked.has(node.id);
+    if (!joinsIngress && !hasTasks && (node.containers?.length ?? 0) + node.attachments.length === 0)
+      continue;
     const { goneContainers = [] } = node.description;
     const containers = (node.containers ?? []).filter(({ container }) => !goneContainers.includes(container));
-    if (!joinsIngress && !hasTasks && (node.containers ?? []).length + node.attachments.length === 0)
-      continue;
     const wanted = new Set<string>(joinsIngress ? [ingress.id] : []);
     for (const task of hasTasks ? view.tasksOfNode(node.id) : []) {
       const { state } = task.status;
       if (taskStateRank[state] < taskStateRank.assigned || isTerminalState(state)) continue;
       for (const { networkId } of task.networks) wanted.add(networkId);
     }
+    for (const networkId of arriving ?? []) wanted.add(networkId);
     for (const { networkId } of containers) wanted.add(networkId);
     const waiting = containers.flatMap(({ address, networkId }) => {
       const network = address === '' ? networks.get(networkId) : undefined;

@@ -58,7 +58,7 @@ export function messages(
 }
 
 /** The object that a key `kind/id` names. */
-export function keyed(key: string): { readonly kind: AssignmentKind; readonly id: string } {
+function keyed(key: string): { readonly kind: AssignmentKind; readonly id: string } {
   const slash = key.indexOf('/');
   return { kind: key.slice(0, slash) as AssignmentKind, id: key.slice(slash + 1) };
 }

@@ -10,6 +10,7 @@
  *    its heartbeats may be further apart (core-beats.ts); the loss of one expires nobody before a heartbeat was asked for.
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
+import { sameData } from '../../base/same-data.ts';
 import { type Contact, withoutWatch } from '../../model/contact.ts';
 import type { NetworkId, NodeId, TaskId } from '../../model/ids.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
@@ -32,7 +33,7 @@ import {
   watchesHelp,
   WatchOffers,
 } from './core-beats.ts';
-import { Broadcasts, keyed, messages, type Part, partsOf } from './core-broadcasts.ts';
+import { Broadcasts, messages, type Part, partsOf } from './core-broadcasts.ts';
 import { excusedAfter, expiryOf, NEW_LEADER_GRACE_PERIODS } from './core-silence.ts';
 import { type LeavingTask, Withdrawals } from './core-withdrawals.ts';
 import {
@@ -50,6 +51,9 @@ import {
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
+const ownKinds = ['network', 'task'] as const;
+type OwnKind = (typeof ownKinds)[number];
+
 interface Session {
   readonly id: string;
   readonly nodeId: NodeId;
@@ -64,8 +68,8 @@ interface Session {
   sequence: number;
   /** Number of the last news to all nodes that it was sent. */
   told: number;
-  /** Pending differences of its own by `kind/id`; null value: remove. */
-  readonly pending: Map<string, AssignmentItem | null>;
+  /** Pending differences of its own by id; null value: remove. */
+  readonly pending: Readonly<Record<OwnKind, Map<string, AssignmentItem | null>>>;
   /** Version of each secret, config and credential the node was sent, by `kind/id`. */
   files: ReadonlyMap<string, number>;
   /** Number of the last withdrawal it was sent. */
@@ -140,7 +144,7 @@ export class DispatcherCore {
       heartbeatMs: this.#heartbeatMs,
       sequence: 1,
       told: this.#broadcasts.version,
-      pending: new Map(),
+      pending: { network: new Map(), task: new Map() },
       files,
       withdrawal: version,
       unrouted: [],
@@ -306,13 +310,15 @@ export class DispatcherCore {
     let told = news;
     this.isBehind = this.isUrgent = false;
     for (const session of this.#sessions.values()) {
-      const hasOwn = session.pending.size + session.unrouted.length > 0;
+      const hasOwn = session.pending.network.size + session.pending.task.size + session.unrouted.length > 0;
       const knowsAll = session.withdrawal === version && session.told === news;
       if (!hasOwn && knowsAll) continue;
-      const hears = (hasOwn || tellsAll) && accepts(session.nodeId);
+      const isOpen = accepts(session.nodeId);
+      const hears = isOpen && (hasOwn || tellsAll);
       if (!knowsAll && !(hears && tellsAll)) {
         this.isBehind ||= !tellsAll;
-        this.isUrgent ||= session.withdrawal !== version || session.told < this.#urgent;
+        // What a node lacks that cannot be told anyway is no reason to tell the others sooner.
+        this.isUrgent ||= isOpen && (session.withdrawal !== version || session.told < this.#urgent);
         told = Math.min(told, session.told);
       }
       if (!hears) continue;
@@ -327,13 +333,14 @@ export class DispatcherCore {
   #difference(view: StateView, session: Session, tellsAll: boolean): AssignmentMessage[] {
     const put: AssignmentItem[] = [];
     const remove: { kind: AssignmentKind; id: string }[] = [];
-    if ([...session.pending.keys()].some((key) => key.startsWith('task/')))
-      this.#refreshFiles(view, session, put, remove);
-    for (const [key, item] of session.pending) {
-      if (item !== null) put.push(item);
-      else remove.push(keyed(key));
+    if (session.pending.task.size > 0) this.#refreshFiles(view, session, put, remove);
+    for (const kind of ownKinds) {
+      for (const [id, item] of session.pending[kind]) {
+        if (item !== null) put.push(item);
+        else remove.push({ kind, id });
+      }
+      session.pending[kind].clear();
     }
-    session.pending.clear();
     session.sequence += 1;
     const { unrouted } = session;
     session.unrouted = [];
@@ -375,18 +382,18 @@ export class DispatcherCore {
     if (id === undefined) return;
     const oldNode = before?.nodeId ?? '';
     const newNode = after?.nodeId ?? '';
-    if (oldNode !== '' && oldNode !== newNode) this.#mark(oldNode, `task/${id}`, null);
+    if (oldNode !== '' && oldNode !== newNode) this.#mark(oldNode, 'task', id, null);
     if (newNode !== '' && after !== null && isDispatchable(view, after)) {
       const known = before !== null && oldNode === newNode && sameAssignment(before, after);
       // A status below ASSIGNED was never sent, so the step to ASSIGNED is news even when nothing else changed.
       const wasSent = known && before.status.state !== 'new' && before.status.state !== 'pending';
-      if (!wasSent) this.#mark(newNode, `task/${id}`, { kind: 'task', id: after.id, value: after });
+      if (!wasSent) this.#mark(newNode, 'task', id, { kind: 'task', id: after.id, value: after });
     }
     if (after !== null && !(before !== null && isLeaving(before))) this.#withdraw(after);
     const was = before === null ? null : endpointOf(view, before);
     const is = after === null ? null : endpointOf(view, after);
     // A deleted task is always withdrawn: its node may be gone from the view too.
-    if (after !== null && JSON.stringify(was) === JSON.stringify(is)) return;
+    if (after !== null && sameData(was, is)) return;
     if (after === null && before?.status.state !== 'running') return;
     this.#endpointChanged(view, id, after);
   }
@@ -433,7 +440,7 @@ export class DispatcherCore {
       if (downChanged || addressChanged || after === null) this.#endpointChanged(view, task.id, task);
       // A task waits for its node's addresses; it may be complete now.
       if (attachmentsChanged && isDispatchable(view, task)) {
-        this.#mark(id, `task/${task.id}`, { kind: 'task', id: task.id, value: task });
+        this.#mark(id, 'task', task.id, { kind: 'task', id: task.id, value: task });
       }
     }
   }
@@ -443,7 +450,7 @@ export class DispatcherCore {
       const node = view.get('node', session.nodeId);
       if (node === undefined) continue;
       const network = assignedNetworkOf(view, id, node);
-      this.#mark(node.id, `network/${id}`, network && { kind: 'network', id, value: network });
+      this.#mark(node.id, 'network', id, network && { kind: 'network', id, value: network });
     }
   }
 
@@ -466,8 +473,8 @@ export class DispatcherCore {
     return tasks.length > 0;
   }
 
-  #mark(nodeId: NodeId, key: string, item: AssignmentItem | null): void {
-    this.#sessions.get(nodeId)?.pending.set(key, item);
+  #mark(nodeId: NodeId, kind: OwnKind, id: string, item: AssignmentItem | null): void {
+    this.#sessions.get(nodeId)?.pending[kind].set(id, item);
   }
 }
 

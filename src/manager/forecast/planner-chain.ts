@@ -16,16 +16,23 @@ import { planUpdates } from '../update/updates.ts';
 export interface NamedPlanner {
   readonly name: string;
   readonly plan: Planner;
+  /** It is the last one, and patches a task once at most (`Store.tentatively`). */
+  readonly concludes?: true;
 }
 
 /** Networks, ports and addresses are planned all together, so only when something of theirs changed. */
-function whereNeeded(plan: Planner, what: 'allocation' | 'attachments'): Planner {
-  return (view, context) => {
-    const { scope } = context;
-    const waits = what === 'allocation' && view.derived(waitingTasks).new.size > 0;
-    return scope === undefined || scope[what] || waits ? plan(view, context) : emptyPlan;
-  };
-}
+const allocate: Planner = (view, context) => {
+  const isNeeded = context.scope?.allocation !== false || view.derived(waitingTasks).new.size > 0;
+  return isNeeded ? planAllocation(view, context) : emptyPlan;
+};
+
+/** A task placed just now needs its node attached to its networks before it can be sent there. */
+const place: Planner = (view, context) => {
+  const { arrivals, ...plan } = planScheduling(view, context);
+  if (arrivals.size === 0 && context.scope?.attachments === false) return plan;
+  const { actions, notes } = planAttachments(view, arrivals);
+  return { ...plan, actions: plan.actions.concat(actions), notes: [...plan.notes, ...notes] };
+};
 
 /** Every planner, in the order of a turn: what exists, what should, where it goes, what it is given there. */
 export const planners: readonly NamedPlanner[] = [
@@ -39,10 +46,8 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'schedules', plan: planSchedules },
   { name: 'updates', plan: planUpdates },
   { name: 'delayed-starts', plan: planDelayedStarts },
-  { name: 'allocator', plan: whereNeeded(planAllocation, 'allocation') },
-  { name: 'scheduler', plan: planScheduling },
-  // A task placed just now needs its node attached to its networks before it can be sent there.
-  { name: 'attachments', plan: whereNeeded(planAttachments, 'attachments') },
+  { name: 'allocator', plan: allocate },
+  { name: 'scheduler', plan: place, concludes: true },
 ];
 
 /** Those of a forecast, which looks ahead: what a schedule will begin is no outcome of the change it foretells. */

@@ -4,13 +4,13 @@
  * Invariants: slots count from 1, the lowest free one is filled first; scaling down asks whole slots to go, in the
  * order of `keepOrder`; a service being deleted asks all of its tasks to go.
  */
-import type { Service } from '../../model/objects.ts';
+import type { Service, Task } from '../../model/objects.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './draft.ts';
 import { superviseSlot } from './restart.ts';
 import { isOccupied, keepOrder, slotsOf } from './slots.ts';
-import { newTask } from './task-factory.ts';
+import { newTask, taskLike } from './task-factory.ts';
 
 /** Tasks made, or asked to go, for one service in one turn at most: the leader has heartbeats to answer meanwhile. */
 const TURN_TASKS_MAX = 10_000;
@@ -43,10 +43,15 @@ function planService(draft: Draft, view: StateView, service: Service, replicas: 
 
   const used = new Set(kept.map((slot) => slot.number));
   const reached = Math.min(replicas, used.size + TURN_TASKS_MAX);
+  let made: Task | undefined;
   for (let number = 1; used.size < reached; number++) {
     if (used.has(number)) continue;
     used.add(number);
-    createTask(draft, newTask(service, { slot: number, nodeId: '', desiredState: 'running' }, draft.context));
+    made =
+      made === undefined
+        ? newTask(service, { slot: number, nodeId: '', desiredState: 'running' }, draft.context)
+        : taskLike(made, number, draft.context);
+    createTask(draft, made);
   }
   // What was made marks the service for the next turn, which makes more.
   if (reached < replicas) return;

@@ -39,3 +39,8 @@ export function newTask(service: Service, wish: TaskWish, context: PlanContext):
     ...wish,
   };
 }
+
+/** A new task like `first`, for another slot. Thousands of them hold what they have in common together. */
+export function taskLike(first: Task, slot: number, context: PlanContext): Task {
+  return { ...first, id: newId<TaskId>(context.random), slot };
+}

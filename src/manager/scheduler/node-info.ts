@@ -32,8 +32,6 @@ export interface NodeInfo {
   readonly namesTaken: Set<string>;
   /** Failed tasks still in the state, by {@link versionKey}. */
   readonly failures: Map<string, Task[]>;
-  /** When something was freed here or the node itself changed, in the count of {@link ClusterUsage}. */
-  changedAt: number;
 }
 
 /** Names one spec version of one service. */
@@ -65,7 +63,6 @@ export function newNodeInfo(node: ClusterNode, index: number): NodeInfo {
     hostPorts: new Map(),
     namesTaken: new Set(),
     failures: new Map(),
-    changedAt: 0,
   };
 }
 
@@ -88,16 +85,20 @@ function count<K>(counts: Map<K, number>, key: K, by: 1 | -1): void {
   else counts.set(key, next);
 }
 
+function countNames({ namesTaken }: NodeInfo, named: NonNullable<Task['genericNames']>, by: 1 | -1): void {
+  for (const [kind, names] of Object.entries(named)) {
+    for (const name of names) {
+      if (by === 1) namesTaken.add(`${kind}/${name}`);
+      else namesTaken.delete(`${kind}/${name}`);
+    }
+  }
+}
+
 /** Adds an assigned task to its node (`by` 1), or takes it away (-1). */
 export function countTask(info: NodeInfo, task: Task, by: 1 | -1): void {
   takeClaim(info.available, resourceClaim(task), by);
-  for (const key of hostPortKeys(task)) count(info.hostPorts, key, by);
-  for (const [kind, names] of Object.entries(task.genericNames ?? {})) {
-    for (const name of names) {
-      if (by === 1) info.namesTaken.add(`${kind}/${name}`);
-      else info.namesTaken.delete(`${kind}/${name}`);
-    }
-  }
+  if (task.endpointPorts.length > 0) for (const key of hostPortKeys(task)) count(info.hostPorts, key, by);
+  if (task.genericNames !== undefined) countNames(info, task.genericNames, by);
   if (!isWanted(task)) return;
   info.activeTasks += by;
   count(info.activeByService, task.serviceId, by);

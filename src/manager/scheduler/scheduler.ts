@@ -6,11 +6,18 @@
  * its reason, rewritten only when the reason changes (counts alone at most once in REASON_REFRESH_MS).
  */
 import type { NodeId, VolumeId } from '../../model/ids.ts';
-import type { Task } from '../../model/objects.ts';
+import type { Task, TaskStatus } from '../../model/objects.ts';
 import { slotVolumes } from '../../model/slot-volumes.ts';
 import type { Placement, PlacementStrategy } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
-import { earlier, emptyPlan, type Plan, type PlanContext, type PlanNote } from '../state/planner.ts';
+import {
+  type Arrivals,
+  earlier,
+  emptyPlan,
+  type Plan,
+  type PlanContext,
+  type PlanNote,
+} from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
 import { preparePipeline, type Pipeline } from './filters.ts';
@@ -34,7 +41,10 @@ interface Draft {
   readonly view: StateView;
   readonly usage: ClusterUsage;
   readonly nowMs: number;
+  /** Of every task that is assigned. */
+  readonly status: TaskStatus;
   readonly actions: Action[];
+  readonly arrivals: Map<string, Set<string>>;
   /** Tasks that found no node, to be explained once all others are placed, so that the reason holds. */
   readonly unplaced: Unplaced[];
   assigned: number;
@@ -50,21 +60,26 @@ interface Unplaced {
 }
 
 /** Plans the placement of every task in PENDING. */
-export function planScheduling(view: StateView, context: PlanContext): Plan {
+export function planScheduling(
+  view: StateView,
+  context: PlanContext,
+): Plan & { readonly arrivals: Arrivals } {
   const { pending } = view.derived(waitingTasks);
-  if (pending.size === 0) return emptyPlan;
+  if (pending.size === 0) return { ...emptyPlan, arrivals: new Map() };
   const usage = view.derived(clusterUsage);
   const draft: Draft = {
     view,
     usage,
     nowMs: context.nowMs,
+    status: { state: 'assigned', at: context.nowMs, message: ASSIGNED_MESSAGE, error: '' },
     actions: [],
+    arrivals: new Map(),
     unplaced: [],
     assigned: 0,
     wakeAt: null,
   };
   usage.attempt(() => planGroups(draft, pending.values()));
-  return { actions: draft.actions, wakeAt: draft.wakeAt, notes: notesOf(draft) };
+  return { actions: draft.actions, wakeAt: draft.wakeAt, notes: notesOf(draft), arrivals: draft.arrivals };
 }
 
 function notesOf(draft: Draft): readonly PlanNote[] {
@@ -96,10 +111,16 @@ type Groups = ReadonlyMap<string, Task[]>;
 function groupTasks(tasks: Iterable<Task>): { readonly preassigned: Groups; readonly free: Groups } {
   const preassigned = new Map<string, Task[]>();
   const free = new Map<string, Task[]>();
+  let last: Task | undefined;
+  let version = '';
   for (const task of tasks) {
+    // Tasks of a service come one after the other, and a new text would have to be hashed anew.
+    if (task.serviceId !== last?.serviceId || task.specVersion !== last.specVersion)
+      version = versionKey(task);
+    last = task;
     const groups = task.nodeId === '' ? free : preassigned;
     // A slot with data of its own goes where that is.
-    const key = slotVolumes(task).length === 0 ? versionKey(task) : `${versionKey(task)}/${task.slot}`;
+    const key = slotVolumes(task).length === 0 ? version : `${version}/${task.slot}`;
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [task]);
     else group.push(task);
@@ -180,9 +201,8 @@ function rank(draft: Draft, version: string, tasks: readonly Task[], pipeline: P
 
 /** @returns whether other nodes are worth more or less to the group now. */
 function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline): boolean {
-  const status = { state: 'assigned', at: draft.nowMs, message: ASSIGNED_MESSAGE, error: '' } as const;
   const claim = claimOf(task, info);
-  const place = { nodeId: info.node.id, status };
+  const place = { nodeId: info.node.id, status: draft.status };
   const patch = claim === null ? place : { ...place, ...claim };
   draft.actions.push({ kind: 'patch-task', id: task.id, expect: task.meta.version, patch });
   for (const name of slotVolumes(task)) {
@@ -190,6 +210,8 @@ function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline): b
     const object = { id: name as VolumeId, meta: NEW_META, nodeId: info.node.id };
     draft.actions.push({ kind: 'create', table: 'volume', object });
   }
+  for (const { networkId } of task.networks)
+    draft.arrivals.set(place.nodeId, (draft.arrivals.get(place.nodeId) ?? new Set<string>()).add(networkId));
   draft.assigned++;
   draft.usage.place(info, claim === null ? task : { ...task, ...claim });
   return pipeline.placed(info);
@@ -213,7 +235,8 @@ function explainGroup(draft: Draft, { key, tasks, pipeline, node }: Unplaced): v
   let refreshAt: number | null = null;
   for (const task of tasks) refreshAt = earlier(refreshAt, explainTask(task, reason, draft));
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
-  if (node === null && !pipeline.hasTerms)
+  // Room that this plan took is free again should the plan be lost.
+  if (node === null && !pipeline.hasTerms && draft.assigned === 0)
     draft.usage.refusals.set(key, { at: draft.usage.changes, refreshAt });
 }
 

@@ -171,7 +171,7 @@ export class ClusterUsage implements Follower {
     const info = this.#byId.get(task.nodeId);
     if (info === undefined) return;
     this.#count(info, task, -1);
-    info.changedAt = ++this.#changes;
+    this.#changes++;
   }
 
   #addFailure(task: Task): void {
@@ -200,7 +200,6 @@ export class ClusterUsage implements Follower {
     const known = this.#byId.get(after.id);
     if (known === undefined) {
       const info = newNodeInfo(after, 0);
-      info.changedAt = this.#changes;
       this.#byId.set(after.id, info);
       this.#load = null;
       // Usually none: a node that is new, or whose removal is taken back.
@@ -211,7 +210,6 @@ export class ClusterUsage implements Follower {
       return;
     }
     renewNode(known, after, this.#holders(after));
-    known.changedAt = this.#changes;
     this.#load?.set(known.index, known.takesTasks ? known.activeTasks : CLOSED);
   }
 

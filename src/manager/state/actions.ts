@@ -110,7 +110,7 @@ export type Change = {
 }[TableName];
 
 /** Largest batch the managers propose. Larger plans are split. */
-export const BATCH_ACTIONS_MAX = 2_000;
+export const BATCH_ACTIONS_MAX = 10_000;
 /** Bytes of one encoded batch. */
 export const BATCH_BYTES_MAX = 1_500_000;
 

@@ -18,29 +18,29 @@ export function differ(a: string, b: string): boolean {
 /** The state is compared a slice at a time, so that no comparison takes long. */
 export const SLICES = 32;
 
+interface Identified {
+  readonly id: string;
+}
+
 /** Computes digests of tables of immutable objects. */
 export class ContentDigests {
   readonly #known = new WeakMap<object, string>();
 
   /** The digest of named tables: 64 hexadecimal digits. */
-  of(tables: Iterable<readonly [name: string, objects: ReadonlyMap<string, object>]>): string {
+  of(tables: Iterable<readonly [name: string, objects: readonly Identified[]]>): string {
     const sum = createHash('sha256');
     for (const [name, objects] of tables) {
-      sum.update(`${name} ${objects.size}\n`);
-      for (const id of [...objects.keys()].sort()) sum.update(this.#ofObject(objects.get(id) as object));
+      sum.update(`${name} ${objects.length}\n`);
+      for (const object of objects.toSorted((a, b) => (a.id < b.id ? -1 : 1)))
+        sum.update(this.#ofObject(object));
     }
     return sum.digest('hex');
   }
 
   /** The digest of those objects whose id falls into one of {@link SLICES} slices. */
-  ofSlice(tables: Iterable<readonly [string, ReadonlyMap<string, object>]>, slice: number): string {
-    const parts: (readonly [string, ReadonlyMap<string, object>])[] = [];
-    for (const [name, objects] of tables) {
-      const part = new Map<string, object>();
-      for (const [id, object] of objects)
-        if (id.charCodeAt(id.length - 1) % SLICES === slice) part.set(id, object);
-      parts.push([name, part]);
-    }
+  ofSlice(tables: readonly (readonly [string, readonly Identified[]])[], slice: number): string {
+    const isIn = ({ id }: Identified): boolean => id.charCodeAt(id.length - 1) % SLICES === slice;
+    const parts = tables.map(([name, objects]) => [name, objects.filter(isIn)] as const);
     return `${FORMAT}${this.of(parts)}`;
   }
 

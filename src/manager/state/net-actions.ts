@@ -4,17 +4,9 @@
  * Invariants: at most one action an object; a task that existed before is patched field by field, so that a
  * worker's report that lands in between is neither overwritten nor a reason to refuse a wish.
  */
-import type { TableName, Tables, Task } from '../../model/objects.ts';
+import type { Meta, Task } from '../../model/objects.ts';
+import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
 import type { Action, Change, TaskPatch } from './actions.ts';
-
-type AnyObject = Tables[TableName];
-
-interface NetChange {
-  readonly table: TableName;
-  readonly before: AnyObject | null;
-  after: AnyObject | null;
-  anew: boolean;
-}
 
 const patchable = [
   'desiredState',
@@ -30,43 +22,41 @@ const patchable = [
   'update',
 ] as const satisfies (keyof TaskPatch)[];
 
-/** Reduces changes (in order) to actions, in the order objects were first touched. */
-export function netActions(changes: readonly Change[]): Action[] {
-  const net: NetChange[] = [];
-  const byTable = new Map<TableName, Map<string, NetChange>>();
-  for (const { table, id, before, after } of changes) {
-    let byId = byTable.get(table);
-    if (byId === undefined) byTable.set(table, (byId = new Map()));
-    const known = byId.get(id);
-    if (known === undefined) {
-      const first = { table, before, after, anew: false };
-      byId.set(id, first);
-      net.push(first);
-      continue;
-    }
-    // Deleted and made again is another object, of which no field is inherited.
-    if (known.after === null && known.before !== null) known.anew = true;
-    known.after = after;
-  }
+export type PatchAction = Extract<Action, { kind: 'patch-task' }>;
+
+/** The task after a patch. Neither its observed nor its desired state goes back. */
+export function patchedTask(task: Task, patch: TaskPatch, meta: Meta): Task {
+  const next = { ...task, ...patch, meta };
+  const { desiredState, status } = patch;
+  if (desiredState !== undefined && taskStateRank[desiredState] < taskStateRank[task.desiredState])
+    next.desiredState = task.desiredState;
+  if (status !== undefined && compareTaskStates(status.state, task.status.state) < 0)
+    next.status = task.status;
+  return next;
+}
+
+/**
+ * The actions that make `changes` and then `patches`. Each list names an object once at most; what was deleted and made
+ * again is two objects.
+ */
+export function netActions(changes: readonly Change[], patches: readonly PatchAction[]): Action[] {
+  if (changes.length === 0) return [...patches];
+  const left = new Map<string, PatchAction | null>();
+  for (const action of patches) left.set(action.id, action);
   const actions: Action[] = [];
-  for (const { table, before, after, anew } of net) {
-    if (before === after) continue;
-    if (anew && before !== null && after !== null) {
-      actions.push({ kind: 'delete', table, id: before.id, expect: null });
-      actions.push({ kind: 'create', table, object: after } as Action);
-      continue;
-    }
-    if (after === null) {
-      if (before !== null) actions.push({ kind: 'delete', table, id: before.id, expect: null });
-    } else if (before === null) {
-      actions.push({ kind: 'create', table, object: after } as Action);
-    } else if (table === 'task') {
-      const patch = patchTask(before as Task, after as Task);
-      if (patch !== null) actions.push(patch);
-    } else {
-      actions.push({ kind: 'update', table, object: after, expect: before.meta.version } as Action);
-    }
+  for (const { table, id, before, after } of changes) {
+    if (after === null) actions.push({ kind: 'delete', table, id, expect: null });
+    else if (table === 'task') {
+      const patch = left.get(id)?.patch;
+      if (patch !== undefined) left.set(id, null);
+      const object = patch === undefined ? after : patchedTask(after, patch, after.meta);
+      const action =
+        before === null ? ({ kind: 'create', table, object } as const) : patchTask(before, object);
+      if (action !== null) actions.push(action);
+    } else if (before === null) actions.push({ kind: 'create', table, object: after } as Action);
+    else actions.push({ kind: 'update', table, object: after, expect: before.meta.version } as Action);
   }
+  for (const action of left.values()) if (action !== null) actions.push(action);
   return actions;
 }
 

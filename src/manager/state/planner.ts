@@ -71,3 +71,6 @@ export function earlier(a: number | null, b: number | null): number | null {
   if (b === null) return a;
   return Math.min(a, b);
 }
+
+/** By node id, the networks of the tasks that a plan places there. */
+export type Arrivals = ReadonlyMap<string, ReadonlySet<string>>;

@@ -12,17 +12,15 @@
 import { assert, AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
 import { sameData } from '../../base/same-data.ts';
-import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
+import { compareTaskStates } from '../../model/task-state.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
-import { type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
+import { type Meta, type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
 import type { Action, ApplyResult, Batch, Change, Refusal, StateCheck } from './actions.ts';
 import { ContentDigests, differ } from './digest.ts';
-import { netActions } from './net-actions.ts';
+import { netActions, type PatchAction, patchedTask } from './net-actions.ts';
 import { type Outcome, Outcomes } from './outcomes.ts';
+import { type AnyObject, IndexedTables, nameOf, type Row } from './tables.ts';
 import type { Follower, NamedTable, StateView } from './view.ts';
-
-type AnyObject = Tables[TableName];
-type TableMaps = { readonly [T in TableName]: Map<string, Tables[T]> };
 
 /** Everything a checkpoint holds, in insertion order. */
 export interface StoreContents {
@@ -32,48 +30,19 @@ export interface StoreContents {
   readonly outcomes?: readonly Outcome[];
 }
 
-const namedTables: ReadonlySet<TableName> = new Set<TableName>(['service', 'network', 'secret', 'config']);
-const NO_TASKS: ReadonlyMap<string, Task> = new Map();
-
-function nameOf(table: TableName, object: AnyObject): string | null {
-  if (!namedTables.has(table)) return null;
-  // A service on its way out gives up its name, so that it can be created again at once.
-  if (table === 'service' && (object as Tables['service']).pendingDelete) return null;
-  return (object as Tables[NamedTable]).spec.name;
-}
-
-/** One undo or change record. */
-interface UndoRecord {
-  readonly table: TableName;
-  readonly id: string;
-  readonly before: AnyObject | null;
-  readonly after: AnyObject | null;
-}
+/** One step of a tentative plan: all of it is taken, or nothing, and the refusal says why. */
+export type Step = (actions: readonly Action[]) => Refusal | null;
 
 /** The store. One writer: the apply loop (or `tentatively`, which rolls back). */
 export class Store implements StateView {
   #index = 0;
-  readonly #tables: TableMaps = {
-    cluster: new Map(),
-    node: new Map(),
-    service: new Map(),
-    task: new Map(),
-    network: new Map(),
-    secret: new Map(),
-    config: new Map(),
-    credential: new Map(),
-    volume: new Map(),
-  };
-  readonly #names = new Map<string, string>();
-  readonly #tasksByService = new Map<string, Map<string, Task>>();
-  readonly #tasksByNode = new Map<string, Map<string, Task>>();
+  #tables = this.#emptyTables();
   readonly #outcomes = new Outcomes();
   readonly #digests = new ContentDigests();
   #checked: StateCheck | null = null;
   /** Specs of tasks as they came, and whether they said the same as their service's. */
   readonly #compared = new WeakMap<object, { readonly with: object; readonly isSame: boolean }>();
   readonly #derived = new Map<(view: StateView) => Follower, Follower>();
-  #journal: UndoRecord[] = [];
   #tentative = false;
 
   get index(): number {
@@ -81,28 +50,30 @@ export class Store implements StateView {
   }
 
   get<T extends TableName>(table: T, id: string): Tables[T] | undefined {
-    return (this.#tables[table] as Map<string, Tables[T]>).get(id);
+    return this.#tables.of(table).get(id)?.object;
   }
 
-  all<T extends TableName>(table: T): Iterable<Tables[T]> {
-    return (this.#tables[table] as Map<string, Tables[T]>).values();
+  all<T extends TableName>(table: T): Tables[T][] {
+    const objects: Tables[T][] = [];
+    for (const row of this.#tables.of(table).values()) objects.push(row.object);
+    return objects;
   }
 
   count(table: TableName): number {
-    return this.#tables[table].size;
+    return this.#tables.of(table).size;
   }
 
   byName<T extends NamedTable>(table: T, name: string): Tables[T] | undefined {
-    const id = this.#names.get(`${table}/${name}`);
+    const id = this.#tables.owner(table, name);
     return id === undefined ? undefined : this.get(table, id);
   }
 
   tasksOfService(id: ServiceId): Iterable<Task> {
-    return (this.#tasksByService.get(id) ?? NO_TASKS).values();
+    return this.#tables.tasksByService.of(id);
   }
 
   tasksOfNode(id: NodeId): Iterable<Task> {
-    return (this.#tasksByNode.get(id) ?? NO_TASKS).values();
+    return this.#tables.tasksByNode.of(id);
   }
 
   outcome(key: string): Outcome | undefined {
@@ -137,13 +108,12 @@ export class Store implements StateView {
       if (before !== undefined) return { result: { ok: true, index: before.index, before }, changes: [] };
     }
     const refusal = this.#runForeign(batch, index);
-    const journal = this.#takeJournal();
     if (refusal !== null) {
-      this.#undo(journal);
+      this.#tables.rollBack();
       return { result: { ok: false, refusal }, changes: [] };
     }
     if (once !== undefined) this.#outcomes.record(once, index, batch.at, batch.actions);
-    return { result: { ok: true, index }, changes: journal as unknown as readonly Change[] };
+    return { result: { ok: true, index }, changes: this.#tables.commit() };
   }
 
   /** Takes note of an entry that changes nothing here (undecodable, or of no concern). */
@@ -156,28 +126,39 @@ export class Store implements StateView {
    * Lets planners build on one another: `run` may apply actions and sees their effect in this view; all of it is
    * rolled back before this returns the net difference, at most one action an object. Versions of objects changed
    * here are `index + 1`.
+   *
+   * The last step may be given to `conclude` instead, with one patch a task at most. Its patches are neither checked nor
+   * seen in this view, which saves doing and undoing them.
    */
-  tentatively(nowMs: number, run: (apply: (actions: readonly Action[]) => Refusal | null) => void): Action[] {
+  tentatively(nowMs: number, run: (apply: Step, conclude: Step) => void): Action[] {
     assert(!this.#tentative, 'tentative plans do not nest');
     this.#tentative = true;
+    let patches: readonly PatchAction[] | null = null;
+    const apply: Step = (actions) => {
+      assert(patches === null, 'a plan goes on after its conclusion');
+      const { mark } = this.#tables;
+      const refusal = this.#runForeign({ at: nowMs, actions }, this.#index + 1);
+      if (refusal !== null) this.#tables.rollBack(mark);
+      return refusal;
+    };
+    const conclude: Step = (actions) => {
+      const refusal = apply(actions.filter((action) => action.kind !== 'patch-task'));
+      if (refusal === null) patches = actions.filter((action) => action.kind === 'patch-task');
+      return refusal;
+    };
     try {
-      run((actions) => {
-        const mark = this.#journal.length;
-        const refusal = this.#runForeign({ at: nowMs, actions }, this.#index + 1);
-        if (refusal !== null) this.#undo(this.#journal.splice(mark));
-        return refusal;
-      });
-      return netActions(this.#journal as unknown as readonly Change[]);
+      run(apply, conclude);
+      return netActions(this.#tables.rollBack(), patches ?? []);
     } finally {
-      this.#undo(this.#takeJournal());
+      this.#tables.rollBack();
       this.#tentative = false;
     }
   }
 
   /** Names the content: equal on replicas that applied the same entries, whatever their iteration order. */
   digest(): string {
-    const tables = tableNames.map((table) => [table, this.#tables[table]] as const);
-    return this.#digests.of([...tables, ['outcome', this.#outcomes.rows]]);
+    const tables = tableNames.map((table) => [table, this.all(table)] as const);
+    return this.#digests.of([...tables, ['outcome', [...this.#outcomes.rows.values()]]]);
   }
 
   /** The last part of the state that was summed up for comparison; null: none since it was loaded. */
@@ -192,13 +173,13 @@ export class Store implements StateView {
       isSame,
       `after entry ${own?.index ?? 0} the state of this manager is not the leader's; it is read anew from the log at the next start`,
     );
-    const tables = tableNames.map((table) => [table, this.#tables[table]] as const);
+    const tables = tableNames.map((table) => [table, this.all(table)] as const);
     this.#checked = { index, digest: this.#digests.ofSlice(tables, slice) };
   }
 
   /** Everything, for a checkpoint. */
   contents(): StoreContents {
-    const tables = Object.fromEntries(tableNames.map((table) => [table, [...this.#tables[table].values()]]));
+    const tables = Object.fromEntries(tableNames.map((table) => [table, this.all(table)]));
     return {
       index: this.#index,
       tables: tables as unknown as StoreContents['tables'],
@@ -210,16 +191,19 @@ export class Store implements StateView {
   load(contents: StoreContents): void {
     this.#derived.clear();
     this.#checked = null;
-    for (const table of tableNames) this.#tables[table].clear();
-    this.#names.clear();
-    this.#tasksByService.clear();
-    this.#tasksByNode.clear();
+    this.#tables = this.#emptyTables();
     for (const table of tableNames) {
-      for (const object of contents.tables[table]) this.#set(table, object.id, object);
+      for (const object of contents.tables[table]) this.#tables.insert(table, object);
     }
     this.#outcomes.load(contents.outcomes ?? []);
-    this.#takeJournal();
+    this.#tables.commit();
     this.#index = contents.index;
+  }
+
+  #emptyTables(): IndexedTables {
+    return new IndexedTables((change, isUndone) => {
+      for (const follower of this.#derived.values()) follower.changed(change, isUndone);
+    });
   }
 
   /** An entry comes from a log that another version may have written: what it cannot make sense of is refused. */
@@ -232,63 +216,64 @@ export class Store implements StateView {
     }
   }
 
-  #run(batch: Batch, index: number): Refusal | null {
-    for (const action of batch.actions) {
-      const refusal = this.#runAction(action, index, batch.at);
-      if (refusal !== null) return refusal;
+  #run({ actions, at }: Batch, index: number): Refusal | null {
+    const stamp = stamps(index, at);
+    for (const action of actions) {
+      if (action.kind === 'check') this.#check(action, index);
+      else {
+        const refusal =
+          action.kind === 'create' ? this.#create(action, stamp(at)) : this.#change(action, stamp);
+        if (refusal !== null) return refusal;
+      }
     }
     return null;
   }
 
-  #runAction(action: Action, index: number, at: number): Refusal | null {
+  #create({ table, object }: Extract<Action, { kind: 'create' }>, meta: Meta): Refusal | null {
+    if (this.#tables.of(table).has(object.id)) return { kind: 'exists', table, id: object.id };
+    if (table === 'task') {
+      this.#tables.insert(table, { ...object, spec: this.#sharedSpec(object), meta });
+      return null;
+    }
+    const taken = this.#nameTaken(table, object);
+    if (taken === null) this.#tables.insert(table, { ...object, meta });
+    return taken;
+  }
+
+  #change(action: Exclude<Action, { kind: 'create' | 'check' }>, stamp: Stamp): Refusal | null {
+    const tables = this.#tables;
     switch (action.kind) {
-      case 'check':
-        this.#check(action, index);
-        return null;
-      case 'create': {
-        const { table, object } = action;
-        if (this.#tables[table].has(object.id)) return { kind: 'exists', table, id: object.id };
-        const taken = this.#nameTaken(table, object);
-        if (taken !== null) return taken;
-        const meta = { version: index, createdAt: at, updatedAt: at };
-        if (table === 'task')
-          this.#set(table, object.id, { ...object, spec: this.#sharedSpec(object), meta });
-        else this.#set(table, object.id, { ...object, meta });
-        return null;
-      }
       case 'update': {
         const { table, object } = action;
-        const current = this.#tables[table].get(object.id);
-        if (current === undefined) return { kind: 'missing', table, id: object.id };
-        const stale = versionRefusal(table, current, action.expect);
-        if (stale !== null) return stale;
-        const taken = this.#nameTaken(table, object);
-        if (taken !== null) return taken;
-        this.#set(table, object.id, { ...object, meta: { ...current.meta, version: index, updatedAt: at } });
-        return null;
+        const row = tables.of(table).get(object.id);
+        if (row === undefined) return { kind: 'missing', table, id: object.id };
+        const { meta } = row.object;
+        const refusal = versionRefusal(row, meta, action.expect) ?? this.#nameTaken(table, object);
+        if (refusal === null) tables.replace(row, { ...object, meta: stamp(meta.createdAt) });
+        return refusal;
       }
       case 'delete': {
-        const current = this.#tables[action.table].get(action.id);
-        if (current === undefined) return null;
-        const stale = action.expect === null ? null : versionRefusal(action.table, current, action.expect);
-        if (stale !== null) return stale;
-        this.#set(action.table, action.id, null);
-        return null;
+        const row = tables.of(action.table).get(action.id);
+        if (row === undefined) return null;
+        const stale = versionRefusal(row, row.object.meta, action.expect);
+        if (stale === null) tables.replace(row, null);
+        return stale;
       }
       case 'patch-task': {
-        const current = this.#tables.task.get(action.id);
-        if (current === undefined) return null;
-        const stale = action.expect === null ? null : versionRefusal('task', current, action.expect);
-        if (stale !== null) return stale;
-        this.#set('task', action.id, patchedTask(current, action.patch, index, at));
-        return null;
+        const row = tables.of('task').get(action.id);
+        if (row === undefined) return null;
+        const stale = versionRefusal(row, row.object.meta, action.expect);
+        if (stale === null)
+          tables.replace(row, patchedTask(row.object, action.patch, stamp(row.object.meta.createdAt)));
+        return stale;
       }
       case 'report-task': {
-        const current = this.#tables.task.get(action.id);
-        if (current === undefined || current.nodeId !== action.nodeId) return null;
-        if (compareTaskStates(action.status.state, current.status.state) < 0) return null;
-        if (action.status.state === 'remove') return null;
-        this.#set('task', action.id, patchedTask(current, { status: action.status }, index, at));
+        const { status } = action;
+        const row = tables.of('task').get(action.id);
+        if (row === undefined || row.object.nodeId !== action.nodeId) return null;
+        if (compareTaskStates(status.state, row.object.status.state) < 0) return null;
+        if (status.state !== 'remove')
+          tables.replace(row, patchedTask(row.object, { status }, stamp(row.object.meta.createdAt)));
         return null;
       }
     }
@@ -296,10 +281,11 @@ export class Store implements StateView {
 
   /** Thousands of tasks hold the spec of their service, not a copy each. */
   #sharedSpec({ spec, serviceId }: Task): Task['spec'] {
-    const own = this.#tables.service.get(serviceId)?.spec.task;
+    const own = this.get('service', serviceId)?.spec.task;
     if (own === undefined || own === spec) return spec;
     const known = this.#compared.get(spec);
-    const isSame = known?.with === own ? known.isSame : sameData(spec, own);
+    if (known?.with === own) return known.isSame ? own : spec;
+    const isSame = sameData(spec, own);
     this.#compared.set(spec, { with: own, isSame });
     return isSame ? own : spec;
   }
@@ -307,90 +293,28 @@ export class Store implements StateView {
   #nameTaken(table: TableName, object: AnyObject): Refusal | null {
     const name = nameOf(table, object);
     if (name === null) return null;
-    const owner = this.#names.get(`${table}/${name}`);
+    const owner = this.#tables.owner(table, name);
     return owner === undefined || owner === object.id ? null : { kind: 'name-taken', table, name };
   }
-
-  #set(table: TableName, id: string, object: AnyObject | null, isUndone = false): void {
-    const map = this.#tables[table] as Map<string, AnyObject>;
-    const before = map.get(id) ?? null;
-    if (object === null) map.delete(id);
-    else map.set(id, object);
-    this.#reindex(table, before, object);
-    const record: UndoRecord = { table, id, before, after: object };
-    if (!isUndone) this.#journal.push(record);
-    for (const follower of this.#derived.values()) follower.changed(record as Change, isUndone);
-  }
-
-  #reindex(table: TableName, before: AnyObject | null, after: AnyObject | null): void {
-    const oldName = before === null ? null : nameOf(table, before);
-    const newName = after === null ? null : nameOf(table, after);
-    // When a plan is taken back, the name may be its earlier owner's again.
-    if (oldName !== null && oldName !== newName && this.#names.get(`${table}/${oldName}`) === before?.id)
-      this.#names.delete(`${table}/${oldName}`);
-    if (after !== null && newName !== null) this.#names.set(`${table}/${newName}`, after.id);
-    if (table !== 'task') return;
-    const old = before as Task | null;
-    const next = after as Task | null;
-    moveTask(this.#tasksByService, old?.serviceId ?? '', next?.serviceId ?? '', old, next);
-    moveTask(this.#tasksByNode, old?.nodeId ?? '', next?.nodeId ?? '', old, next);
-  }
-
-  #takeJournal(): UndoRecord[] {
-    const journal = this.#journal;
-    this.#journal = [];
-    return journal;
-  }
-
-  /** Restores what was there before the records, an object at a time. Iteration order may differ afterwards. */
-  #undo(records: readonly UndoRecord[]): void {
-    const touched = new Map<TableName, Set<string>>(tableNames.map((table) => [table, new Set()]));
-    const firsts = records.filter(({ table, id }) => {
-      const ids = touched.get(table) as Set<string>;
-      return ids.size < ids.add(id).size;
-    });
-    for (const { table, id, before } of firsts.reverse()) this.#set(table, id, before, true);
-  }
 }
 
-function versionRefusal(table: TableName, current: AnyObject, expected: number): Refusal | null {
-  const actual = current.meta.version;
-  return actual === expected ? null : { kind: 'version', table, id: current.id, expected, actual };
+/** The meta of an object that was created then and is written now. */
+type Stamp = (createdAt: number) => Meta;
+
+/** Stamps of one batch. Objects of the same age that follow each other in it hold one together. */
+function stamps(version: number, updatedAt: number): Stamp {
+  let last: Meta = { version, createdAt: updatedAt, updatedAt };
+  return (createdAt) => {
+    if (last.createdAt !== createdAt) last = { version, createdAt, updatedAt };
+    return last;
+  };
 }
 
-function patchedTask(task: Task, patch: Partial<Task>, index: number, at: number): Task {
-  const meta = { version: index, createdAt: task.meta.createdAt, updatedAt: at };
-  const next = { ...task, ...patch, meta };
-  if (
-    patch.desiredState !== undefined &&
-    taskStateRank[patch.desiredState] < taskStateRank[task.desiredState]
-  ) {
-    next.desiredState = task.desiredState;
-  }
-  if (patch.status !== undefined && compareTaskStates(patch.status.state, task.status.state) < 0) {
-    next.status = task.status;
-  }
-  return next;
-}
-
-function moveTask(
-  index: Map<string, Map<string, Task>>,
-  from: string,
-  to: string,
-  before: Task | null,
-  after: Task | null,
-): void {
-  if (before !== null && from !== '' && (from !== to || after === null)) {
-    const group = index.get(from);
-    group?.delete(before.id);
-    if (group?.size === 0) index.delete(from);
-  }
-  if (after !== null && to !== '') {
-    let group = index.get(to);
-    if (group === undefined) {
-      group = new Map();
-      index.set(to, group);
-    }
-    group.set(after.id, after);
-  }
+/** `expected` null: any version will do. */
+function versionRefusal(
+  { table, id }: Row,
+  { version: actual }: Meta,
+  expected: number | null,
+): Refusal | null {
+  return expected === null || actual === expected ? null : { kind: 'version', table, id, expected, actual };
 }

@@ -81,8 +81,9 @@ export class TaskRowReader {
       return refuse(`a task builds on task ${String(base)}, which is missing`);
     const task: Record<string, unknown> = { ...earlier };
     let at = 0;
-    for (const [bit, member] of taskMembers.entries()) {
+    for (let bit = 0; bit < taskMembers.length && members >> bit !== 0; bit++) {
       if ((members & (1 << bit)) === 0) continue;
+      const member = taskMembers[bit] as string;
       const value = values[at++];
       if (value === undefined) delete task[member];
       else task[member] = value;

@@ -30,13 +30,14 @@ const random = seededRandom(7);
 
 function turn(store: Store, nowMs: number, isWhole: boolean): Action[] {
   const attention = store.derived(attentionOf);
-  return store.tentatively(nowMs, (apply) => {
+  return store.tentatively(nowMs, (apply, conclude) => {
     const scope = isWhole ? undefined : attention.begin(nowMs);
     const context: PlanContext = scope === undefined ? { nowMs, random } : { nowMs, random, scope };
     for (const planner of planners) {
       const plan = planner.plan(store, context);
       if (!isWhole) attention.wake(plan.wakes ?? (plan.wakeAt === null ? [] : [['', plan.wakeAt]]));
-      assert.equal(plan.actions.length === 0 ? null : apply(plan.actions), null, planner.name);
+      const step = planner.concludes ? conclude : apply;
+      assert.equal(plan.actions.length === 0 ? null : step(plan.actions), null, planner.name);
     }
     if (!isWhole) attention.end();
   });

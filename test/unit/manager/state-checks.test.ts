@@ -34,6 +34,6 @@ it('every part of a state that changed is compared, and then nothing more', asyn
 it('a digest is made as its format says', () => {
   const node = { id: 'a', b: 1, spec: { d: [2], c: 'x' } };
   // When this changes, give digests another FORMAT: logs hold digests of the versions before.
-  const digest = new ContentDigests().ofSlice([['node', new Map([['a', node]])]], 'a'.charCodeAt(0) % SLICES);
+  const digest = new ContentDigests().ofSlice([['node', [node]]], 'a'.charCodeAt(0) % SLICES);
   assert.equal(digest, '2:0698eb6d8cff902a90e529761c1468633a8ecf8cced77e7adcc358c53fb9e535');
 });

@@ -215,6 +215,37 @@ function visible(store: Store): unknown {
 }
 
 describe('store: properties', () => {
+  it('a plan comes to the same whether its last step is applied or concluded', () => {
+    const placements = fc.subarray(['a', 'b', 'c']).map((ids) =>
+      ids.map(
+        (id): Action => ({
+          kind: 'patch-task',
+          id: id as TaskId,
+          patch: { nodeId: 'n3' as NodeId },
+          expect: null,
+        }),
+      ),
+    );
+    fc.assert(
+      fc.property(arbitraryBatches, arbitraryBatches, placements, (history, steps, last) => {
+        const [applied, concluded] = [false, true].map((concludes) => {
+          const store = new Store();
+          history.forEach((actions, i) => store.apply(i + 1, { at: i, actions }));
+          const before = visible(store);
+          const actions = store.tentatively(99, (apply, conclude) => {
+            for (const step of steps) apply(step);
+            (concludes ? conclude : apply)([...last, { kind: 'create', table: 'node', object: aNode('n3') }]);
+          });
+          assert.deepEqual(visible(store), before);
+          store.apply(100, { at: 99, actions });
+          return visible(store);
+        });
+        assert.deepEqual(concluded, applied);
+      }),
+      { numRuns: 500 },
+    );
+  });
+
   it('a store rebuilt from its checkpoint, and a replica fed the encoded log, show the same', () => {
     fc.assert(
       fc.property(arbitraryBatches, (batches) => {

@@ -10,7 +10,7 @@ it('docs/LIMITS.md has every bound of the code with its value', async () => {
 it('the table sees the bounds', async () => {
   const table = (await limitsTable()).join('\n');
   for (const name of [
-    'BATCH_ACTIONS_MAX` | 2000',
+    'BATCH_ACTIONS_MAX` | 10000',
     'REQUEST_BYTES_MAX` | 8388608 (8 Mi)',
     'defaultLimits.messageBytesMax`',
   ]) {

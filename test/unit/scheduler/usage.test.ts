@@ -33,10 +33,10 @@ test('nodes come by load, of equals the lowest place first; closed ones never', 
   );
 });
 
-/** What can be compared of a node: the changes counted on the way are not part of it. */
+/** What can be compared of a node. */
 function contentOf({ nodes }: ClusterUsage): unknown {
   return {
-    nodes: nodes.map(({ changedAt: _changes, failures, available, ...info }) => ({
+    nodes: nodes.map(({ failures, available, ...info }) => ({
       ...info,
       available: { ...available, generic: [...available.generic].filter(([, left]) => left !== 0) },
       failures: [...failures]

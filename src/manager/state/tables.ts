@@ -1,0 +1,130 @@
+/**
+ * PURE: the objects of the store, their indexes, and the journal of what was changed.
+ *
+ * Data owned: one row an object, from its creation until it is deleted. Invariants: indexes agree with the rows at any time; a
+ * row is in its table exactly while it has an object; whatever is in the journal can be taken back.
+ */
+import { type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
+import type { Change } from './actions.ts';
+import { Groups, type Link } from './groups.ts';
+import type { NamedTable } from './view.ts';
+
+export type AnyObject = Tables[TableName];
+
+/** Where one object is kept. Found once, it is changed, indexed and restored without looking for its id again. */
+export interface Row<T extends AnyObject | null = AnyObject | null> {
+  readonly table: TableName;
+  readonly id: string;
+  object: T;
+  ofService: Link<Task> | null;
+  ofNode: Link<Task> | null;
+  /** Number of its last change, counted over all journals. */
+  changed: number;
+}
+
+/** One change in the journal. */
+interface Entry {
+  readonly row: Row;
+  readonly change: Change;
+  /** `row.changed` before it. */
+  readonly earlier: number;
+}
+
+const namedTables: ReadonlySet<TableName> = new Set<TableName>(['service', 'network', 'secret', 'config']);
+
+/** The name that no other object of the table may have; null: there is none. */
+export function nameOf(table: TableName, object: AnyObject | null): string | null {
+  if (object === null || !namedTables.has(table)) return null;
+  // A service on its way out gives up its name, so that it can be created again at once.
+  if (table === 'service' && (object as Tables['service']).pendingDelete) return null;
+  return (object as Tables[NamedTable]).spec.name;
+}
+
+export class IndexedTables {
+  readonly tasksByService = new Groups<Task>();
+  readonly tasksByNode = new Groups<Task>();
+  readonly #rows = new Map(tableNames.map((table) => [table, new Map<string, Row>()]));
+  readonly #names = new Map<string, string>();
+  readonly #onChange: (change: Change, isUndone: boolean) => void;
+  #journal: Entry[] = [];
+  /** Number of the journal's first change. */
+  #first = 0;
+
+  constructor(onChange: (change: Change, isUndone: boolean) => void) {
+    this.#onChange = onChange;
+  }
+
+  /** The rows of a table by id, oldest first. */
+  of<T extends TableName>(table: T): ReadonlyMap<string, Row<Tables[T]>> {
+    return this.#rows.get(table) as Map<string, Row<Tables[T]>>;
+  }
+
+  /** Id of the object that has the name. */
+  owner(table: TableName, name: string): string | undefined {
+    return this.#names.get(`${table}/${name}`);
+  }
+
+  /** Adds an object whose id is not in the table. */
+  insert(table: TableName, object: AnyObject): void {
+    this.replace({ table, id: object.id, object: null, ofService: null, ofNode: null, changed: -1 }, object);
+  }
+
+  /** Gives the row another object; null deletes it. */
+  replace(row: Row, object: AnyObject | null): void {
+    const change = this.#write(row, object);
+    const earlier = row.changed;
+    row.changed = this.#first + this.#journal.length;
+    this.#journal.push({ row, change, earlier });
+    this.#onChange(change, false);
+  }
+
+  /** The end of the journal, to go back to. */
+  get mark(): number {
+    return this.#journal.length;
+  }
+
+  /** Makes the changes of the journal last, and returns them in order. */
+  commit(): Change[] {
+    const changes = this.#journal.map(({ change }) => change);
+    this.#first += changes.length;
+    this.#journal = [];
+    return changes;
+  }
+
+  /**
+   * Restores what was there at `mark`, a row at a time. Iteration order may differ afterwards.
+   * @returns what had become of each row, in the order they were first touched.
+   */
+  rollBack(mark = 0): Change[] {
+    const net: Change[] = [];
+    for (const { row, change, earlier } of this.#journal.splice(mark).reverse()) {
+      if (earlier >= this.#first + mark) continue;
+      row.changed = earlier;
+      const { table, id, before } = change;
+      if (before === row.object) continue;
+      net.push(change.after === row.object ? change : ({ table, id, before, after: row.object } as Change));
+      this.#onChange(this.#write(row, before), true);
+    }
+    return net.reverse();
+  }
+
+  #write(row: Row, after: AnyObject | null): Change {
+    const { table, id, object: before } = row;
+    row.object = after;
+    if (after === null) this.#rows.get(table)?.delete(id);
+    else if (before === null) this.#rows.get(table)?.set(id, row);
+    if (table === 'task') {
+      const task = after as Task | null;
+      row.ofService = this.tasksByService.move(row.ofService, task?.serviceId ?? '', task);
+      row.ofNode = this.tasksByNode.move(row.ofNode, task?.nodeId ?? '', task);
+    } else this.#rename(row, nameOf(table, before), nameOf(table, after));
+    return { table, id, before, after } as Change;
+  }
+
+  #rename({ table, id }: Row, from: string | null, to: string | null): void {
+    // When a plan is taken back, the name may be its earlier owner's again.
+    if (from !== null && from !== to && this.owner(table, from) === id)
+      this.#names.delete(`${table}/${from}`);
+    if (to !== null) this.#names.set(`${table}/${to}`, id);
+  }
+}
