@@ -4,13 +4,13 @@
  * The daemon's engine asks the registry, with its own mirrors and certificates, as it does for docker's client.
  */
 import type { Service } from '../model/objects.ts';
+import { mapContainers, podContainers } from '../model/pod.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { STACK_IMAGE_LABEL } from '../stack/service.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
 import { hostOf } from './host.ts';
 import { printError } from './output.ts';
-import { withImage } from './service-spec.ts';
 
 /** Longest wait for a registry. */
 const RESOLVE_TIMEOUT_MS = 15_000;
@@ -63,13 +63,22 @@ export async function pinStack(
     lookups.set(image, found);
     return found;
   };
+  const pinImage = async (image: string, running: string | null): Promise<string> => {
+    const isLookedUp = mode === 'always' || (mode === 'changed' && running === null);
+    const named = isLookedUp ? await lookUp(image) : image;
+    return named === image ? (running ?? image) : named;
+  };
   const pin = async (spec: ServiceSpec): Promise<ServiceSpec> => {
     const { image } = spec.task.container;
     const before = existing.find(({ spec: { name } }) => name === spec.name)?.spec;
     const running = before?.labels[STACK_IMAGE_LABEL] === image ? before.task.container.image : null;
-    const isLookedUp = mode === 'always' || (mode === 'changed' && running === null);
-    const named = isLookedUp ? await lookUp(image) : image;
-    return withImage(spec, named === image ? (running ?? image) : named);
+    const images = new Map([['', await pinImage(image, running)]]);
+    for (const { name, container } of podContainers(spec.task)) {
+      const was = before && podContainers(before.task).find((one) => one.name === name)?.container.image;
+      images.set(name, await pinImage(container.image, was?.split('@')[0] === container.image ? was : null));
+    }
+    const task = mapContainers(spec.task, (one, name) => ({ ...one, image: images.get(name) ?? one.image }));
+    return { ...spec, task };
   };
   return await Promise.all(services.map(pin));
 }

@@ -1,6 +1,6 @@
 /** `inspect --pretty`: objects as indented lines. Pure. */
 import type { NodeView } from '../model/api.ts';
-import type { UpdateConfig } from '../model/spec.ts';
+import type { PodContainer, UpdateConfig } from '../model/spec.ts';
 import { durationText } from '../stack/quantities.ts';
 import { autoscaleFacts, type ScaledView } from './autoscale-view.ts';
 import { bytesText } from './output.ts';
@@ -39,6 +39,8 @@ function updateLines(title: string, config: UpdateConfig): Lines {
   ];
 }
 
+const podText = ({ name, container }: PodContainer): string => `${name} (${container.image})`;
+
 /** A service for people. */
 export function prettyService(service: ScaledView, nowMs: number): string {
   return render(serviceLines(service, nowMs));
@@ -70,6 +72,8 @@ export function serviceLines(service: ScaledView, nowMs: number): ToldLines {
     ...autoscaleFacts(service, nowMs),
     ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
     ['Runtime:', task.runtime],
+    ['Init containers:', task.initContainers?.map(podText).join(', ')],
+    ['Sidecars:', task.sidecars?.map(podText).join(', ')],
     [
       'Runs:',
       [

@@ -12,7 +12,7 @@ import type { NodeId, TaskId } from '../model/ids.ts';
 import type { LinkRequest, TaskChannel } from '../model/task-io.ts';
 import type { RpcContext, RpcStream } from '../rpc/types.ts';
 import { serviceLogs } from './api/logs.ts';
-import { findReachableTask, originOf } from './api/task-lookup.ts';
+import { findReachableTask, originOf, requireContainer } from './api/task-lookup.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 import type { Leadership } from './leadership.ts';
 import type { StoreStateMachine } from './state-machine.ts';
@@ -91,13 +91,16 @@ export class TaskAccess {
 
   /** A channel to a task. What its runtime refuses surfaces in the channel. */
   async openChannel({ ref, purpose }: TaskChannelParams, signal: AbortSignal): Promise<TaskChannel> {
-    const { calls, address } = this.#dependencies;
+    const { calls, address, stateMachine } = this.#dependencies;
     const summon = async (isNew: boolean) => {
       const wish: LinkWish = { ref, address, isNew };
       const { taskId, nodeId } = await calls.atLeader<Linked>(signal, {
         here: () => this.#linkHere(wish, signal),
         there: (connection) => connection.call('api.link', wish, { signal }) as Promise<Linked>,
       });
+      const task = stateMachine.store.get('task', taskId);
+      if (purpose.kind === 'exec' && purpose.container !== undefined && task !== undefined)
+        requireContainer([task], ref, purpose.container);
       return { nodeId, request: { taskId, purpose } };
     };
     return (await this.links.open(summon, signal)) as unknown as TaskChannel;

@@ -3,7 +3,8 @@
  *
  * The scheduler leaves nodes with older engines out, and a worker refuses such a task: nothing is dropped unseen.
  */
-import type { Mount, TaskSpec } from './spec.ts';
+import { containersOf } from './pod.ts';
+import type { ContainerSpec, Mount, TaskSpec } from './spec.ts';
 
 export interface EngineNeed {
   /** What is asked for, in words. */
@@ -13,8 +14,11 @@ export interface EngineNeed {
 }
 
 /** What the task asks of its engine beyond what all supported ones (20.10 and later) honour. */
-export function engineNeeds({ runtime, container }: TaskSpec): readonly EngineNeed[] {
-  if (runtime !== 'docker') return [];
+export function engineNeeds(spec: TaskSpec): readonly EngineNeed[] {
+  return spec.runtime === 'docker' ? containersOf(spec).flatMap(containerNeeds) : [];
+}
+
+function containerNeeds(container: ContainerSpec): EngineNeed[] {
   const needs = container.mounts.flatMap(mountNeeds);
   if (container.healthCheck?.startIntervalMs !== undefined) {
     needs.push({ what: 'an interval of health checks while starting', major: 25 });

@@ -89,6 +89,8 @@ export interface NodeDescription {
     readonly mesh: 'direct' | 'translated' | 'proxy';
     readonly missing: readonly string[];
   };
+  /** Whether its swarmd knows init containers and sidecars. */
+  readonly runsPods?: true;
   /** Public key of the node's WireGuard, base64. Absent: it cannot encrypt. */
   readonly wireguardKey?: string;
   /** What does not work on the node now, in words: a published port that is taken, a network that cannot be made. */

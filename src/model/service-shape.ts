@@ -50,6 +50,7 @@ import type {
   NetworkAttachmentConfig,
   Placement,
   PlacementStrategy,
+  PodContainer,
   PortConfig,
   Privileges,
   Probe,
@@ -345,9 +346,17 @@ const attachment = object<NetworkAttachmentConfig>({
   ipv6Address: optional(text),
 });
 
+const podContainer = object<PodContainer>({
+  name: required(text),
+  container: required(container),
+  limits: optional(resourceAmount),
+});
+
 const task = object<TaskSpec>({
   runtime: withDefault(oneOf(['docker', 'process']), defaultTaskSpec.runtime),
   container: withDefault(container, defaultTaskSpec.container),
+  initContainers: optional(listOf(podContainer)),
+  sidecars: optional(listOf(podContainer)),
   resources: withDefault(resources, defaultTaskSpec.resources),
   restart: withDefault(restart, defaultTaskSpec.restart),
   placement: withDefault(placement, defaultTaskSpec.placement),

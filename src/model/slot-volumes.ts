@@ -4,6 +4,7 @@
  * Their data is on one node, to which the slot's tasks return. A volume of a fixed name is each node's own.
  */
 import type { Task } from './objects.ts';
+import { containersOf, isPod } from './pod.ts';
 import type { Mount } from './spec.ts';
 import { expandTemplate, taskTemplateData } from './task-template.ts';
 
@@ -17,12 +18,14 @@ function isOfSlot({ type, source = '', volume }: Mount): boolean {
 
 /** Names of the task's volumes that are bound to its slot. */
 export function slotVolumes(task: Task): readonly string[] {
-  const { mounts } = task.spec.container;
+  const { spec } = task;
+  const mounts = isPod(spec) ? containersOf(spec).flatMap((one) => one.mounts) : spec.container.mounts;
   if (mounts.length === 0 || task.slot === 0 || !mounts.some(isOfSlot)) return NONE;
   const data = taskTemplateData(task, NOWHERE);
-  return mounts.filter(isOfSlot).flatMap(({ source = '' }) => {
+  const names = mounts.filter(isOfSlot).flatMap(({ source = '' }) => {
     const name = expandTemplate(source, data);
     // What also differs by task or node is new with every task.
     return name.ok && !/\.Node\.|\.Task\.(ID|Name)/.test(source) ? [name.value] : [];
   });
+  return [...new Set(names)];
 }

@@ -271,10 +271,23 @@ export interface AffinityTerm {
   readonly required: boolean;
 }
 
+/** A container of a task besides its main one. A task that has some is a pod. */
+export interface PodContainer {
+  /** Its own among the init containers and sidecars of the task. */
+  readonly name: string;
+  readonly container: ContainerSpec;
+  /** Of this container alone. What is reserved, the task reserves for all of them. */
+  readonly limits?: ResourceAmount;
+}
+
 /** Everything that makes a task; two tasks of equal TaskSpec are interchangeable. */
 export interface TaskSpec {
   readonly runtime: RuntimeKind;
   readonly container: ContainerSpec;
+  /** Run one after the other before `container`, on the task's networks; each must succeed. */
+  readonly initContainers?: readonly PodContainer[];
+  /** Run beside `container` in its network namespace, for as long as it does; one that ends fails the task. */
+  readonly sidecars?: readonly PodContainer[];
   readonly resources: ResourceRequirements;
   readonly restart: RestartPolicy;
   readonly placement: Placement;

@@ -55,6 +55,7 @@ const selection = {
   tail: withDefault(nullable(integer(0)), null),
   sinceMs: withDefault(nullable(number(0)), null),
   streams: optional(listOf(oneOf(['stdout', 'stderr']))),
+  container: optional(someText),
 };
 
 const logSelection = object<LogSelection>(selection);
@@ -81,6 +82,7 @@ const purposes: {
     env: withDefault(listOf(text), []),
     user: optional(someText),
     dir: optional(someText),
+    container: optional(someText),
     tty: withDefault(boolean, false),
     stdin: withDefault(boolean, false),
     size: optional(size),

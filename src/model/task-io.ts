@@ -43,6 +43,8 @@ export interface LogSelection {
   readonly sinceMs: number | null;
   /** Absent: both. */
   readonly streams?: readonly LogStream[];
+  /** Name of an init container or sidecar; absent: the main container. */
+  readonly container?: string;
 }
 
 /** Output of one task, as a runtime is asked for it. */
@@ -85,6 +87,8 @@ export type ChannelPurpose =
       /** False: the command's input is empty. */
       readonly stdin: boolean;
       readonly size?: TerminalSize;
+      /** Name of an init container or sidecar; absent: the main container. */
+      readonly container?: string;
       /** Only start it. */
       readonly detach: boolean;
     }

@@ -9,6 +9,7 @@ import type { Problems } from './field-reader.ts';
 import { imageReferenceProblem } from './image-reference.ts';
 import { parseIpAddress } from './ip-address.ts';
 import { checkDnsName, checkLabels } from './names.ts';
+import { isPod, POD_CONTAINERS_MAX, podLists } from './pod.ts';
 import type {
   ContainerSpec,
   FileReference,
@@ -30,17 +31,56 @@ export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems):
   checkContainer(spec.container, `${path}.container`, problems);
   checkEngineSettings(spec.container, spec.runtime, `${path}.container`, problems);
   const { limits = {}, reservations = {} } = spec.resources;
-  checkAmount(limits, `${path}.resources.limits`, problems);
-  checkAmount(reservations, `${path}.resources.reservations`, problems);
-  checkSwap(limits, reservations, `${path}.resources`, problems);
-  if (limits.generic !== undefined) {
-    problems.push(`${path}.resources.limits.generic: generic resources are reserved, not limited`);
-  }
+  checkAmounts(limits, reservations, `${path}.resources`, problems);
   if (reservations.pids !== undefined) {
     problems.push(`${path}.resources.reservations.pids: a number of processes is limited, not reserved`);
   }
   checkPlacement(spec.placement, `${path}.placement`, problems);
   checkNetworks(spec, `${path}.networks`, problems);
+  if (isPod(spec)) checkPod(spec, path, problems);
+}
+
+function checkAmounts(
+  limits: ResourceAmount,
+  reservations: ResourceAmount,
+  path: string,
+  problems: Problems,
+): void {
+  checkAmount(limits, `${path}.limits`, problems);
+  checkAmount(reservations, `${path}.reservations`, problems);
+  checkSwap(limits, reservations, path, problems);
+  if (limits.generic !== undefined)
+    problems.push(`${path}.limits.generic: generic resources are reserved, not limited`);
+}
+
+/** What a pod has once, on its main container. */
+const OF_MAIN = ['hostname', 'hosts', 'dns', 'probes'] as const;
+
+function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
+  const names = new Set<string>();
+  for (const list of podLists) {
+    for (const [index, { name, container, limits = {} }] of (spec[list] ?? []).entries()) {
+      const at = `${path}.${list}[${index}]`;
+      if (spec.runtime !== 'docker') problems.push(`${at}: only containers form pods; use runtime docker`);
+      if (names.size === POD_CONTAINERS_MAX)
+        problems.push(`${at}: a task has ${POD_CONTAINERS_MAX} init containers and sidecars at most`);
+      checkDnsName(name, `${at}.name`, problems);
+      if (names.has(name)) problems.push(`${at}.name: another container of the task is called '${name}'`);
+      names.add(name);
+      checkRuntime({ ...spec, runtime: 'docker', container }, at, problems);
+      checkContainer(container, `${at}.container`, problems);
+      checkEngineSettings(container, 'docker', `${at}.container`, problems);
+      checkAmounts(limits, {}, at, problems);
+      for (const field of OF_MAIN.filter((one) => container[one] !== undefined))
+        problems.push(
+          `${at}.container.${field}: this belongs to the whole task; set it on the main container`,
+        );
+      if (list === 'initContainers' && container.healthCheck !== undefined)
+        problems.push(
+          `${at}.container.healthCheck: an init container is judged by its exit code; leave it out`,
+        );
+    }
+  }
 }
 
 function checkRuntime(spec: TaskSpec, path: string, problems: Problems): void {

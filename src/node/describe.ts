@@ -60,6 +60,7 @@ export function nodeDescriber(
       engineLabels: {},
       plugins: [],
       swarmdVersion: version,
+      runsPods: true,
       // While its engine is away a node has no task networks, whatever the kernel could do.
       networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : rung.rung,
       serviceRung: serviceRung(rung),

@@ -29,6 +29,7 @@ import { engineAddress } from '../worker/docker-engine.ts';
 import { defaultKeepTimes } from '../worker/docker-garbage.ts';
 import { dockerEngineNetworks } from '../worker/docker-networks.ts';
 import { DockerRuntime } from '../worker/docker-runtime.ts';
+import { PodRuntime } from '../worker/pod-runtime.ts';
 import { ProcessRuntime } from '../worker/process-runtime.ts';
 import { taskFigures } from '../worker/task-figures.ts';
 import { readListeners, TaskSockets } from '../worker/task-sockets.ts';
@@ -107,17 +108,20 @@ export class WorkerSide {
       ...(engineHost === null
         ? []
         : [
-            new DockerRuntime(
-              {
-                nodeId,
-                clusterId: identity.clusterId,
-                engineHost,
-                garbage: {
-                  path: join(options.dataDir, 'leftovers.json'),
-                  keep: { ...defaultKeepTimes, ...options.keep },
+            new PodRuntime(
+              new DockerRuntime(
+                {
+                  nodeId,
+                  clusterId: identity.clusterId,
+                  engineHost,
+                  garbage: {
+                    path: join(options.dataDir, 'leftovers.json'),
+                    keep: { ...defaultKeepTimes, ...options.keep },
+                  },
                 },
-              },
-              { clock, log },
+                { clock, log },
+              ),
+              clock,
             ),
           ]),
       ...(options.runtimes.includes('process')

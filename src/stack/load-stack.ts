@@ -238,7 +238,7 @@ function readServices(
       throw composeError(entry.mark, `services.${name} is empty; it needs at least an \`image\``);
     const service = mapping(entry.value, `services.${name}`);
     const spec = readService(name, { ...service, mark: entry.mark }, context, declared, defaultNetworkName);
-    checkSpec(parseServiceSpec(spec), root, ['services', name]);
+    checkSpec(parseServiceSpec(spec), root, ['services', name], spec.task);
     specs.push(spec);
   }
   return specs.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));

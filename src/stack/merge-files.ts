@@ -6,6 +6,7 @@
  * replaced when the driver differs. `!reset` drops a key of the earlier file, `!override` replaces it whole.
  */
 import { isFaulty } from './faults.ts';
+import { podKeys } from './service-keys.ts';
 import type { MappingEntry, MappingNode, SequenceNode, YamlNode } from './yaml-tree.ts';
 
 const REPLACED = new Set(['command', 'entrypoint', 'test']);
@@ -72,7 +73,8 @@ function mergeMappings(base: YamlNode, override: YamlNode, path: readonly string
 }
 
 function mergeSequences(base: SequenceNode, override: SequenceNode, path: readonly string[]): SequenceNode {
-  const identity = path[0] === 'services' && path.length === 3 ? IDENTITY[path[2] ?? ''] : undefined;
+  const depth = Object.values<string>(podKeys).includes(path[2] ?? '') ? 5 : 3;
+  const identity = path[0] === 'services' && path.length === depth ? IDENTITY[path.at(-1) ?? ''] : undefined;
   const items = [...base.items];
   for (const item of override.items) {
     const name = identityOf(item, identity);

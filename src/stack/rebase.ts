@@ -60,13 +60,19 @@ function values(change: Change): Change {
 const longVolume = members({ source: hostPath });
 const envFile: Change = (node, folder) =>
   node.kind === 'mapping' ? members({ path: file })(node, folder) : file(node, folder);
-const service = members({
+const containerPaths = {
   env_file: each(envFile),
   label_file: each(file),
   security_opt: each(profile),
   volumes: each((node, folder) =>
     node.kind === 'mapping' ? longVolume(node, folder) : shortVolume(node, folder),
   ),
+};
+const podContainers = values(members(containerPaths));
+const service = members({
+  ...containerPaths,
+  'x-init-containers': podContainers,
+  'x-sidecars': podContainers,
 });
 const payloads = values(members({ file }));
 const root = members({ services: values(service), secrets: payloads, configs: payloads });

@@ -1,7 +1,8 @@
 /** Names in a stack's service specs replaced by the ids the cluster gave them. */
 import { ok, refuse, type Result } from '../base/result.ts';
 import type { ConfigId, NetworkId, SecretId } from '../model/ids.ts';
-import type { ServiceSpec } from '../model/spec.ts';
+import { mapContainers } from '../model/pod.ts';
+import type { ContainerSpec, ServiceSpec } from '../model/spec.ts';
 import { didYouMean } from './compose-error.ts';
 
 /** Ids of existing objects by name. */
@@ -20,31 +21,31 @@ export function resolveSpec(spec: ServiceSpec, ids: IdsByName): Result<ServiceSp
       missing.push(`the ${kind} "${name}" does not exist.${didYouMean(name, map.keys())}`);
     return id ?? ('' as Id);
   };
-  const { container } = spec.task;
-  const { privileges } = container;
-  const credentials = privileges?.credentialSpec?.config;
-  const resolved: ServiceSpec = {
-    ...spec,
-    task: {
-      ...spec.task,
-      networks: spec.task.networks.map((network) => ({
-        ...network,
-        target: find('network', ids.networks, network.target),
-      })),
-      container: {
-        ...container,
-        secrets: container.secrets.map((use) => ({ ...use, id: find('secret', ids.secrets, use.name) })),
-        configs: container.configs.map((use) => ({ ...use, id: find('config', ids.configs, use.name) })),
-        ...(credentials === undefined
-          ? {}
-          : {
-              privileges: {
-                ...privileges,
-                credentialSpec: { config: find('config', ids.configs, credentials) },
-              },
-            }),
-      },
-    },
-  };
+  const networks = spec.task.networks.map((network) => ({
+    ...network,
+    target: find('network', ids.networks, network.target),
+  }));
+  const task = mapContainers(spec.task, (container) =>
+    mapFiles(container, (kind, name) => ({ name, id: find<string>(kind, ids[`${kind}s`], name) })),
+  );
+  const resolved: ServiceSpec = { ...spec, task: { ...task, networks } };
   return missing.length === 0 ? ok(resolved) : refuse(`service ${spec.name}: ${missing.join(' ')}`);
+}
+
+/** The container with every secret and config that it names replaced. An empty id stands for one that is not resolved yet. */
+export function mapFiles(
+  container: ContainerSpec,
+  change: (kind: 'secret' | 'config', name: string) => { readonly name: string; readonly id: string },
+): ContainerSpec {
+  const { privileges } = container;
+  const named = privileges?.credentialSpec?.config;
+  const credentials = named === undefined ? undefined : change('config', named);
+  return {
+    ...container,
+    secrets: container.secrets.map((use) => ({ ...use, ...change('secret', use.name) }) as typeof use),
+    configs: container.configs.map((use) => ({ ...use, ...change('config', use.name) }) as typeof use),
+    ...(credentials === undefined
+      ? {}
+      : { privileges: { ...privileges, credentialSpec: { config: credentials.id || credentials.name } } }),
+  };
 }

@@ -110,6 +110,33 @@ export const serviceKeys: KeyTable = {
   },
 };
 
+/** swarmd's own keys of a service for further containers, by their member of the spec. */
+export const podKeys = { initContainers: 'x-init-containers', sidecars: 'x-sidecars' } as const;
+
+const OF_TASK = [
+  'runtime',
+  'ports',
+  'networks',
+  'network_mode',
+  'scale',
+  'restart',
+  'depends_on',
+  'logging',
+  'platform',
+  'mem_reservation',
+];
+
+/** Of an init container or a sidecar. */
+export const podContainerKeys: KeyTable = {
+  ...serviceKeys,
+  known: serviceKeys.known.filter((key) => key !== 'deploy' && !OF_TASK.includes(key)),
+  refused: {
+    ...Object.fromEntries(OF_TASK.map((key) => [key, 'it belongs to the whole task; set it on the service'])),
+    deploy: 'it belongs to the service; limit this container with `cpus`, `mem_limit` and `pids_limit`',
+    volumes_from: 'list the paths to share under `volumes`, here and on the service',
+  },
+};
+
 export const deployKeys: KeyTable = {
   known: [
     'mode',

@@ -39,6 +39,7 @@ import {
 import { readEngineSettings } from './service-engine.ts';
 import { loggingKeys, portKeys, serviceKeys } from './service-keys.ts';
 import { portsOnNode, readNetworkMode, readServiceNetworks } from './service-networks.ts';
+import { readPod } from './service-pod.ts';
 import type { MappingNode, YamlNode } from './yaml-tree.ts';
 
 /** Label with the image as the file gives it. */
@@ -75,6 +76,7 @@ export function readService(
       ...readContainer(service, path, runtime, context, declared),
       ...readEngineSettings(service, deploy, path, context, declared),
     },
+    ...readPod(service, path, context, declared),
     resources: readResources(service, deploy, path, context),
     restart: readRestartPolicy(service, deploy, path, context),
     placement: readPlacement(service, deploy, path, context),

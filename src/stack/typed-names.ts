@@ -4,6 +4,7 @@
  * Invariant: a field that is not in the table keeps its name.
  */
 
+import type { TaskSpec } from '../model/spec.ts';
 import { durationText } from './quantities.ts';
 
 interface TypedNames {
@@ -61,6 +62,8 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
     'deploy.resources.reservations.generic_resources',
   ),
   'task.runtime': both('runtime', 'runtime'),
+  'task.initContainers': { key: 'x-init-containers' },
+  'task.sidecars': { key: 'x-sidecars' },
   'task.whenCutOff': { key: 'deploy.x-when-cut-off' },
   'task.container.image': both('image', 'image'),
   'task.container.command': both('entrypoint', 'entrypoint'),
@@ -127,6 +130,15 @@ export function keyOf(path: string): string {
   return namesOf(path)?.key ?? path.replace(/^task\.(?:container\.)?/, '');
 }
 
+/** `x-sidecars.proxy.volumes` for a field of that container; undefined for one of no init container or sidecar. */
+function podKeyOf(field: string, task: TaskSpec | undefined): string | undefined {
+  const [, list, index, rest] = /^task\.(initContainers|sidecars)\[(\d+)\](.*)$/.exec(field) ?? [];
+  const name = task?.[list as 'initContainers' | 'sidecars']?.[Number(index)]?.name;
+  if (name === undefined) return undefined;
+  const own = rest?.startsWith('.container.') ? `.${keyOf(`task${rest}`)}` : '';
+  return `${keyOf(field)}.${name}${own}`;
+}
+
 /** The range of a time, in milliseconds. */
 const TIME_RANGE = /(Ms: expected )a (?:whole )?number from (\d+) to (\d+), not number ([\d.]+)/g;
 
@@ -150,11 +162,14 @@ export function withFlags(reason: string, has: (flag: string) => boolean): strin
 }
 
 /** The first problem of a refused spec: the key of a service in a compose file that it is about, '' for none, and what it is. */
-export function firstProblem(reason: string): { readonly key: string; readonly problem: string } {
+export function firstProblem(
+  reason: string,
+  task?: TaskSpec,
+): { readonly key: string; readonly problem: string } {
   const text = withTypedTimes(reason);
   const [first, second] = text.matchAll(PROBLEM);
   const [start = '', , field = ''] = first ?? [];
-  const key = namesOf(field)?.key;
+  const key = podKeyOf(field, task) ?? namesOf(field)?.key;
   return key === undefined
     ? { key: '', problem: text.slice(0, second?.index) }
     : { key, problem: text.slice(start.length, second?.index) };

@@ -7,7 +7,7 @@
 import type Dockerode from 'dockerode';
 import { hasShortForm } from '../model/engine-needs.ts';
 import { STACK_LABEL, type Task } from '../model/objects.ts';
-import type { HealthCheck, ResourceRequirements } from '../model/spec.ts';
+import type { HealthCheck, Mount, ResourceRequirements } from '../model/spec.ts';
 import { taskName } from '../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './docker-files.ts';
 import { fileVolumes, mountSettings, shortBind } from './docker-mounts.ts';
@@ -17,6 +17,8 @@ import type { TaskNetworking, TaskSetup } from './types.ts';
 /** Labels by which swarmd finds its containers again. */
 export const TASK_LABEL = 'swarmd.task';
 export const CLUSTER_LABEL = 'swarmd.cluster';
+/** On every container of a pod: its shape as JSON. */
+export const POD_LABEL = 'swarmd.pod';
 export const NODE_LABEL = 'com.docker.swarm.node.id';
 
 export interface ContainerIdentity {
@@ -58,10 +60,14 @@ export function containerCreateOptions(
     ...configFiles(task, setup),
   ];
   const ports = portBindings(task, setup.networking.publishOnNode);
+  const { pod } = setup;
+  const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };
+  const podLabels =
+    pod === undefined ? {} : { [TASK_LABEL]: task.id, [POD_LABEL]: JSON.stringify(pod.shape) };
   const body: Dockerode.ContainerCreateOptions = {
     Image: container.image,
     Env: [...container.env, ...genericResourceEnv(task)],
-    Labels: containerLabels(task, identity),
+    Labels: { ...containerLabels(whole, identity), ...podLabels },
     StopTimeout: Math.ceil(container.stopGraceMs / 1_000),
     ExposedPorts: Object.fromEntries(Object.keys(ports).map((port) => [port, {}])),
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
@@ -82,7 +88,8 @@ export function containerCreateOptions(
       ? {}
       : { NetworkingConfig: { EndpointsConfig: { [first.network]: first.endpoint } } }),
   };
-  return { name: taskName(task), body, furtherNetworks, files };
+  const name = pod === undefined || pod.name === '' ? taskName(task) : `${taskName(whole)}_${pod.name}`;
+  return { name, body, furtherNetworks, files };
 }
 
 function containerLabels(task: Task, identity: ContainerIdentity): Record<string, string> {
@@ -133,7 +140,9 @@ function hostConfig(
   const binds = container.mounts.filter(hasShortForm).map(shortBind);
   const mounts = [
     ...secretMounts,
-    ...container.mounts.filter((mount) => !hasShortForm(mount)).map(mountSettings),
+    ...container.mounts
+      .filter((mount) => !hasShortForm(mount))
+      .map((mount) => mountSettings(shared(mount, setup))),
     ...(container.readOnly === true ? fileVolumes(files, container.mounts) : []),
   ];
   return {
@@ -162,6 +171,13 @@ function hostConfig(
       ? {}
       : { LogConfig: { Type: logDriver.name, Config: { ...logDriver.options } } }),
   };
+}
+
+function shared(mount: Mount, { sharedVolumes }: TaskSetup): Mount {
+  const isAnonymous = mount.type === 'volume' && (mount.source ?? '') === '';
+  // Engines tell paths without a slash at the end.
+  const source = isAnonymous ? sharedVolumes?.get(mount.target.replace(/\/+$/, '')) : undefined;
+  return source === undefined ? mount : { ...mount, source };
 }
 
 function limits({ limits: max, reservations }: ResourceRequirements): Dockerode.HostConfig {
@@ -201,7 +217,7 @@ function portBindings(task: Task, publishOnNode: boolean): Record<string, { Host
 }
 
 function isBuiltin(network: string): boolean {
-  return ['host', 'none', 'bridge'].includes(network);
+  return ['host', 'none', 'bridge'].includes(network) || network.startsWith('container:');
 }
 
 /** The networks of a task, in order. */

@@ -11,7 +11,7 @@ import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { engineNeeds, unmetNeed } from '../model/engine-needs.ts';
 import { parseId, type TaskId } from '../model/ids.ts';
-import type { NodeDescription, PortMapping, Task } from '../model/objects.ts';
+import type { NodeDescription, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import { containerAddress, DockerChannels } from './docker-channels.ts';
 import {
@@ -30,6 +30,7 @@ import { filesByFolder, tarArchive } from './docker-files.ts';
 import { DockerImages } from './docker-image.ts';
 import { logBatches, parsePosition, sinceOf } from './docker-logs.ts';
 import { SecretFolder } from './docker-secrets.ts';
+import { isUp, taskState } from './docker-state.ts';
 import type {
   Needs,
   Runtime,
@@ -437,49 +438,4 @@ export class DockerRuntime implements Runtime {
         .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error)));
     return this.#engine.call(`inspect container ${id.slice(0, 12)}`, signal, work);
   }
-}
-
-function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
-  return State.Running || State.Paused || State.Restarting;
-}
-
-/** What an inspected container says of its task. */
-export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
-  const { State } = info;
-  const container = { containerId: info.Id, pid: State.Pid };
-  const base = { taskId, ports: portMappings(info) };
-  if (isUp(info)) {
-    const status = State.Health?.Status;
-    const health =
-      status === 'starting' || status === 'healthy' || status === 'unhealthy' ? status : undefined;
-    const networks = Object.keys(info.NetworkSettings.Networks ?? {});
-    const running = { ...base, phase: 'running', container, networks, error: '' } as const;
-    return health === undefined ? running : { ...running, health };
-  }
-  if (State.Status === 'created') return { ...base, phase: 'created', container, error: State.Error };
-  const finishedAtMs = Date.parse(State.FinishedAt);
-  return {
-    ...base,
-    phase: 'exited',
-    container: { ...container, exitCode: State.ExitCode },
-    error: State.OOMKilled ? 'out of memory' : State.Error,
-    ...(Number.isNaN(finishedAtMs) ? {} : { finishedAtMs }),
-  };
-}
-
-function portMappings(info: Dockerode.ContainerInspectInfo): PortMapping[] {
-  const mappings = new Map<string, PortMapping>();
-  for (const [key, bindings] of Object.entries(info.NetworkSettings.Ports ?? {})) {
-    const [target = '', protocol = 'tcp'] = key.split('/');
-    for (const { HostPort } of bindings ?? []) {
-      const mapping: PortMapping = {
-        protocol: protocol as PortMapping['protocol'],
-        targetPort: Number(target),
-        hostPort: Number(HostPort),
-      };
-      // IPv4 and IPv6 are listed each; a task has one port a target.
-      mappings.set(`${key} ${HostPort}`, mapping);
-    }
-  }
-  return [...mappings.values()];
 }

@@ -10,10 +10,12 @@ import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import { registryOf } from '../model/image-reference.ts';
 import type { Platform, Task } from '../model/objects.ts';
+import { stopTimeMs } from '../model/pod.ts';
 import type { RuntimeKind } from '../model/spec.ts';
 import { taskTemplateData } from '../model/task-template.ts';
 import type { AssignmentTables } from './core/assignments.ts';
 import type { Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
+import { splitPod } from './core/pod.ts';
 import { expandTask, taskFiles } from './core/task-expansion.ts';
 import { awaitsUnrouting } from '../model/wire.ts';
 import type { TaskSockets } from './task-sockets.ts';
@@ -125,7 +127,7 @@ export class OperationRunner {
   #bounded(effect: RunEffect, abort: AbortController): Promise<Observation | null> {
     const { clock } = this.#dependencies;
     const { operation, task, taskId } = effect;
-    const grace = operation === 'stop' ? (task?.spec.container.stopGraceMs ?? 0) : 0;
+    const grace = operation === 'stop' && task !== null ? stopTimeMs(task.spec) : 0;
     return new Promise((resolve, reject) => {
       const timer = clock.setTimer(operationTimeoutMs[operation] + grace, () => {
         const message = `${operation} of task ${taskId} did not end in time; the ${effect.runtime} runtime may hang`;
@@ -148,9 +150,11 @@ export class OperationRunner {
     const judge = this.#dependencies.judge.bind(this.#dependencies);
     switch (operation) {
       case 'prepare':
-        await runtime.prepare(required(task), signal, this.#registryAuth(required(task)), (note) => {
-          if (!signal.aborted) this.#dependencies.dispatch({ kind: 'progress', taskId, note });
-        });
+        for (const { task: one } of splitPod(required(task))) {
+          await runtime.prepare(one, signal, this.#registryAuth(one), (note) => {
+            if (!signal.aborted) this.#dependencies.dispatch({ kind: 'progress', taskId, note });
+          });
+        }
         this.#networking.set(taskId, await this.#prepareNetworks(required(task), signal));
         return null;
       case 'create':
@@ -203,10 +207,13 @@ export class OperationRunner {
   async #create(runtime: Runtime, task: Task, signal: AbortSignal): Promise<void> {
     const { nodeAddress, hostname, assignments, platform } = this.#dependencies;
     const data = taskTemplateData(task, { hostname, platform: platform() });
-    const expanded = expandTask(task, data);
-    const files = taskFiles(expanded, data, assignments());
+    const containers = splitPod(task).map(({ task: one, ...place }) => {
+      const expanded = expandTask(one, data);
+      return { expanded, own: { ...place, ...taskFiles(expanded, data, assignments()) } };
+    });
     const networking = this.#networking.get(task.id) ?? (await this.#prepareNetworks(task, signal));
-    await runtime.create(expanded, { networking, ...files, nodeAddress, hostname }, signal);
+    for (const { expanded, own } of containers)
+      await runtime.create(expanded, { networking, ...own, nodeAddress, hostname }, signal);
     this.#networking.delete(task.id);
   }
 

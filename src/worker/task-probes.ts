@@ -9,6 +9,7 @@ import { SwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { Probes } from '../model/spec.ts';
 import type { Observation } from './core/local-task.ts';
+import { isSettled } from './core/pod.ts';
 import {
   afterProbe,
   dueProbes,
@@ -61,7 +62,7 @@ export class TaskProbes {
 
   /** What a runtime says of a task, together with its probes; begins and ends them as the task does. */
   judge(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
-    if (seen?.phase !== 'running') {
+    if (seen?.phase !== 'running' || !isSettled(seen)) {
       this.#end(taskId);
       return seen;
     }

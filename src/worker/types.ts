@@ -9,6 +9,8 @@ import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/wi
 import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../model/objects.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { ChannelPurpose, LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
+import type { Observation } from './core/local-task.ts';
+import type { PodPlace, PodShape } from './core/pod.ts';
 
 /** What the cluster needs on its nodes, for running tasks and for rollbacks. */
 export interface Needs {
@@ -19,7 +21,7 @@ export interface Needs {
 }
 
 /** What a runtime knows of one task it holds something for. */
-export interface RuntimeTaskState {
+export interface RuntimeTaskState extends Pick<Observation, 'reason' | 'needs' | 'waitsFor'> {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;
@@ -33,6 +35,8 @@ export interface RuntimeTaskState {
   /** A remark for the task's status message, such as a limit this host cannot enforce. */
   readonly note?: string;
   readonly finishedAtMs?: number;
+  /** Of a container of a pod: what it was made with, and the names of its volumes by their path in it. */
+  readonly pod?: { readonly shape: PodShape; readonly volumes: ReadonlyMap<string, string> };
 }
 
 /** Files and networking a task gets from the node. */
@@ -44,6 +48,10 @@ export interface TaskSetup {
   /** host name and address of this node, for the process runtime's environment. */
   readonly nodeAddress: string;
   readonly hostname: string;
+  /** The task stands for one container of a pod. */
+  readonly pod?: PodPlace;
+  /** Volumes that take the place of anonymous ones, by their path. */
+  readonly sharedVolumes?: ReadonlyMap<string, string>;
 }
 
 /** What a runtime opens channels for; a connection to a port is made by the worker itself. */

@@ -8,10 +8,11 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fetchMetrics, readMetrics } from '../support/metrics-text.ts';
 import { waitFor } from '../support/wait.ts';
-import { Daemon } from './lib/daemon.ts';
-import { Engine } from './lib/engine.ts';
-import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
-import { BUSYBOX_IMAGE, makeBusyboxImage } from './lib/images.ts';
+import type { Daemon } from './lib/daemon.ts';
+import type { Engine } from './lib/engine.ts';
+import type { Host, TestBed } from './lib/hosts.ts';
+import { BUSYBOX_IMAGE } from './lib/images.ts';
+import { startOneHost } from './lib/one-host.ts';
 
 let bed: TestBed;
 let host: Host;
@@ -19,19 +20,7 @@ let engine: Engine;
 let daemon: Daemon;
 
 before(async () => {
-  bed = await makeTestBed({ hosts: 1 });
-  host = bed.hosts[0] as Host;
-  engine = new Engine(host);
-  daemon = new Daemon(host, 'node');
-  await engine.start();
-  await makeBusyboxImage(engine);
-  await daemon.start(
-    'init',
-    '--advertise-addr',
-    host.address,
-    '--engine-host',
-    `unix://${engine.socketPath}`,
-  );
+  ({ bed, host, engine, daemon } = await startOneHost());
 });
 after(() => bed.remove());
 

@@ -19,6 +19,7 @@ interface ExecFlags {
   readonly env: readonly string[];
   readonly user?: string;
   readonly workdir?: string;
+  readonly container?: string;
   readonly detachKeys: string;
 }
 
@@ -33,6 +34,7 @@ export function registerExec(program: SwarmdCommand, run: Run): void {
     .list('-e, --env <NAME=VALUE>', 'set a variable for the command')
     .value('-u, --user <user[:group]>', 'run it as this user')
     .value('-w, --workdir <folder>', 'run it in this folder of the task')
+    .value('-c, --container <name>', 'run it in this sidecar or init container')
     .value('--detach-keys <keys>', 'keys that leave the command running', DETACH_KEYS)
     .stopAtOperand();
   withConnectionFlags(command).run(run, ([ref = '', ...words], self) =>
@@ -60,6 +62,7 @@ async function exec(
     env,
     user,
     workdir,
+    container,
     detachKeys,
   } = command.opts<ExecFlags>();
   const purpose = {
@@ -71,6 +74,7 @@ async function exec(
     stdin: interactive,
     ...(user === undefined ? {} : { user }),
     ...(workdir === undefined ? {} : { dir: workdir }),
+    ...(container === undefined ? {} : { container }),
   } as const;
   const options = {
     stdin: interactive && !detach,

@@ -13,6 +13,7 @@ interface LogFlags {
   readonly tail: string;
   readonly timestamps?: boolean;
   readonly since?: string;
+  readonly container?: string;
   readonly raw?: boolean;
   readonly details?: boolean;
   readonly trunc?: boolean;
@@ -28,6 +29,7 @@ export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
     .value('-n, --tail <lines>', 'last lines of each task only', 'all')
     .flag('-t, --timestamps', 'with the time of each line')
     .value('--since <time>', 'lines after a time (2026-01-31T12:00:00Z) or duration (10m)')
+    .value('-c, --container <name>', 'of this sidecar or init container')
     .flag('--raw', 'the lines only')
     .flag('--details', 'with the ids of node, service and task')
     .flag('--no-trunc', 'full ids')
@@ -43,6 +45,7 @@ async function logs(outside: Outside, command: SwarmdCommand, ref: string): Prom
     follow: flags.follow === true,
     tail: parseTail(command, flags.tail),
     sinceMs: flags.since === undefined ? null : parseSince(command, flags.since, outside.clock.nowMs()),
+    ...(flags.container === undefined ? {} : { container: flags.container }),
   };
   return withApi(command, outside, async (api) => {
     let exitCode = 0;

@@ -60,6 +60,8 @@ export function taskSpecFromDocker(
   return compact<TaskSpec>({
     runtime: stored?.runtime === 'process' && container.image === '' ? 'process' : 'docker',
     container: settled(stored?.container, container, containerToDocker),
+    initContainers: stored?.initContainers,
+    sidecars: stored?.sidecars,
     resources: settled(stored?.resources, resources, resourcesToDocker),
     restart: settled(stored?.restart, restartFromDocker(spec.RestartPolicy), restartToDocker),
     placement: settled(stored?.placement, placement, placementToDocker),

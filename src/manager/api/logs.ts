@@ -12,13 +12,13 @@ import { Handover } from '../../base/handover.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
-import type { LogSelection, LogWish, WorkerLogs } from '../../model/task-io.ts';
+import type { LogWish, WorkerLogs } from '../../model/task-io.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { RpcConnection, RpcStream } from '../../rpc/types.ts';
 import type { ChangeListener } from '../state-machine.ts';
 import type { StateView } from '../state/view.ts';
 import { findService, findTask } from './lookup.ts';
-import { originOf } from './task-lookup.ts';
+import { hasContainer, originOf, requireContainer } from './task-lookup.ts';
 
 export interface LogSources {
   readonly view: StateView;
@@ -37,7 +37,7 @@ export async function* serviceLogs(
   signal: AbortSignal,
 ): AsyncGenerator<ServiceLogBatch> {
   const { view } = sources;
-  const selects = selectTasks(view, params.ref);
+  const selects = withContainer(view, selectTasks(view, params.ref), params);
   const stop = new AbortController();
   const batches = new Handover<ServiceLogBatch>();
   const onAbort = (): void => {
@@ -78,6 +78,17 @@ export async function* serviceLogs(
     signal.removeEventListener('abort', onAbort);
     onAbort();
   }
+}
+
+/** Those of the selected tasks that have the container asked for: during an update some may not. */
+function withContainer(
+  view: StateView,
+  selects: (task: Task) => boolean,
+  { ref, container }: ServiceLogsParams,
+): (task: Task) => boolean {
+  if (container === undefined) return selects;
+  requireContainer([...view.all('task')].filter(selects), ref, container);
+  return (task) => selects(task) && hasContainer(task, container);
 }
 
 /** A service's tasks, or one task. */
@@ -175,8 +186,8 @@ class NodeLogs {
 
   /** Reads over one connection until all is read; answers with why it broke off, or null. */
   async #read(connection: RpcConnection): Promise<string | null> {
-    const { follow, tail, sinceMs, streams } = this.#params;
-    const selection: LogSelection = { follow, tail, sinceMs, ...(streams === undefined ? {} : { streams }) };
+    const { ref: _ref, after: _after, ...selection } = this.#params;
+    const { follow } = selection;
     const stream = connection.openStream('worker.logs', selection, { signal: this.#signal });
     this.#wish(stream, [...this.#open.keys()]);
     if (follow) this.#stream = stream;

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ApiParams } from '../../model/api.ts';
-import { configIdsOf } from '../../model/config-uses.ts';
+import { configIdsOf, secretIdsOf } from '../../model/config-uses.ts';
 import { PAYLOADS_BYTES_MAX } from '../../model/defaults.ts';
 import { newId } from '../../model/ids.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
@@ -96,7 +96,7 @@ export const secretMethods = methodsOf<Secret>({
   table: 'secret',
   find: findSecret,
   parse: parseSecretSpec,
-  isUsed: ({ id }, service) => service.spec.task.container.secrets.some((reference) => reference.id === id),
+  isUsed: ({ id }, service) => secretIdsOf(service.spec.task).includes(id),
   shown: withoutData,
 });
 
@@ -104,6 +104,6 @@ export const configMethods = methodsOf<Config>({
   table: 'config',
   find: findConfig,
   parse: parseConfigSpec,
-  isUsed: ({ id }, service) => configIdsOf(service.spec.task.container).includes(id),
+  isUsed: ({ id }, service) => configIdsOf(service.spec.task).includes(id),
   shown: (config) => config,
 });

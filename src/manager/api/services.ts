@@ -5,7 +5,8 @@ import type { ApiParams, ServiceView } from '../../model/api.ts';
 import { keepFoundNumber } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
 import { STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
-import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
+import { mapContainers } from '../../model/pod.ts';
+import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validate-service.ts';
 import { runningState } from '../orchestrator/restart.ts';
@@ -263,7 +264,11 @@ function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
     }
     return { ...attachment, target: network.id };
   });
-  const { container } = spec.task;
+  const task = mapContainers(spec.task, (container) => resolveFiles(view, container));
+  return { ...spec, task: { ...task, networks } };
+}
+
+function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec {
   const file = <K extends 'secret' | 'config'>(kind: K, reference: { id: string; name: string }) => {
     const object = view.get(kind, reference.id) ?? view.byName(kind, reference.name);
     if (object === undefined)
@@ -282,8 +287,7 @@ function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
             credentialSpec: { config: file('config', { id: credentials, name: credentials }).id },
           },
         };
-  const resolved = { ...container, secrets, configs, ...privileges };
-  return { ...spec, task: { ...spec.task, networks, container: resolved } };
+  return { ...container, secrets, configs, ...privileges };
 }
 
 /**

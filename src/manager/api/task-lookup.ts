@@ -2,6 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskOrigin } from '../../model/api.ts';
 import type { Service, Task } from '../../model/objects.ts';
+import { podContainers } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
 import { findService, findTask } from './lookup.ts';
 
@@ -38,6 +39,20 @@ export function findReachableTask(view: StateView, ref: string): Task {
     'AMBIGUOUS',
     `service ${service.spec.name} has ${running.length} running tasks; name one: ${names.join(', ')}${more}`,
   );
+}
+
+/** Whether the task has an init container or a sidecar of that name. */
+export function hasContainer({ spec }: Task, container: string): boolean {
+  return podContainers(spec).some(({ name }) => name === container);
+}
+
+/** NOT_FOUND, with the names that there are, where `ref` has tasks and none of them has that container. */
+export function requireContainer(tasks: readonly Task[], ref: string, container: string): void {
+  if (tasks.length === 0 || tasks.some((task) => hasContainer(task, container))) return;
+  const names = new Set(tasks.flatMap(({ spec }) => podContainers(spec).map(({ name }) => name)));
+  const known =
+    names.size === 0 ? 'it has only its main one' : `besides its main one it has ${[...names].join(', ')}`;
+  throw new SwarmdError('NOT_FOUND', `${ref} has no container ${container}; ${known}`);
 }
 
 /** Running tasks of a service; of all with null. */

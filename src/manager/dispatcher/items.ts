@@ -4,11 +4,12 @@
  * Invariants: a task is assigned to exactly the node it names; an endpoint exists exactly while its task runs,
  * is healthy, is wanted and its node is not down; a network is assigned to exactly the nodes attached to it.
  */
+import { containersOf } from '../../model/pod.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
 import { isEncrypted } from '../../model/defaults.ts';
 import type { NetworkId, NodeId } from '../../model/ids.ts';
 import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../model/objects.ts';
-import { configIdsOf } from '../../model/config-uses.ts';
+import { configIdsOf, secretIdsOf } from '../../model/config-uses.ts';
 import type {
   AssignedFile,
   AssignedNetwork,
@@ -88,8 +89,8 @@ function serviceRecordOf(service: Service): ServiceRecord {
 }
 
 function imagesOf({ spec, previousSpec }: Service): readonly string[] {
-  const images = [spec, previousSpec].flatMap((one) => {
-    const { image = '', mounts = [] } = one?.task.container ?? {};
+  const containers = [spec, previousSpec].flatMap((one) => (one === undefined ? [] : containersOf(one.task)));
+  const images = containers.flatMap(({ image, mounts }) => {
     const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));
     return [image, ...sources];
   });
@@ -171,8 +172,8 @@ export function sentFiles(view: StateView, nodeId: NodeId): ReadonlyMap<string, 
   };
   for (const task of view.tasksOfNode(nodeId)) {
     if (taskStateRank[task.status.state] > taskStateRank.running || !isDispatchable(view, task)) continue;
-    for (const reference of task.spec.container.secrets) add('secret', reference.id);
-    for (const id of configIdsOf(task.spec.container)) add('config', id);
+    for (const id of secretIdsOf(task.spec)) add('secret', id);
+    for (const id of configIdsOf(task.spec)) add('config', id);
     add('credential', task.serviceId);
   }
   return files;

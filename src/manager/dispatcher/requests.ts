@@ -105,6 +105,7 @@ function parseDescription(description: Fields, resources: Fields): NodeDescripti
     swarmdVersion: textOf(description['swarmdVersion']),
     networkRung: description['networkRung'] === 'overlay' ? 'overlay' : 'host-ports',
     ...(typeof wireguardKey === 'string' ? { wireguardKey: textOf(wireguardKey) } : {}),
+    ...(description['runsPods'] === true ? { runsPods: true } : {}),
     ...parseServiceRung(fieldsOf(description['serviceRung'])),
     ...(description['certificateAuthority'] === undefined
       ? {}

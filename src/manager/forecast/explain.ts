@@ -169,6 +169,8 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
   switch (filter.name) {
     case 'ready':
       return unavailable(info.node);
+    case 'pods':
+      return { reason: 'has a swarmd without init containers and sidecars', help: 'upgrade swarmd there' };
     case 'runtime':
       return {
         reason: `has no ${task.spec.runtime} runtime`,

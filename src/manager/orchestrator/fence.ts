@@ -6,6 +6,7 @@
  */
 import { CUT_OFF_HEARTBEATS, defaultClusterSpec, FENCE_MARGIN_MS } from '../../model/defaults.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
+import { stopTimeMs } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Whether the task must never run beside its replacement, whatever that costs in time. */
@@ -17,7 +18,7 @@ export function isFenced(task: Task): boolean {
 export function fenceMs(view: StateView, task: Task): number {
   const [cluster] = view.all('cluster');
   const heartbeatMs = cluster?.spec.heartbeatMs ?? defaultClusterSpec.heartbeatMs;
-  return CUT_OFF_HEARTBEATS * heartbeatMs + task.spec.container.stopGraceMs + FENCE_MARGIN_MS;
+  return CUT_OFF_HEARTBEATS * heartbeatMs + stopTimeMs(task.spec) + FENCE_MARGIN_MS;
 }
 
 /** When the node was lost. */

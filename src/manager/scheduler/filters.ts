@@ -8,6 +8,7 @@ import { constraintsHold, parseConstraints } from '../../model/constraint.ts';
 import { engineNeeds, unmetNeed } from '../../model/engine-needs.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/platform.ts';
+import { containersOf, isPod } from '../../model/pod.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/resource-claims.ts';
 import { prepareTerms, type PreparedTerm, type Surroundings } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
@@ -39,6 +40,13 @@ const runtimeFilter: Filter = {
   name: 'runtime',
   prepare: (task) => (info) => info.node.description.runtimes.includes(task.spec.runtime),
   explain: (count, task) => `runtime ${task.spec.runtime} is not available ${onNodes(count)}`,
+};
+
+/** A worker from before pods would run the main container alone, and say nothing. */
+const podFilter: Filter = {
+  name: 'pods',
+  prepare: (task) => (isPod(task.spec) ? (info) => info.node.description.runsPods === true : null),
+  explain: (count) => `swarmd is too old for init containers and sidecars ${onNodes(count)}`,
 };
 
 const engineFilter: Filter = {
@@ -77,7 +85,8 @@ function offersPlugin(info: NodeInfo, type: string, name: string): boolean {
 const pluginFilter: Filter = {
   name: 'plugins',
   prepare(task) {
-    const volumeDrivers = task.spec.container.mounts.flatMap((mount) => {
+    const mounts = containersOf(task.spec).flatMap((container) => container.mounts);
+    const volumeDrivers = mounts.flatMap((mount) => {
       const driver = mount.type === 'volume' ? (mount.volume?.driver ?? '') : '';
       return driver === '' || driver === 'local' ? [] : [driver];
     });
@@ -149,6 +158,7 @@ const affinityFilter: Filter = {
 export const filters: readonly Filter[] = [
   readyFilter,
   runtimeFilter,
+  podFilter,
   engineFilter,
   resourceFilter,
   pluginFilter,

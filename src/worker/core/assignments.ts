@@ -10,6 +10,7 @@ import { ok, type Result, refuse } from '../../base/result.ts';
 import { sameData } from '../../base/same-data.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { Credential, Task } from '../../model/objects.ts';
+import { containersOf } from '../../model/pod.ts';
 import type {
   AssignedFile,
   AssignedNetwork,
@@ -149,6 +150,6 @@ function changed<Value>(
 export function needsOf({ task, service }: AssignmentTables): Needs {
   const images = new Set<string>();
   for (const { images: named = [] } of service.values()) for (const image of named) images.add(image);
-  for (const { spec } of task.values()) images.add(spec.container.image);
+  for (const { spec } of task.values()) for (const { image } of containersOf(spec)) images.add(image);
   return { images, services: new Set(service.keys()), tasks: new Set(task.keys()) };
 }

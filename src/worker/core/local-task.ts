@@ -19,6 +19,10 @@ export interface Observation {
   readonly health?: 'starting' | 'healthy' | 'unready' | 'unhealthy';
   /** Why it is not healthy, in words. */
   readonly reason?: string;
+  /** Of a pod: an operation is left to be done, for some of its containers. */
+  readonly needs?: 'create' | 'start' | 'stop';
+  /** Of a pod that runs and is not up yet: the container that it waits for, in words. */
+  readonly waitsFor?: string;
   readonly error: string;
   readonly note?: string;
   readonly finishedAtMs?: number;

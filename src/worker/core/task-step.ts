@@ -20,6 +20,7 @@ import {
   PREPARE_ATTEMPTS_MAX,
   RETRY_CAP_MS,
 } from './local-task.ts';
+import { isSettled } from './pod.ts';
 
 /** What a transition leads to. */
 export type Advance =
@@ -85,8 +86,10 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
   return withStatus(local, context, 'failed', { message: 'failed', error });
 }
 
-function bringUp(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {
+function bringUp(local: LocalTask, seen: Observation | null, context: StepContext): Advance | null {
   const { state } = local.status;
+  // Half a pod is as good as none.
+  const observed = seen?.needs === 'create' ? null : seen;
   switch (state) {
     case 'new':
     case 'pending':
@@ -130,10 +133,25 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
     case 'exited':
       return exited(local, observed, context);
     case 'running':
-      return running(local, observed, context);
+      return isSettled(observed) ? running(local, observed, context) : unsettled(local, observed, context);
     default:
       return assertNever(observed.phase);
   }
+}
+
+/** A pod on its way up, or one whose main container has ended before the others. */
+function unsettled(local: LocalTask, { needs, waitsFor }: Observation, context: StepContext): Advance | null {
+  const { status } = local;
+  const told = (news: Partial<TaskStatus>): Advance => ({
+    kind: 'status',
+    local: { ...local, status: { ...status, ...news, at: context.nowMs } },
+  });
+  // Nobody is to be sent to it while its sidecars take their time.
+  if (needs === 'stop' && status.state === 'running' && status.healthy !== false)
+    return told({ healthy: false });
+  if (needs !== undefined) return { kind: 'run', operation: needs };
+  const message = `starting: waiting for ${waitsFor}`;
+  return status.state === 'starting' && status.message !== message ? told({ message }) : null;
 }
 
 function exited(local: LocalTask, observed: Observation, context: StepContext): Advance {

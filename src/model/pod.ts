@@ -1,0 +1,42 @@
+/** PURE: the containers of a task together: its main one, and those that make it a pod (ADR 22). */
+import type { ContainerSpec, PodContainer, TaskSpec } from './spec.ts';
+
+/** Init containers and sidecars of one task at most. */
+export const POD_CONTAINERS_MAX = 16;
+
+/** The members of a task's spec that hold further containers. */
+export const podLists = ['initContainers', 'sidecars'] as const;
+
+/** Whether the task has more than its main container. */
+export function isPod({ initContainers, sidecars }: TaskSpec): boolean {
+  return (initContainers?.length ?? 0) + (sidecars?.length ?? 0) > 0;
+}
+
+/** The init containers, then the sidecars. */
+export function podContainers({ initContainers = [], sidecars = [] }: TaskSpec): readonly PodContainer[] {
+  return [...initContainers, ...sidecars];
+}
+
+/** Every container of the task, the main one first. */
+export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
+  return [spec.container, ...podContainers(spec).map(({ container }) => container)];
+}
+
+/** The spec with every container changed. The main one has the name ''. */
+export function mapContainers(
+  spec: TaskSpec,
+  change: (container: ContainerSpec, name: string) => ContainerSpec,
+): TaskSpec {
+  const changed = { ...spec, container: change(spec.container, '') };
+  for (const list of podLists) {
+    const members = spec[list]?.map((one) => ({ ...one, container: change(one.container, one.name) }));
+    if (members !== undefined) changed[list] = members;
+  }
+  return changed;
+}
+
+/** Longest time from the first stop signal until all of the task is killed, milliseconds: the others stop after the main one. */
+export function stopTimeMs(spec: TaskSpec): number {
+  const others = podContainers(spec).map(({ container }) => container.stopGraceMs);
+  return spec.container.stopGraceMs + Math.max(0, ...others);
+}

@@ -1,0 +1,135 @@
+/**
+ * Pods on a real engine: init containers and sidecars, their failures, and a daemon that is killed in between.
+ * @needs hosts
+ */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import type { Task } from '../../src/model/objects.ts';
+import { waitFor } from '../support/wait.ts';
+import { BUSYBOX_IMAGE } from './lib/images.ts';
+import { type OneHost, startOneHost } from './lib/one-host.ts';
+
+let one: OneHost;
+before(async () => {
+  one = await startOneHost();
+});
+after(() => one.bed.remove());
+
+const runs = (script: string, more: object = {}): object => ({
+  image: BUSYBOX_IMAGE,
+  command: ['sh', '-c', script],
+  stop_signal: 'KILL',
+  ...more,
+});
+const ONCE = { deploy: { restart_policy: { condition: 'none' } } };
+
+async function deploy(services: object): Promise<void> {
+  const file = join(one.host.folder, 'pods.yml');
+  writeFileSync(file, JSON.stringify({ services, secrets: { key: { content: 'sesame' } } }));
+  await one.daemon.run('stack', 'deploy', '-c', file, 'p');
+}
+
+function taskOf(service: string, holds: (status: Task['status']) => boolean): Promise<Task> {
+  const look = async (): Promise<Task> => {
+    const tasks = await one.daemon.tasks(service);
+    return (
+      tasks.find(({ status }) => holds(status)) ??
+      assert.fail(JSON.stringify(tasks.map(({ status }) => status)))
+    );
+  };
+  return waitFor(`a task of ${service}`, look, { timeoutMs: 40_000 });
+}
+
+async function containers(query = ''): Promise<string[]> {
+  const found = await one.engine.callJson<{ Names: string[] }[]>({
+    method: 'GET',
+    path: `/containers/json${query}`,
+  });
+  return found.flatMap(({ Names }) => Names);
+}
+
+test('init containers run once and in order, through a crash of the daemon; a sidecar serves the published port', async () => {
+  const { daemon, bed, host } = one;
+  const volumes = ['/www'];
+  await deploy({
+    db: runs('mkdir /d; echo rows > /d/index.html; httpd -f -h /d'),
+    web: runs('echo main >> /www/index.html; httpd -f -p 127.0.0.1:81 -h /www', {
+      volumes,
+      ports: ['8080:80'],
+      deploy: { restart_policy: { delay: '100ms' } },
+      'x-probes': { liveness: { exec: ['true'], interval: '1s', timeout: '10s', failure_threshold: 1 } },
+      'x-init-containers': {
+        fetch: runs('until timeout 2 wget -qO- db >> /www/index.html; do sleep 0.2; done; echo fetched', {
+          volumes,
+        }),
+        hold: runs('echo held >> /www/index.html; until test -e /go; do sleep 0.1; done', { volumes }),
+      },
+      'x-sidecars': {
+        front: runs(
+          'mkdir /f; until wget -qO /f/index.html 127.0.0.1:81; do sleep 0.1; done; httpd -f -h /f',
+          {
+            secrets: ['key'],
+            healthcheck: { test: 'test -s /f/index.html', interval: '300ms', retries: 50 },
+          },
+        ),
+      },
+    }),
+  });
+  const { id } = await taskOf('p_web', ({ message }) => message.endsWith('waiting for init container hold'));
+  await daemon.kill();
+  await daemon.start('daemon');
+  await waitFor('a way in', () =>
+    daemon.run('exec', '-d', '-c', 'hold', id, 'touch', '/go').then(() => true),
+  );
+  assert.equal((await taskOf('p_web', ({ state }) => state === 'running')).id, id);
+  const { body } = await waitFor('the port', () => bed.client.fetch(`http://${host.address}:8080/`));
+  assert.equal(body, 'rows\nheld\nmain\n');
+
+  assert.match(await daemon.run('service', 'logs', '--raw', '-c', 'fetch', 'p_web'), /fetched/);
+  assert.equal(await daemon.run('exec', '-c', 'front', 'p_web', 'cat', '/run/secrets/key'), 'sesame');
+  assert.equal((await daemon.cli(['exec', 'p_web', 'test', '-e', '/run/secrets/key'])).code, 1);
+  assert.match((await daemon.cli(['secret', 'rm', 'p_key'])).stderr, /in use by .* p_web/);
+  const mistyped = await daemon.cli(['service', 'logs', '-c', 'fornt', 'p_web']);
+  assert.match(mistyped.stderr, /no container fornt; besides its main one it has fetch, hold, front/);
+
+  await one.engine.call({ method: 'POST', path: `/containers/p_web.1.${id}_front/kill` });
+  const failed = await taskOf('p_web', ({ state }) => state === 'failed');
+  assert.match(failed.status.error, /sidecar front ended with exit code 137/);
+  assert.deepEqual(
+    (await containers()).filter((name) => name.includes(id)),
+    [],
+  );
+  await taskOf('p_web', ({ state }) => state === 'starting');
+});
+
+test('a job completes though its sidecar would run on; a failure names its container', async () => {
+  await deploy({
+    job: runs('sleep 1', { deploy: { mode: 'replicated-job' }, 'x-sidecars': { proxy: runs('sleep 1000') } }),
+    brief: runs('true', { ...ONCE, 'x-sidecars': { proxy: runs('sleep 1000') } }),
+    early: runs('echo never', { ...ONCE, 'x-init-containers': { migrate: runs('exit 7') } }),
+    broken: runs('sleep 1000', { ...ONCE, 'x-sidecars': { proxy: runs('', { command: ['/nothing'] }) } }),
+  });
+  for (const name of ['p_job', 'p_brief']) await taskOf(name, ({ state }) => state === 'complete');
+  const errorOf = async (name: string): Promise<string> =>
+    (await taskOf(name, ({ state }) => state === 'failed')).status.error;
+  assert.equal(await errorOf('p_early'), 'task: non-zero exit (7): init container migrate failed');
+  assert.equal(await one.daemon.run('service', 'logs', 'p_early'), '');
+  assert.match(await errorOf('p_broken'), /^sidecar proxy: .*\/nothing/);
+  await waitFor('nothing of them to run', async () =>
+    (await containers()).every((name) => /p_(db|web)/.test(name)),
+  );
+});
+
+test('removed, also in the midst of an init container, pods leave no container and no volume', async () => {
+  await one.daemon.run('stack', 'rm', 'p');
+  await waitFor('no container', async () => (await containers('?all=1')).length === 0);
+  await waitFor('no volume', async () => {
+    const { Volumes } = await one.engine.callJson<{ Volumes: unknown[] | null }>({
+      method: 'GET',
+      path: '/volumes',
+    });
+    return (Volumes ?? []).length === 0;
+  });
+});
