@@ -1,9 +1,9 @@
 /**
- * What the leader of three managers costs while nothing happens: alone, and with many workers that send heartbeats.
+ * What the leader of three managers costs while nothing happens but for many workers' heartbeats.
  *
- * `node bench/idle.ts [--nodes 1000] [--settle-seconds 60] [--minutes 3]`. Needs nothing but Node; the cluster is that of
- * lib/fleet.ts, with default settings. Every minute after the settling is printed, and their mean: a garbage collection
- * or a round of whole heartbeats falls into some minutes only. Nothing is asserted.
+ * `node bench/idle.ts [--nodes 1000] [--settle-seconds 240] [--minutes 9]`. Needs nothing but Node; the cluster is that of
+ * lib/fleet.ts, with default settings. Every minute after the settling is printed, and their mean: in nine minutes each
+ * worker sends one whole heartbeat. `--nodes 0` measures the leader alone. Nothing is asserted.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -13,8 +13,8 @@ import { startManagers, startWorkers } from './lib/fleet.ts';
 const { values } = parseArgs({
   options: {
     nodes: { type: 'string', default: '1000' },
-    'settle-seconds': { type: 'string', default: '60' },
-    minutes: { type: 'string', default: '3' },
+    'settle-seconds': { type: 'string', default: '240' },
+    minutes: { type: 'string', default: '9' },
   },
 });
 const nodes = Number(values.nodes);
@@ -38,7 +38,6 @@ async function measure(title: string, pid: number, minutes: number): Promise<voi
 
 const { cluster, leader } = await startManagers();
 printHeading('an idle leader of 3 managers; target: under 1 % with 1,000 workers');
-await measure('alone', leader.pid, 1);
 await startWorkers(leader, nodes);
 await measure(`with ${nodes.toLocaleString('en')} workers`, leader.pid, Number(values.minutes));
 const ready = (await leader.call('node.list', {})).filter(({ status }) => status.state === 'ready');

@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { randomBase36, type Random } from '../../base/random.ts';
-import { SHORT_BEATS_MAX, silenceOf } from '../../model/contact.ts';
+import { silenceOf } from '../../model/contact.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode } from '../../model/objects.ts';
@@ -260,9 +260,10 @@ export class DispatcherServer {
     const { heartbeatMs } = this.#core;
     const { nextMs, restMs, wantsWatch, mayBeShort } = next;
     const session = this.#sessions.get(nodeId);
-    if (mayBeShort && this.#shortBeats.expect(nodeId, session?.watch, nextMs, heartbeatMs)) {
-      context.connection.allowSilence(silenceOf(nextMs, SHORT_BEATS_MAX, heartbeatMs));
-      return { heartbeatMs, nextMs, shortBeats: SHORT_BEATS_MAX };
+    const shortBeats = mayBeShort ? this.#shortBeats.expect(nodeId, session?.watch, nextMs, heartbeatMs) : 0;
+    if (shortBeats > 0) {
+      context.connection.allowSilence(silenceOf(nextMs, shortBeats, heartbeatMs));
+      return { heartbeatMs, nextMs, shortBeats };
     }
     context.connection.allowSilence(restMs);
     if (!wantsWatch || session === undefined) return { heartbeatMs, nextMs };

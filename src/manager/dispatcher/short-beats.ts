@@ -7,6 +7,7 @@
  * the node then sends a whole heartbeat.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
+import { SHORT_BEATS_MAX } from '../../model/contact.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Watch } from '../../rpc/types.ts';
 
@@ -23,6 +24,9 @@ interface Expected {
 /** Periods after which a node that did not ask is expected no more. */
 const LATE_PERIODS_MAX = 3;
 
+/** Questions at a pace that is new to a node: in a cluster that grows, it is soon to be told a slower one. */
+const FIRST_BEATS = 8;
+
 export class ShortBeats {
   readonly #clock: Clock;
   readonly #onBeat: (nodeId: NodeId, nowMs: number) => void;
@@ -38,11 +42,12 @@ export class ShortBeats {
   }
 
   /**
-   * Lets the node ask over `watch` every `everyMs`, a whole number of periods, from now on; false: it cannot be answered there.
+   * Lets the node ask over `watch` every `everyMs`, a whole number of periods, from now on.
    * `heartbeatMs`, the period, stays the same until {@link clear}.
+   * @returns how often it may until its next whole heartbeat; 0: it cannot be answered there.
    */
-  expect(nodeId: NodeId, watch: Watch | null | undefined, everyMs: number, heartbeatMs: number): boolean {
-    if (watch?.answer === undefined) return false;
+  expect(nodeId: NodeId, watch: Watch | null | undefined, everyMs: number, heartbeatMs: number): number {
+    if (watch?.answer === undefined) return 0;
     const before = this.#expected.get(nodeId);
     if (before !== undefined) this.#byRound.get(before.round)?.delete(before);
     const round = Math.ceil(this.#clock.monotonicMs() / heartbeatMs);
@@ -54,7 +59,7 @@ export class ShortBeats {
       this.#round = round;
       this.#arm(heartbeatMs);
     }
-    return true;
+    return before?.periods === periods ? SHORT_BEATS_MAX : FIRST_BEATS;
   }
 
   /** Answers nobody until it is expected again. */

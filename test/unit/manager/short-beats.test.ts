@@ -40,6 +40,14 @@ describe('heartbeats over watches', () => {
     assert.deepEqual(looks, heard);
   });
 
+  it('go on for long only at a pace that has lasted', () => {
+    const { beats } = setUp();
+    const watch = { ...aWatch(), answer: () => true };
+    const allowed = [2_000, 5_000, 5_000].map((everyMs) => beats.expect(n1, watch, everyMs, PERIOD_MS));
+    assert.deepEqual(allowed, [8, 8, 64]);
+    assert.equal(beats.expect(n1, null, 5_000, PERIOD_MS), 0);
+  });
+
   it('follow a node whose questions slip into a later round', () => {
     const { heard, looks, node, pass } = setUp();
     node.nextMs = 8_010;
