@@ -1,11 +1,10 @@
 /** Deploying a stack: makes what it needs, creates and updates its services, prunes. */
 import { type ErrorCode, SwarmdError } from '../base/errors.ts';
 import type { DeployedService } from '../model/api.ts';
-import type { Config, Secret, Service, UpdateStatus } from '../model/objects.ts';
+import type { Service, UpdateStatus } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import {
   changedKeys,
-  contentChanged,
   planPrerequisites,
   planServices,
   type Prerequisites,
@@ -15,7 +14,8 @@ import {
 import type { StackPlan } from '../stack/load-stack.ts';
 import type { IdsByName } from '../stack/resolve.ts';
 import type { ApiConnection, Outside } from './context.ts';
-import { onLatest, OVERTAKEN_MAX } from './latest.ts';
+import { chooseVersions, type StackObject, type VersionedPlan } from './deploy-files.ts';
+import { OVERTAKEN_MAX } from './latest.ts';
 import { fetchIds, listConfigs } from './lookup.ts';
 import { printError, printLine } from './output.ts';
 import { registryAuthFor } from './registry-auth.ts';
@@ -57,22 +57,23 @@ export async function deployStack(...job: Parameters<typeof deployOnce>): Promis
 async function deployOnce(
   outside: Outside,
   api: ApiConnection,
-  plan: StackPlan,
+  asked: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed> {
   const say: Say = (line) => {
     if (!options.quiet) printLine(outside, line);
   };
-  const { services, needed } = await compare(outside, api, plan);
-  const made: Made[] = [];
+  const { plan, services, needed, superseded } = await compare(outside, api, asked);
+  const made: StackObject[] = [];
   try {
     await makeNeeded(outside, api, needed, say, made);
     const changed = await deployServices(outside, api, plan, services, options, say);
+    if (options.prune) await removeUnused(outside, api, superseded, say);
     const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
     return { changed: new Set(changed), before };
   } catch (error) {
     // Left behind, they would stand in the way of the next try: secrets and configs never change.
-    if (error instanceof SwarmdError && REFUSALS.has(error.code)) await takeBack(outside, api, made, say);
+    if (isRefusal(error)) await removeUnused(outside, api, made, say);
     throw error;
   }
 }
@@ -81,10 +82,10 @@ async function deployOnce(
 export async function previewStack(
   outside: Outside,
   api: ApiConnection,
-  plan: StackPlan,
+  asked: StackPlan,
   { prune, withImages }: DeployOptions,
 ): Promise<void> {
-  const { services, needed } = await compare(outside, api, plan);
+  const { plan, services, needed, superseded } = await compare(outside, api, asked);
   const named = { ...plan, services: await withImages(plan.services, services) };
   const { changes, problems } = planServices(named, services, withNew(await fetchIds(outside, api), needed));
   refuseProblems(plan, problems);
@@ -96,6 +97,7 @@ export async function previewStack(
     ...made,
     ...removed.map(({ spec }) => `Would remove service ${spec.name}`),
     ...changes.map(previewLine),
+    ...(prune ? superseded : []).map(({ kind, name }) => `Would remove ${kind} ${name}`),
     'nothing was changed',
   ])
     printLine(outside, line);
@@ -125,8 +127,10 @@ function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
 async function compare(
   outside: Outside,
   api: ApiConnection,
-  plan: StackPlan,
-): Promise<{ readonly services: readonly Service[]; readonly needed: Prerequisites }> {
+  asked: StackPlan,
+): Promise<
+  Omit<VersionedPlan, 'problems'> & { readonly services: readonly Service[]; readonly needed: Prerequisites }
+> {
   const call = { signal: outside.interrupt };
   const [services, networks, secrets, configs] = await Promise.all([
     api.call('service.list', { stack: null }, call),
@@ -134,30 +138,25 @@ async function compare(
     api.call('secret.list', { stack: null }, call),
     listConfigs(api, null, outside.interrupt),
   ]);
-  const needed = planPrerequisites(plan, { services, networks, secrets, configs });
-  const changedFiles = [
-    ...(await changedContent(outside, api, plan, 'secrets', secrets)),
-    ...(await changedContent(outside, api, plan, 'configs', configs)),
-  ];
-  refuseProblems(plan, [...needed.problems, ...changedFiles]);
+  const existing = { services, networks, secrets, configs };
+  const { plan, superseded, problems } = await chooseVersions(api, asked, existing, outside.interrupt);
+  const needed = planPrerequisites(plan, existing);
+  refuseProblems(plan, [...needed.problems, ...problems]);
   for (const note of needed.notes) printError(outside, `warning: ${note}`);
-  return { services, needed };
+  return { plan, superseded, services, needed };
 }
 
-/** What a deployment made for its services. */
-interface Made {
-  readonly kind: 'secret' | 'config' | 'network';
-  readonly id: string;
-  readonly name: string;
-}
-
-/** Errors after which it is certain that the services were not changed. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'INVALID_ARGUMENT',
   'FAILED_PRECONDITION',
   'ALREADY_EXISTS',
   'NOT_FOUND',
 ]);
+
+/** Whether a deployment failed in a way that is certain to have changed no service. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof SwarmdError && REFUSALS.has(error.code);
+}
 
 type Say = (line: string) => void;
 
@@ -167,11 +166,11 @@ async function makeNeeded(
   api: ApiConnection,
   needed: Prerequisites,
   say: Say,
-  made: Made[],
+  made: StackObject[],
 ): Promise<void> {
   const call = { signal: outside.interrupt };
   const add = async (
-    kind: Made['kind'],
+    kind: StackObject['kind'],
     name: string,
     work: () => Promise<{ id: string }>,
   ): Promise<void> => {
@@ -186,14 +185,14 @@ async function makeNeeded(
     await add('network', spec.name, () => api.call('network.create', { spec }, call));
 }
 
-/** Removes what was made, as far as nobody uses it by now. */
-async function takeBack(
+/** Removes objects, as far as nobody uses them by now. */
+async function removeUnused(
   outside: Outside,
   api: ApiConnection,
-  made: readonly Made[],
+  objects: readonly StackObject[],
   say: Say,
 ): Promise<void> {
-  for (const { kind, id, name } of made) {
+  for (const { kind, id, name } of objects) {
     try {
       await api.call(`${kind}.remove`, { ref: id }, { signal: outside.interrupt });
       say(`Removing ${kind} ${name}`);
@@ -264,32 +263,6 @@ function inEntries(steps: readonly Step[]): Step[][] {
     left -= bytes;
   }
   return entries;
-}
-
-/** Has the managers compare the secrets or configs that exist with the plan's; returns a reason for each that differs. */
-async function changedContent(
-  outside: Outside,
-  api: ApiConnection,
-  plan: StackPlan,
-  kinds: 'secrets' | 'configs',
-  existing: readonly (Secret | Config)[],
-): Promise<readonly string[]> {
-  const kind = kinds === 'secrets' ? 'secret' : 'config';
-  const call = { signal: outside.interrupt };
-  const reasons: string[] = [];
-  for (const { name, data } of plan[kinds]) {
-    if (!existing.some(({ spec }) => spec.name === name)) continue;
-    try {
-      await onLatest(async () => {
-        const { id, meta, spec } = await api.call(`${kind}.inspect`, { ref: name }, call);
-        await api.call(`${kind}.update`, { ref: id, version: meta.version, labels: spec.labels, data }, call);
-      });
-    } catch (error) {
-      if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') throw error;
-      reasons.push(contentChanged(plan, kinds, name, existing));
-    }
-  }
-  return reasons;
 }
 
 function refuseProblems(plan: StackPlan, problems: readonly string[]): void {

@@ -32,6 +32,8 @@ export interface DeclaredPayload extends NamedObject {
   readonly spec?: SecretSpec & ConfigSpec;
   /** `compose.yml:12: configs.app` */
   readonly place: string;
+  /** The file gives its name in the cluster, which others may rely on. */
+  readonly isNamed: boolean;
 }
 
 function readSection<T>(
@@ -196,7 +198,11 @@ export function readPayloads(
 ): Map<string, DeclaredPayload> {
   return readSection(root, section, (key, node, path, mark) => {
     checkKeys(node, path, payloadKeys, context.warnings);
-    const naming = { ...readNaming(key, node, path, context), place: `${mark.file}:${mark.line}: ${path}` };
+    const naming = {
+      ...readNaming(key, node, path, context),
+      place: `${mark.file}:${mark.line}: ${path}`,
+      isNamed: get(node, 'name') !== undefined,
+    };
     if (naming.external) {
       warnOfExternalKeys(node, path, context);
       return naming;

@@ -74,6 +74,8 @@ export interface StackPlan {
     readonly secrets: ReadonlyMap<string, string>;
     readonly configs: ReadonlyMap<string, string>;
   };
+  /** Names of the secrets and configs that get a new version when their content changes (file-versions.ts). */
+  readonly versioned: { readonly secrets: ReadonlySet<string>; readonly configs: ReadonlySet<string> };
   readonly warnings: readonly StackWarning[];
 }
 
@@ -152,6 +154,7 @@ function readStack(input: LoadStackInput, faults: Faults, warnings: Warnings): S
       configs: externalNames(configs),
     },
     declaredAt: { secrets: placesOf(secrets), configs: placesOf(configs) },
+    versioned: { secrets: unnamed(secrets), configs: unnamed(configs).difference(artifactConfigs(services)) },
     warnings,
   };
 }
@@ -168,6 +171,16 @@ function checkPayloads(
 
 function placesOf(payloads: ReadonlyMap<string, DeclaredPayload>): ReadonlyMap<string, string> {
   return new Map([...payloads.values()].map(({ name, place }) => [name, place]));
+}
+
+function unnamed(payloads: ReadonlyMap<string, DeclaredPayload>): ReadonlySet<string> {
+  return new Set([...payloads.values()].filter(({ isNamed }) => !isNamed).map(({ name }) => name));
+}
+
+/** These keep their names: a task finds its artifact under it. */
+function artifactConfigs(services: readonly ServiceSpec[]): ReadonlySet<string> {
+  const artifacts = services.flatMap(({ task }) => task.container.artifacts ?? []);
+  return new Set(artifacts.flatMap(({ source }) => /^config:(.*)$/.exec(source)?.[1] ?? []));
 }
 
 function ownPayloads(payloads: ReadonlyMap<string, DeclaredPayload>): (SecretSpec & ConfigSpec)[] {

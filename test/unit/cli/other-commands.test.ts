@@ -103,9 +103,9 @@ describe('stack deploy', () => {
   });
 
   for (const kind of ['secret', 'config'] as const) {
-    it(`refuses a ${kind} whose file changed: its readers keep what they were given`, async (t) => {
+    it(`refuses a ${kind} of a fixed name whose file changed: its readers keep what they were given`, async (t) => {
       const cli = new TestCli();
-      const file = `${FILE}    ${kind}s: [pw]\n${kind}s: {pw: {file: pw.txt}}\n`;
+      const file = `${FILE}    ${kind}s: [pw]\n${kind}s: {pw: {file: pw.txt, name: shop_pw}}\n`;
       const made = (): number | undefined => cli.api[`${kind}s`][0]?.meta.version;
       cli.cwd = folder(t, { 'a.yml': file, 'pw.txt': 'one' });
       const deploy = async (): Promise<{ exitCode: number; stderr: string }> =>
@@ -123,7 +123,7 @@ describe('stack deploy', () => {
         ),
       );
       assert.equal(made(), before);
-      writeFileSync(join(cli.cwd, 'a.yml'), file.replace('pw.txt', 'pw.txt, name: shop_pw_2'));
+      writeFileSync(join(cli.cwd, 'a.yml'), file.replace('shop_pw', 'shop_pw_2'));
       assert.equal((await deploy()).exitCode, 0);
     });
   }
