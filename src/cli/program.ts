@@ -16,6 +16,7 @@ import { registerServiceExplain, registerTask, registerWhatIf } from './commands
 import { registerAttach, registerExec, registerPortForward } from './commands/into-task.ts';
 import { registerNetwork } from './commands/network.ts';
 import { registerNode } from './commands/node.ts';
+import { registerPackage } from './commands/package.ts';
 import { registerQuickstart } from './commands/quickstart.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
 import { registerServiceCreate } from './commands/service-create.ts';
@@ -89,6 +90,7 @@ export function makeProgram(run: Run): SwarmdCommand {
   registerService(program, run);
   registerTask(program, run);
   registerStack(program, run);
+  registerPackage(program, run);
   registerNetwork(program, run);
   registerFileObjects(program, run, 'secret');
   registerFileObjects(program, run, 'config');
@@ -134,6 +136,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   whatif: helpGroups.cluster,
   dashboard: helpGroups.cluster,
   stack: helpGroups.work,
+  package: helpGroups.work,
   exec: helpGroups.running,
   attach: helpGroups.running,
   cp: helpGroups.running,

@@ -112,7 +112,11 @@ async function hintOfVariables(
   return `${file} has ${shown}; it is read with --env-file ${file}`;
 }
 
-async function readVariables(outside: Outside, file: string): Promise<Result<ReadonlyMap<string, string>>> {
+/** The variables of a file such as `.env`. */
+export async function readVariables(
+  outside: Outside,
+  file: string,
+): Promise<Result<ReadonlyMap<string, string>>> {
   const { parseVariables } = await import('../stack/variables-file.ts');
   const content = readFile(resolve(outside.cwd, file));
   return content.ok ? parseVariables(content.value, (name) => outside.env[name]) : content;
@@ -153,7 +157,8 @@ export function readGiven(outside: Outside, file: string): string {
   }
 }
 
-async function readSource(outside: Outside, file: string): Promise<string> {
+/** The text of a compose file; `-` is standard input. Throws COMPOSE. */
+export async function readSource(outside: Outside, file: string): Promise<string> {
   if (file === '-') return Buffer.from(await outside.readStdin()).toString('utf8');
   try {
     return readFileSync(resolve(outside.cwd, file), 'utf8');

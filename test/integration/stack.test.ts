@@ -54,6 +54,30 @@ describe('stacks', () => {
     await answersFromAll(port);
   });
 
+  test('examples/packages/notice.yml installs and upgrades; an upgrade that the managers refuse is no revision', async () => {
+    const own = await publishedPort();
+    const source = join(projectFolder, 'examples/packages/notice.yml');
+    await manager.run(
+      'package',
+      'install',
+      source,
+      '--set',
+      'MESSAGE=one',
+      '--set',
+      `PORT=${own}`,
+      '--set',
+      'REPLICAS=1',
+    );
+    await waitFor('the notice', async () => (await text(own)) === 'one\n');
+    const refused = await manager.cli(['package', 'upgrade', 'notice', '--set', `PORT=${port}`]);
+    assert.match(refused.stderr, /already in use by service hello_web/);
+    await manager.run('package', 'upgrade', 'notice', '--set', 'MESSAGE=two');
+    await waitFor('the new notice', async () => (await text(own)) === 'two\n');
+    assert.match(await manager.run('package', 'ls'), /notice +2 +notice +1.0.0/);
+    await manager.run('package', 'uninstall', 'notice');
+    assert.deepEqual(await manager.call('config.list', { stack: 'notice' }), []);
+  });
+
   test('deployed again without a change, nothing is touched; with a change, it rolls', async () => {
     const before = (await manager.waitForRunning('hello_web', 3)).map((task) => task.id);
     await manager.run('stack', 'deploy', '-c', file, '--detach=false', 'hello');

@@ -3,7 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { parseDurationMs } from '../../stack/quantities.ts';
 import type { StackPlan } from '../../stack/load-stack.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
-import type { Outside } from '../context.ts';
+import type { ApiConnection, Outside } from '../context.ts';
 import { deployStack, previewStack, type DeployOptions } from '../deploy.ts';
 import { unwrap } from '../flag-values.ts';
 import { withApi, withConnectionFlags } from '../host.ts';
@@ -16,7 +16,8 @@ import { reportOutcome, waitForServices } from '../wait.ts';
 /** Time in which a service that was not changed, and keeps failing, shows it. */
 const STEADY_MS = 5_000;
 
-interface DeployFlags extends StackFiles {
+/** What {@link withDeployFlags} gives a command. */
+export interface DeployFlags {
   readonly detach: boolean;
   readonly dryRun?: boolean;
   readonly prune?: boolean;
@@ -34,8 +35,17 @@ export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
     .argument('[stack]', "name of the stack (default: the file's `name`)")
     .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
     .list('--env-file <file>', ENV_FILE)
+    .flag(
+      '--prune',
+      'remove services that are no longer in the file, and unused versions of its secrets and configs',
+    );
+  withDeployFlags(command).run(run, (args, self) => deploy(run.outside, self, args[0] ?? null));
+}
+
+/** Adds the flags of every command that deploys a stack. */
+export function withDeployFlags(command: SwarmdCommand): SwarmdCommand {
+  command
     .flag('-d, --detach', 'do not wait (default; --detach=false waits for all services)', true)
-    .flag('--prune', 'remove services that are no longer in the file')
     .flag('--dry-run', 'show what would be created, updated and removed; nothing is changed')
     .flag('-q, --quiet', 'no progress')
     .flag('--strict', 'refuse keys that a cluster cannot honour; a rollback while waiting is a failure')
@@ -46,20 +56,34 @@ export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
       resolveModes,
     )
     .flag('--with-registry-auth', 'give the nodes your credentials for the registries of the images');
-  withConnectionFlags(command).run(run, (args, self) => deploy(run.outside, self, args[0] ?? null));
+  return withConnectionFlags(command);
 }
 
 async function deploy(outside: Outside, command: SwarmdCommand, name: string | null): Promise<number> {
-  const flags = command.opts<DeployFlags>();
+  const flags = command.opts<StackFiles>();
   if (flags.composeFile.length === 0) {
     const file = name !== null && /\.ya?ml$/.test(name) ? `: -c ${name}` : '';
     throw new UsageError(`give at least one compose file with -c${file}`, fullName(command), 1);
   }
+  const deployment = prepareDeployment(outside, command, await readStack(outside, name, flags));
+  return withApi(command, outside, deployment);
+}
+
+/**
+ * Checks flags and warnings. What it returns deploys the plan as the flags say and gives the exit code.
+ * @param deploys makes the change itself; a dry run does not call it.
+ */
+export function prepareDeployment(
+  outside: Outside,
+  command: SwarmdCommand,
+  plan: StackPlan,
+  deploys = deployStack,
+): (api: ApiConnection) => Promise<number> {
+  const flags = command.opts<DeployFlags>();
   const timeoutMs = unwrap('timeout', parseDurationMs(flags.timeout));
   const strict = flags.strict === true;
-  const plan = await readStack(outside, name, flags);
   reportWarnings(outside, plan, strict);
-  return withApi(command, outside, async (api) => {
+  return async (api) => {
     const quiet = flags.quiet === true;
     const withRegistryAuth = flags.withRegistryAuth === true;
     const authOf = (image: string): string | undefined =>
@@ -75,7 +99,7 @@ async function deploy(outside: Outside, command: SwarmdCommand, name: string | n
       await previewStack(outside, api, plan, options);
       return 0;
     }
-    const { changed, before } = await deployStack(outside, api, plan, options);
+    const { changed, before } = await deploys(outside, api, plan, options);
     if (flags.detach) return 0;
     const names = plan.services.map((service) => service.name);
     const results = await waitForServices(outside, api, names, (name) => {
@@ -89,7 +113,7 @@ async function deploy(outside: Outside, command: SwarmdCommand, name: string | n
       outcome.kind === 'interrupted' ? 0 : reportOutcome(outside, outcome, strict, ref),
     );
     return Math.max(0, ...codes);
-  });
+  };
 }
 
 /** Prints warnings, or refuses the stack for them. */

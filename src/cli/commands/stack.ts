@@ -116,7 +116,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
 }
 
 /** Removes services, then secrets, configs and networks of a stack; false when there was none, or something stays. */
-async function removeStack(
+export async function removeStack(
   outside: Outside,
   api: ApiConnection,
   stack: string,
