@@ -81,6 +81,7 @@ class Daemon implements RunningNode {
   readonly #metrics: MetricsListener | null;
   /** Entering and leaving, one after another. */
   #change: Promise<unknown> = Promise.resolve();
+  #starting: Promise<void> | null = null;
   #stopping: Promise<void> | null = null;
   #exitCode = 0;
 
@@ -116,7 +117,8 @@ class Daemon implements RunningNode {
   async start(mode: StartMode): Promise<void> {
     await this.#metrics?.start();
     try {
-      await this.#startWith(mode);
+      this.#starting = this.#startWith(mode);
+      await this.#starting;
     } catch (error) {
       await this.#metrics?.stop();
       throw error;
@@ -379,6 +381,8 @@ class Daemon implements RunningNode {
 
   async #stop(stopTasks: boolean): Promise<void> {
     const steps: [string, () => Promise<unknown> | undefined][] = [
+      // The log may fail while the listeners are being made, which would then keep the process for ever.
+      ['start', () => this.#starting?.catch(() => {})],
       ['api', () => this.#api?.stop()],
       ['http', () => this.#http?.close()],
       ['change of the cluster', () => this.#change],
