@@ -8,6 +8,7 @@
 const words: Readonly<Record<string, string>> = {
   ready: 'not available for new tasks',
   runtime: 'is not available on',
+  pods: 'too old for init containers',
   engine: 'engine older than',
   resources: 'insufficient resources',
   plugins: 'missing plugin',

@@ -45,6 +45,8 @@ interface Draft {
   readonly status: TaskStatus;
   readonly actions: Action[];
   readonly arrivals: Map<string, Set<string>>;
+  /** Volumes of slots that this plan gives their node. */
+  readonly volumes: Set<string>;
   /** Tasks that found no node, to be explained once all others are placed, so that the reason holds. */
   readonly unplaced: Unplaced[];
   assigned: number;
@@ -74,6 +76,7 @@ export function planScheduling(
     status: { state: 'assigned', at: context.nowMs, message: ASSIGNED_MESSAGE, error: '' },
     actions: [],
     arrivals: new Map(),
+    volumes: new Set(),
     unplaced: [],
     assigned: 0,
     wakeAt: null,
@@ -159,6 +162,8 @@ function placeGroup(draft: Draft, key: string, tasks: readonly Task[]): void {
   const pipeline = preparePipeline(tasks[0] as Task, draft.usage);
   const ranking = rank(draft, versionKey(tasks[0] as Task), tasks, pipeline);
   for (const [index, task] of tasks.entries()) {
+    // The filters see where such a volume is in the next turn.
+    if (draft.volumes.size > 0 && slotVolumes(task).some((name) => draft.volumes.has(name))) return;
     const info = ranking.best();
     if (info === null) {
       draft.unplaced.push({ key, tasks: tasks.slice(index), pipeline, node: null });
@@ -206,7 +211,8 @@ function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline): b
   const patch = claim === null ? place : { ...place, ...claim };
   draft.actions.push({ kind: 'patch-task', id: task.id, expect: task.meta.version, patch });
   for (const name of slotVolumes(task)) {
-    if (draft.usage.volumeNode(name) !== undefined) continue;
+    if (draft.usage.volumeNode(name) !== undefined || draft.volumes.has(name)) continue;
+    draft.volumes.add(name);
     const object = { id: name as VolumeId, meta: NEW_META, nodeId: info.node.id };
     draft.actions.push({ kind: 'create', table: 'volume', object });
   }

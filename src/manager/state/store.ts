@@ -142,6 +142,9 @@ export class Store implements StateView {
       return refusal;
     };
     const conclude: Step = (actions) => {
+      // A volume stays right behind the placement that it follows from, should the plan be cut short.
+      if (actions.some((action) => action.kind === 'create' && action.table === 'volume'))
+        return apply(actions);
       const refusal = apply(actions.filter((action) => action.kind !== 'patch-task'));
       if (refusal === null) patches = actions.filter((action) => action.kind === 'patch-task');
       return refusal;
@@ -255,14 +258,14 @@ export class Store implements StateView {
       case 'delete': {
         const row = tables.of(action.table).get(action.id);
         if (row === undefined) return null;
-        const stale = versionRefusal(row, row.object.meta, action.expect);
+        const stale = action.expect === null ? null : versionRefusal(row, row.object.meta, action.expect);
         if (stale === null) tables.replace(row, null);
         return stale;
       }
       case 'patch-task': {
         const row = tables.of('task').get(action.id);
         if (row === undefined) return null;
-        const stale = versionRefusal(row, row.object.meta, action.expect);
+        const stale = action.expect === null ? null : versionRefusal(row, row.object.meta, action.expect);
         if (stale === null)
           tables.replace(row, patchedTask(row.object, action.patch, stamp(row.object.meta.createdAt)));
         return stale;
@@ -310,11 +313,6 @@ function stamps(version: number, updatedAt: number): Stamp {
   };
 }
 
-/** `expected` null: any version will do. */
-function versionRefusal(
-  { table, id }: Row,
-  { version: actual }: Meta,
-  expected: number | null,
-): Refusal | null {
-  return expected === null || actual === expected ? null : { kind: 'version', table, id, expected, actual };
+function versionRefusal({ table, id }: Row, { version: actual }: Meta, expected: number): Refusal | null {
+  return actual === expected ? null : { kind: 'version', table, id, expected, actual };
 }
