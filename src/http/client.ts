@@ -30,7 +30,7 @@ const { request: secureRequest, Agent: SecureAgent } = process.getBuiltinModule(
 /** With an agent connections are kept; without, each request has its own. */
 type Door = Target & Partial<ClientCertificates> & { readonly agent?: Agent };
 
-/** Time for which an unused connection is kept, milliseconds: well below the five seconds after which the daemon closes it. */
+/** Time for which an unused connection is kept, milliseconds: far below that after which the daemon closes it. */
 const KEPT_MS = 1_000;
 /** Largest answer taken, bytes. */
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
@@ -49,6 +49,7 @@ export function connectApi(host: string, certificates?: ClientCertificates): Api
     timeout: KEPT_MS,
   });
   const kept = { ...target, agent };
+  let answeredMs = 0;
   const stop = new AbortController();
   return {
     async call<M extends ApiMethod>(
@@ -57,8 +58,12 @@ export function connectApi(host: string, certificates?: ClientCertificates): Api
       { signal }: { readonly signal: AbortSignal },
     ): Promise<ApiResult<M>> {
       const either = AbortSignal.any([signal, stop.signal]);
+      // No timer ends them while this process is blocked, as by a prompt of a credential helper.
+      if (performance.now() - answeredMs > KEPT_MS)
+        for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
       const answer = await post(kept, host, method, params, either);
       const value = await readJson(answer, host, either);
+      answeredMs = performance.now();
       if (answer.statusCode !== 200) throw errorOf(value, answer.statusCode ?? 0);
       return value as ApiResult<M>;
     },

@@ -31,6 +31,8 @@ import { REQUEST_BYTES_MAX } from './wire.ts';
 
 /** Some clients repeat the body in the query of their requests. */
 const HEADER_BYTES_MAX = 1024 * 1024;
+/** Time after which an unused connection is closed: longer than a stall of the daemon, in which a request may wait on it. */
+const UNUSED_MS = 120_000;
 
 /** Where and as whom to listen on TCP. PEM texts; `privateKeyPem` is a secret. */
 export interface TlsOptions {
@@ -85,6 +87,7 @@ export class HttpServer {
       serverFactory: (handler) => {
         const common: ServerOptions = {
           maxHeaderSize: HEADER_BYTES_MAX,
+          keepAliveTimeout: UNUSED_MS,
           // Only channels to tasks and the engine have protocols to change to: elsewhere the wish is ignored.
           shouldUpgradeCallback: (request) =>
             isChannelRequest(request) ||

@@ -222,6 +222,28 @@ describe('HTTP API: the client and its host', () => {
     assert.throws(() => connectApi('http://x'), { code: 'INVALID_ARGUMENT' });
   });
 
+  it('uses a connection again, but not after this process was blocked', async (t) => {
+    let connections = 0;
+    const fake = createServer((socket) => {
+      connections++;
+      socket
+        .on('data', () => socket.write('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}'))
+        .on('error', () => {});
+    });
+    await new Promise<void>((resolve) => void fake.listen(socketPath, resolve));
+    let nowMs = 0;
+    t.mock.method(performance, 'now', () => nowMs);
+    const client = connectApi(socketPath);
+    const counts: number[] = [];
+    for (nowMs of [0, 1, 200_000]) {
+      await client.call('info', {}, { signal: t.signal });
+      counts.push(connections);
+    }
+    client.close();
+    await new Promise((resolve) => fake.close(resolve));
+    assert.deepEqual(counts, [1, 1, 2]);
+  });
+
   it('does not fail on what is not a daemon, nor when it breaks off', async () => {
     const answers = [
       'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 5\r\n\r\n<htm>',
