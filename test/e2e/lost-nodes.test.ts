@@ -78,9 +78,9 @@ async function mend(host: Host): Promise<void> {
 test('a watch that is lost alone marks nobody down, and is replaced', async () => {
   const [, two] = bed.hosts as [Host, Host];
   await atRest();
-  // Only watches are kept alive by the kernel.
-  const sockets = await two.run(['ss', '-tno', 'state', 'established', 'dport', '=', ':2377']);
-  const port = /:(\d+) +\S+ +timer:\(keepalive/.exec(sockets)?.[1];
+  // On a watch hardly anything is sent.
+  const sockets = await two.run(['ss', '-tniO', 'state', 'established', 'dport', '=', ':2377']);
+  const port = /:(\d+) +\S+:2377 .* bytes_sent:\d\d /.exec(sockets)?.[1];
   assert.ok(port !== undefined, sockets);
   const cutMs = Date.now();
   await cut(two, [`tcp dport ${port}`, `tcp sport ${port}`]);

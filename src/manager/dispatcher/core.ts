@@ -189,12 +189,13 @@ export class DispatcherCore {
     return { nextMs, restMs, wantsWatch, mayBeShort };
   }
 
-  /** The node was heard of over its watch. */
-  heard(nodeId: NodeId, nowMs: number): void {
+  /** The node was heard of over its watch. Returns the periods that its heartbeats are to be apart; 0 without a session. */
+  heard(nodeId: NodeId, nowMs: number): number {
     const session = this.#sessions.get(nodeId);
-    if (session === undefined) return;
+    if (session === undefined) return 0;
     session.contact = { heardMs: nowMs, restMs: session.contact.restMs };
     session.excusedMs = 0;
+    return this.#periodsOf(session);
   }
 
   #periodsOf({ nodeId, isManager }: Session): number {

@@ -23,6 +23,7 @@ import type { Action, Change, Proposer } from '../state/actions.ts';
 import { proposeAll } from '../api/propose-all.ts';
 import type { Store } from '../state/store.ts';
 import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './answers.ts';
+import { nextBeat } from './core-beats.ts';
 import { DispatcherCore } from './core.ts';
 import { LateTimer } from './late-timer.ts';
 import { managerPeers, sharingParts } from './items.ts';
@@ -266,6 +267,7 @@ export class DispatcherServer {
       return { heartbeatMs, nextMs, shortBeats };
     }
     context.connection.allowSilence(restMs);
+    if (mayBeShort) return { heartbeatMs, nextMs: nextBeat(clock.monotonicMs(), nextMs) };
     if (!wantsWatch || session === undefined) return { heartbeatMs, nextMs };
     session.watchToken = randomBase36(random, 25);
     return { heartbeatMs, nextMs, watch: `${nodeId}.${session.watchToken}` };

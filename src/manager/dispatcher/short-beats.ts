@@ -29,14 +29,15 @@ const FIRST_BEATS = 8;
 
 export class ShortBeats {
   readonly #clock: Clock;
-  readonly #onBeat: (nodeId: NodeId, nowMs: number) => void;
+  readonly #onBeat: (nodeId: NodeId, nowMs: number) => number;
   readonly #expected = new Map<NodeId, Expected>();
   readonly #byRound = new Map<number, Set<Expected>>();
   /** The next round. Its time is this many periods of the monotonic clock. */
   #round = 0;
   #timer: Timer | null = null;
 
-  constructor(clock: Clock, onBeat: (nodeId: NodeId, nowMs: number) => void) {
+  /** `onBeat` returns the periods that the node's heartbeats are to be apart by now. */
+  constructor(clock: Clock, onBeat: (nodeId: NodeId, nowMs: number) => number) {
     this.#clock = clock;
     this.#onBeat = onBeat;
   }
@@ -90,9 +91,12 @@ export class ShortBeats {
     const nowMs = this.#clock.monotonicMs();
     for (const expected of this.#byRound.get(this.#round) ?? []) {
       if (expected.answer()) {
+        // A new leader would not wait for one that is much slower than its role and the cluster's size call for.
+        const isTooSlow = this.#onBeat(expected.nodeId, nowMs) < expected.periods - 1;
+        if (isTooSlow) this.#expected.delete(expected.nodeId);
+        // It may have been late on its way only, and keep to its pace.
+        else this.#putOff(expected, Math.max(1, expected.periods - Math.min(1, expected.misses)));
         expected.misses = 0;
-        this.#putOff(expected, expected.periods);
-        this.#onBeat(expected.nodeId, nowMs);
       } else if (expected.misses++ < LATE_PERIODS_MAX) this.#putOff(expected, 1);
       else this.#expected.delete(expected.nodeId);
     }

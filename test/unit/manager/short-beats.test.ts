@@ -14,14 +14,17 @@ describe('heartbeats over watches', () => {
     const clock = new ManualClock();
     const heard: number[] = [];
     const looks: number[] = [];
-    const node = { silent: false, nextMs: 8_000 };
+    const node = { silent: false, nextMs: 8_000, periods: 8 };
     const answer = (): boolean => {
       looks.push(clock.monotonicMs());
       if (node.silent || clock.monotonicMs() < node.nextMs) return false;
       node.nextMs += 8_000;
       return true;
     };
-    const beats = new ShortBeats(clock, (_, nowMs) => heard.push(nowMs));
+    const beats = new ShortBeats(clock, (_, nowMs) => {
+      heard.push(nowMs);
+      return node.periods;
+    });
     const pass = (ms: number): void => {
       for (let left = ms; left > 0; left -= 100) clock.advance(100);
     };
@@ -49,11 +52,20 @@ describe('heartbeats over watches', () => {
   });
 
   it('follow a node whose questions slip into a later round', () => {
-    const { heard, looks, node, pass } = setUp();
+    const { heard, node, pass } = setUp();
     node.nextMs = 8_010;
     pass(26_000);
     assert.deepEqual(heard, [9_000, 17_000, 25_000]);
-    assert.deepEqual(looks, [8_000, ...heard]);
+    node.nextMs = 32_000;
+    pass(7_000);
+    assert.equal(heard.at(-1), 32_000, 'and back');
+  });
+
+  it('end for a node that is to be heard of much more often, as after its promotion', () => {
+    const { heard, node, pass } = setUp();
+    node.periods = 1;
+    pass(30_000);
+    assert.deepEqual(heard, [8_000]);
   });
 
   it('are counted from the last whole heartbeat, on the watch that the node has then', () => {
