@@ -1,5 +1,5 @@
 /** PURE: the containers of a task together: its main one, and those that make it a pod (ADR 22). */
-import type { ContainerSpec, PodContainer, TaskSpec } from './spec.ts';
+import type { ContainerSpec, Mount, PodContainer, TaskSpec } from './spec.ts';
 
 /** Init containers and sidecars of one task at most. */
 export const POD_CONTAINERS_MAX = 16;
@@ -33,6 +33,18 @@ export function mapContainers(
     if (members !== undefined) changed[list] = members;
   }
   return changed;
+}
+
+/** The path of a mount that names nothing else, as engines tell it; null for any other mount. */
+export function barePath({ type, source = '', target }: Mount): string | null {
+  return type === 'volume' && source === '' ? withoutSlash(target) : null;
+}
+
+const withoutSlash = (path: string): string => path.replace(/\/$/, '');
+
+/** The mount of the main container that a bare path of another container stands for. */
+export function sharedMount(own: Mount, main: ContainerSpec): Mount | undefined {
+  return main.mounts.find(({ target }) => withoutSlash(target) === barePath(own));
 }
 
 /** Longest time from the first stop signal until all of the task is killed, milliseconds: the others stop after the main one. */

@@ -9,7 +9,7 @@ import type { Problems } from './field-reader.ts';
 import { imageReferenceProblem } from './image-reference.ts';
 import { parseIpAddress } from './ip-address.ts';
 import { checkDnsName, checkLabels } from './names.ts';
-import { isPod, POD_CONTAINERS_MAX, podLists } from './pod.ts';
+import { isPod, POD_CONTAINERS_MAX, podLists, sharedMount } from './pod.ts';
 import type {
   ContainerSpec,
   FileReference,
@@ -75,6 +75,10 @@ function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
         problems.push(
           `${at}.container.${field}: this belongs to the whole task; set it on the main container`,
         );
+      for (const { target } of container.mounts.filter(
+        (own) => sharedMount(own, spec.container)?.type === 'tmpfs',
+      ))
+        problems.push(`${at}.container.mounts: the tmpfs at ${target} cannot be shared; make it a volume`);
       if (list === 'initContainers' && container.healthCheck !== undefined)
         problems.push(
           `${at}.container.healthCheck: an init container is judged by its exit code; leave it out`,

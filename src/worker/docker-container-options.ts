@@ -7,6 +7,7 @@
 import type Dockerode from 'dockerode';
 import { hasShortForm } from '../model/engine-needs.ts';
 import { STACK_LABEL, type Task } from '../model/objects.ts';
+import { barePath } from '../model/pod.ts';
 import type { HealthCheck, Mount, ResourceRequirements } from '../model/spec.ts';
 import { taskName } from '../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './docker-files.ts';
@@ -174,9 +175,7 @@ function hostConfig(
 }
 
 function shared(mount: Mount, { sharedVolumes }: TaskSetup): Mount {
-  const isAnonymous = mount.type === 'volume' && (mount.source ?? '') === '';
-  // Engines tell paths without a slash at the end.
-  const source = isAnonymous ? sharedVolumes?.get(mount.target.replace(/\/+$/, '')) : undefined;
+  const source = sharedVolumes?.get(barePath(mount) ?? '');
   return source === undefined ? mount : { ...mount, source };
 }
 

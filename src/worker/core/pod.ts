@@ -7,8 +7,8 @@
 import { hash } from 'node:crypto';
 import { ID_LENGTH, type TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
-import { isPod } from '../../model/pod.ts';
-import type { PodContainer } from '../../model/spec.ts';
+import { isPod, sharedMount } from '../../model/pod.ts';
+import type { ContainerSpec, PodContainer } from '../../model/spec.ts';
 import type { RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 
@@ -70,11 +70,20 @@ export function splitPod(task: Task): readonly { readonly task: Task; readonly p
       ...task,
       id: memberId(shape, name),
       endpointPorts: [],
-      spec: { ...spec, container, resources: { limits } },
+      spec: { ...spec, container: withSharedMounts(container, spec.container), resources: { limits } },
     },
     pod: { shape, name },
   }));
   return [{ task: { ...task, spec }, pod: { shape, name: '' } }, ...others];
+}
+
+/** Anonymous volumes stay as they are: only the engine knows their names. */
+function withSharedMounts(container: ContainerSpec, main: ContainerSpec): ContainerSpec {
+  const mounts = container.mounts.map((own) => {
+    const shared = sharedMount(own, main);
+    return shared?.source ? { ...shared, readOnly: shared.readOnly || own.readOnly } : own;
+  });
+  return { ...container, mounts };
 }
 
 /** The containers of a pod that exist, by name. */
@@ -111,14 +120,27 @@ export function podState(shape: PodShape, states: MemberStates): RuntimeTaskStat
   if (main.phase === 'running') return withSidecars(shape, states, main);
   const [running] = [...states].find(([, { phase }]) => phase === 'running') ?? [];
   if (main.phase === 'exited')
-    return running === undefined ? main : { ...main, phase: 'running', needs: 'stop' };
+    return running === undefined ? ended(shape, states, main) : { ...main, phase: 'running', needs: 'stop' };
   if (running !== undefined) return { ...main, phase: 'running', waitsFor: memberTitle(shape, running) };
   for (const name of shape.init) {
     const state = states.get(name);
-    if (state?.phase !== 'exited' || hasSucceeded(state)) continue;
-    return { ...state, taskId: shape.taskId, error: `${memberTitle(shape, name)} failed${causeOf(state)}` };
+    if (state?.phase === 'exited' && !hasSucceeded(state)) return failedBy(shape, name, state);
   }
   return memberNames(shape).every((name) => states.has(name)) ? main : { ...main, needs: 'create' };
+}
+
+/** A main container that ends well after a sidecar failed was stopped for that, perhaps by the worker before this one. */
+function ended(shape: PodShape, states: MemberStates, main: RuntimeTaskState): RuntimeTaskState {
+  for (const name of hasSucceeded(main) ? shape.sidecars : []) {
+    const state = states.get(name);
+    if (state?.finishedAtMs === undefined || hasSucceeded(state)) continue;
+    if (state.finishedAtMs < (main.finishedAtMs ?? 0)) return failedBy(shape, name, state);
+  }
+  return main;
+}
+
+function failedBy(shape: PodShape, name: string, state: RuntimeTaskState): RuntimeTaskState {
+  return { ...state, taskId: shape.taskId, error: `${memberTitle(shape, name)} failed${causeOf(state)}` };
 }
 
 /** Init containers do not count any more: ended containers may have been pruned. */

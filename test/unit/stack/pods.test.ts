@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
 import { podContainers, stopTimeMs } from '../../../src/model/pod.ts';
 import type { TaskSpec } from '../../../src/model/spec.ts';
+import { splitPod } from '../../../src/worker/core/pod.ts';
 import {
   applyAll,
   makeNode,
@@ -44,10 +45,17 @@ test('a later file changes a sidecar as it would a service', () => {
   assert.deepEqual([image, args, mounts.map(({ source }) => source)], ['c', ['b'], ['/new']]);
 });
 
+test('a bare path is what the main container has there, and no more', () => {
+  const spec = taskOf(file('volumes: ["/srv:/a:ro"]', 'x-sidecars: {log: {image: c, volumes: [/a/]}}'));
+  const [, sidecar] = splitPod(makeTask('t', { spec }));
+  assert.deepEqual(sidecar?.task.spec.container.mounts, spec.container.mounts);
+});
+
 test('a mistake is told with its line and its container', () => {
   const many = Array.from({ length: 17 }, (_, i) => `c${i}: {image: a}`).join(', ');
   const cases: [string[], RegExp][] = [
     [['x-sidecars: {log: {}}'], /:4: services.web.x-sidecars.log has no `image`/],
+    [['tmpfs: /t', 'x-sidecars: {a: {image: a, volumes: [/t]}}'], /tmpfs at \/t cannot be shared/],
     [['x-sidecars: [{image: a}]'], /x-sidecars must be a mapping/],
     [
       ['x-sidecars: {log: {image: a, ports: [80]}}'],

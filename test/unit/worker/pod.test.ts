@@ -85,3 +85,13 @@ test('a label makes a container part of no pod but its own', () => {
   for (const forged of [label, '', 'null', '{"init":7}'])
     assert.equal(parseShape(forged, 't2' as TaskId), null);
 });
+
+test('a pod that has ended did so well unless a sidecar failed first', () => {
+  const errors = [1, 3].map((sidecarMs) => {
+    const states = new Map(statesOf('done', 'done', 'done', 'failed'));
+    for (const [name, state] of states)
+      states.set(name, { ...state, finishedAtMs: name === 'proxy' ? sidecarMs : 2 });
+    return podState(shape, states)?.error;
+  });
+  assert.deepEqual(errors, ['sidecar proxy failed', '']);
+});
