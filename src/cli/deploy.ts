@@ -151,6 +151,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'FAILED_PRECONDITION',
   'ALREADY_EXISTS',
   'NOT_FOUND',
+  'RESOURCE_EXHAUSTED',
 ]);
 
 /** Whether a deployment failed in a way that is certain to have changed no service. */

@@ -12,6 +12,8 @@ import { listConfigs } from './lookup.ts';
 
 /** Revisions that are kept of one installation; the oldest goes first. */
 export const REVISIONS_MAX = 10;
+/** Characters of the name of an installation at most: those of its revisions and secrets are longer. */
+export const STACK_NAME_MAX = 40;
 
 const LABELS = {
   name: 'swarmd.package',

@@ -112,11 +112,7 @@ async function hintOfVariables(
   return `${file} has ${shown}; it is read with --env-file ${file}`;
 }
 
-/** The variables of a file such as `.env`. */
-export async function readVariables(
-  outside: Outside,
-  file: string,
-): Promise<Result<ReadonlyMap<string, string>>> {
+async function readVariables(outside: Outside, file: string): Promise<Result<ReadonlyMap<string, string>>> {
   const { parseVariables } = await import('../stack/variables-file.ts');
   const content = readFile(resolve(outside.cwd, file));
   return content.ok ? parseVariables(content.value, (name) => outside.env[name]) : content;

@@ -50,8 +50,10 @@ export function withFileName(plan: StackPlan, kind: FileKind, from: string, to: 
   if (from === to) return plan;
   const renamed = (container: ContainerSpec): ContainerSpec =>
     mapFiles(container, (its, name) => ({ id: '', name: its === kind && name === from ? to : name }));
+  const versioned = new Set([...plan.versioned[`${kind}s`]].map((name) => (name === from ? to : name)));
   return {
     ...plan,
+    versioned: { ...plan.versioned, [`${kind}s`]: versioned },
     [`${kind}s`]: plan[`${kind}s`].map((spec) => (spec.name === from ? { ...spec, name: to } : spec)),
     services: plan.services.map((spec) => ({ ...spec, task: mapContainers(spec.task, renamed) })),
   };

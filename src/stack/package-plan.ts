@@ -61,7 +61,10 @@ export function planPackage(
   const problems: string[] = [];
   for (const [name, option] of from.options) {
     if (option.type !== 'secret') continue;
-    const secret = secretOf(from, plan, name);
+    const declared = secretOf(from, plan, name);
+    // Called after its option, it is found again by a version of the package that declares it under another key.
+    const secret = plan.versioned.secrets.has(declared) ? `${stack}.${name}` : declared;
+    plan = withFileName(plan, 'secret', declared, secret);
     const kept = values.has(name) ? undefined : versionInUse(plan, secret, existing);
     const value =
       values.get(name) ?? (option.generate === true ? randomBase36(random, GENERATED_LENGTH) : undefined);

@@ -164,6 +164,18 @@ export function checkValues(from: Package, values: OptionValues): void {
   refuseValues(from, problems);
 }
 
+/** An option that becomes a secret, or ends being one, must be given anew: its value is known to all, or cannot be read. */
+export function checkSecrecy(before: Package, after: Package, given: OptionValues): void {
+  const problems = [...after.options].flatMap(([name, { type }]) => {
+    const was = before.options.get(name)?.type ?? type;
+    if (given.has(name) || (was === 'secret') === (type === 'secret')) return [];
+    return [
+      `${name} is a secret in only one of the two versions; upgrade to this one with --set ${name}=VALUE`,
+    ];
+  });
+  refuseValues(after, problems);
+}
+
 /** Says how to give an option that has no value. */
 export function missing(name: string, option: PackageOption): string {
   return `${name} must be given (${option.description || rangeOf(option)}): --set ${name}=VALUE`;

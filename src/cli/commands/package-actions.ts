@@ -3,12 +3,14 @@ import { SwarmdError } from '../../base/errors.ts';
 import { systemRandom } from '../../base/random.ts';
 import { sameData } from '../../base/same-data.ts';
 import { didYouMean } from '../../stack/compose-error.ts';
+import { parseEnvFile } from '../../stack/env-file.ts';
 import { notesOf, planPackage } from '../../stack/package-plan.ts';
-import { type OptionValues, type Package, rangeOf, refuseValues } from '../../stack/package.ts';
+import { checkSecrecy, type OptionValues, type Package, rangeOf, refuseValues } from '../../stack/package.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { deployStack, isRefusal } from '../deploy.ts';
 import { withApi } from '../host.ts';
+import { listConfigs } from '../lookup.ts';
 import {
   durationWords,
   formatTable,
@@ -25,10 +27,11 @@ import {
   type Release,
   type Revision,
   REVISIONS_MAX,
+  STACK_NAME_MAX,
   writeRevision,
 } from '../package-revisions.ts';
 import { fetchPackage } from '../package-source.ts';
-import { readVariables } from '../stack-files.ts';
+import { readGiven } from '../stack-files.ts';
 import { type DeployFlags, prepareDeployment } from './stack-deploy.ts';
 import { removeStack } from './stack.ts';
 
@@ -66,6 +69,11 @@ export const install: Action = async (outside, command, [source = '', name]) => 
   const from = await fetchPackage(outside, source, command.opts<PackageFlags>().sha256);
   const values = await givenValues(outside, command);
   const stack = name ?? from.name;
+  if (stack.length > STACK_NAME_MAX)
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `the name ${stack} is too long; use ${STACK_NAME_MAX} characters or fewer`,
+    );
   return await withApi(command, outside, async (api) => {
     const signal = outside.interrupt;
     if ((await listRevisions(api, stack, signal)).length > 0)
@@ -73,7 +81,12 @@ export const install: Action = async (outside, command, [source = '', name]) => 
         'ALREADY_EXISTS',
         `${stack} is installed; give this one another name, or change it: swarmd package upgrade ${stack}`,
       );
-    if ((await api.call('service.list', { stack }, { signal })).length > 0)
+    const objects = await Promise.all([
+      api.call('service.list', { stack }, { signal }),
+      api.call('secret.list', { stack }, { signal }),
+      listConfigs(api, stack, signal),
+    ]);
+    if (objects.some(({ length }) => length > 0))
       throw new SwarmdError(
         'ALREADY_EXISTS',
         `a stack ${stack} exists; write another name after the package`,
@@ -93,10 +106,9 @@ export const upgrade: Action = (outside, command, [stack = '', source]) =>
         'FAILED_PRECONDITION',
         `${stack} is the package ${current.from.name}, not ${from.name}; install that one beside it`,
       );
-    const values = new Map([
-      ...keptValues(outside, current, from, unset),
-      ...(await givenValues(outside, command)),
-    ]);
+    const given = await givenValues(outside, command);
+    checkSecrecy(current.from, from, given);
+    const values = new Map([...keptValues(outside, current, from, unset), ...given]);
     return await deploy(outside, command, api, found, { from, values });
   });
 
@@ -113,7 +125,9 @@ export const rollback: Action = (outside, command, [stack = '', number]) =>
         `${stack} has no revision ${number ?? 'to go back to'}; it has ${known}`,
       );
     }
-    return await deploy(outside, command, api, found, await readRevision(api, wanted, outside.interrupt));
+    const release = await readRevision(api, wanted, outside.interrupt);
+    checkSecrecy(found.current.from, release.from, new Map());
+    return await deploy(outside, command, api, found, release);
   });
 
 const COLUMNS = [
@@ -192,9 +206,10 @@ async function givenValues(outside: Outside, command: SwarmdCommand): Promise<Op
   const { options, set } = command.opts<PackageFlags>();
   const values = new Map<string, string>();
   for (const file of options) {
-    const read = await readVariables(outside, file);
+    // Taken as written: a `$` or a quote may be part of a password.
+    const read = parseEnvFile(Buffer.from(readGiven(outside, file)), (name) => outside.env[name]);
     if (!read.ok) throw new UsageError(`--options ${file}: ${read.reason}`, fullName(command));
-    for (const entry of read.value) values.set(...entry);
+    for (const [name, value] of read.value) values.set(name, value);
   }
   for (const entry of set) {
     const [, name = '', value = outside.env[name]] = /^([^=]*)(?:=(.*))?$/s.exec(entry) ?? [];
@@ -262,7 +277,10 @@ async function asRevision<T>(
   signal: AbortSignal,
   work: () => Promise<T>,
 ): Promise<T> {
-  if (current?.from.text === release.from.text && sameData(publicValues(current), publicValues(release)))
+  if (
+    current?.from.text === release.from.text &&
+    sameData(publicValues(current), Object.fromEntries(release.values))
+  )
     return await work();
   const remove = (ref: string): Promise<null> => api.call('config.remove', { ref }, { signal });
   const id = await writeRevision(api, stack, (revisions.at(-1)?.number ?? 0) + 1, release, signal);

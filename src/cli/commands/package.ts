@@ -26,7 +26,7 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
   const withOptions = (command: SwarmdCommand): SwarmdCommand =>
     command
       .list('--set <NAME=VALUE>', 'give an option; NAME alone takes the value from your environment')
-      .list('--options <file>', 'file of NAME=VALUE lines; --set wins')
+      .list('--options <file>', 'file of NAME=VALUE lines, taken as written; --set wins')
       .value(...SHA256);
 
   does(

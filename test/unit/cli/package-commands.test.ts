@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { TestCli } from '../../support/cli.ts';
 
@@ -78,6 +81,21 @@ test('an upgrade keeps what was given and takes new defaults; a rollback goes ba
   assert.equal(objects(), 0);
 });
 
+test('a password is taken as written, and outlasts another key in the file but not another type', async () => {
+  const { cli, does, refuses, running } = setUp();
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'swarmd-options-'));
+  cli.cwd = folder.path;
+  await writeFile(join(folder.path, 'options'), '\uFEFFUSER=ann\r\nPASSWORD=a$b #c\r\n');
+  await does('install - --options options');
+  cli.stdin = PACKAGE.replaceAll('password', 'key');
+  await does('upgrade db -');
+  assert.equal(running().password, 'a$b #c');
+  await does('upgrade db --set PASSWORD=other');
+  assert.equal(await does('ls --format {{.Revision}}'), '3\n');
+  cli.stdin = PACKAGE.replace('type: secret, generate: true', 'default: changeme');
+  assert.match(await refuses('upgrade db -'), /PASSWORD is a secret in only one of the two versions/);
+});
+
 test('ten revisions are kept, and what changes nothing is none', async () => {
   const { does, refuses } = setUp();
   await does('install - --set USER=ann');
@@ -104,6 +122,9 @@ test('wrong options are told together, and names that are taken or unknown', asy
   assert.match(await refuses('uninstall plain'), /no package is installed as "plain"/);
   cli.stdin = PACKAGE;
   assert.match(await refuses('install - plain --set USER=a'), /a stack plain exists/);
+  await cli.run('secret', 'create', '--label', 'com.docker.stack.namespace=left', 'left_key', '-');
+  assert.match(await refuses('install - left --set USER=a'), /a stack left exists/);
+  assert.match(await refuses(`install - ${'x'.repeat(41)}`), /40 characters or fewer/);
 });
 
 test('a package that is wrong, or reaches for what is not its own, leaves nothing', async () => {
