@@ -120,16 +120,24 @@ async function assigned(leader: Daemon, shape: string, way: keyof typeof ways): 
   const before = processorSeconds(leader.pid);
   const startedMs = Date.now();
   await ways[way](leader, specs);
-  let processor = 0;
-  for (const limitMs = startedMs + STEP_MS_MAX; ; ) {
+  // The log is asked, not the leader: a list of all tasks would hold it up for seconds.
+  const plans = (): RegExpExecArray[] =>
+    [...leader.log().matchAll(/^(\S+) DEBUG plan applied actions=(\d+)/gm)].filter(
+      ([, at = '']) => Date.parse(at) >= startedMs,
+    );
+  do {
+    if (Date.now() > startedMs + STEP_MS_MAX) throw new Error(`not all tasks of ${shape} are planned`);
     await new Promise((resolve) => setTimeout(resolve, 2_000));
-    processor = processorSeconds(leader.pid) - before;
-    const tasks = await leader.call('task.list', { service: null, node: null, stack: null });
-    if (tasks.every(({ status }) => status.state === 'assigned')) break;
-    if (Date.now() > limitMs) throw new Error(`not all tasks of ${shape} are assigned`);
-  }
-  const plans = [...leader.log().matchAll(/^(\S+) DEBUG plan applied actions=(\d+)/gm)];
-  return [(Date.parse(plans.at(-1)?.[1] ?? '') - startedMs) / 1_000, processor];
+  } while (plans().reduce((sum, [, , actions]) => sum + Number(actions), 0) < services * replicas);
+  const processor = processorSeconds(leader.pid) - before;
+  const tasks = await leader.call('task.list', {
+    service: specs.at(-1)?.name ?? '',
+    node: null,
+    stack: null,
+  });
+  if (tasks.filter(({ status }) => status.state === 'assigned').length !== replicas)
+    throw new Error(`not all tasks of ${shape} are assigned`);
+  return [(Date.parse(plans().at(-1)?.[1] ?? '') - startedMs) / 1_000, processor];
 }
 
 async function measureAssigned(leader: Daemon, shape: string, way: keyof typeof ways): Promise<void> {

@@ -140,7 +140,8 @@ const whole = (value: number): string => Math.round(value).toLocaleString('en');
 
 printHeading('scheduler: from commit to the last task assigned');
 // A leader's code is compiled long before a large service comes.
-for (let round = 0; round < 5; round++) for (const shape of shapes.slice(0, 2)) run(shape);
+const small = shapes.filter(({ nodes }) => nodes === 1_000);
+for (let round = 0; round < 5; round++) for (const shape of small) run(shape);
 const rows: string[][] = [
   [
     'services, nodes, tasks',

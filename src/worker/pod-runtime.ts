@@ -10,16 +10,16 @@ import { SwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
-import {
-  dueToStart,
-  memberId,
-  memberNames,
-  type MemberStates,
-  memberTitle,
-  type PodShape,
-  podState,
-} from './core/pod.ts';
-import type { Needs, Runtime, RuntimeTaskState, TaskNetworking, TaskPurpose, TaskSetup } from './types.ts';
+import { dueToStart, memberId, memberNames, type MemberStates, memberTitle, podState } from './core/pod.ts';
+import type {
+  Needs,
+  PodShape,
+  Runtime,
+  RuntimeTaskState,
+  TaskNetworking,
+  TaskPurpose,
+  TaskSetup,
+} from './types.ts';
 
 type Containers = Required<Runtime>;
 

@@ -10,7 +10,6 @@ import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../mod
 import type { TaskId } from '../model/ids.ts';
 import type { ChannelPurpose, LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import type { Observation } from './core/local-task.ts';
-import type { PodPlace, PodShape } from './core/pod.ts';
 
 /** What the cluster needs on its nodes, for running tasks and for rollbacks. */
 export interface Needs {
@@ -18,6 +17,19 @@ export interface Needs {
   readonly services: ReadonlySet<string>;
   /** The tasks assigned to this node. */
   readonly tasks: ReadonlySet<string>;
+}
+
+/** The containers of a pod by name. Each of them carries it. */
+export interface PodShape {
+  readonly taskId: TaskId;
+  readonly init: readonly string[];
+  readonly sidecars: readonly string[];
+}
+
+/** Which container of which pod. The main one has the name ''. */
+export interface PodPlace {
+  readonly shape: PodShape;
+  readonly name: string;
 }
 
 /** What a runtime knows of one task it holds something for. */

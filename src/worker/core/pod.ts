@@ -9,21 +9,8 @@ import { ID_LENGTH, type TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import { isPod, sharedMount } from '../../model/pod.ts';
 import type { ContainerSpec, PodContainer } from '../../model/spec.ts';
-import type { RuntimeTaskState } from '../types.ts';
+import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
-
-/** The containers of a pod by name. Each of them carries it. */
-export interface PodShape {
-  readonly taskId: TaskId;
-  readonly init: readonly string[];
-  readonly sidecars: readonly string[];
-}
-
-/** Which container of which pod. The main one has the name ''. */
-export interface PodPlace {
-  readonly shape: PodShape;
-  readonly name: string;
-}
 
 /** The id under which a runtime holds a container of a pod; the main one has the task's. */
 export function memberId({ taskId }: PodShape, name: string): TaskId {
