@@ -26,6 +26,8 @@ type Purpose<K extends ChannelPurpose['kind']> = Extract<ChannelPurpose, { reado
 const EXIT_POLL_MS = 50;
 /** Older engines give a command its terminal a moment after they say that it runs. */
 const FIRST_RESIZE_TRIES = 10;
+/** Engines tell a command's process a moment after its first output, and later under load. */
+const PID_TRIES = 200;
 /** Bit of a folder in the file modes of the engine. */
 const FOLDER_MODE = 2 ** 31;
 
@@ -80,7 +82,8 @@ export class DockerChannels {
     if (purpose.size !== undefined)
       await this.#resize(`/exec/${id}/resize`, purpose.size, FIRST_RESIZE_TRIES);
     const inspect = async (): Promise<ExecState> => await this.#get<ExecState>(`/exec/${id}/json`);
-    const kill = async (name: string): Promise<void> => signalInside(container, (await inspect()).Pid, name);
+    const kill = async (name: string): Promise<void> =>
+      signalInside(container, await this.#pidOf(inspect), name);
     return socketChannel(socket, tty, {
       exitCode: async () => {
         for (;;) {
@@ -93,6 +96,17 @@ export class DockerChannels {
       kill,
       abandon: () => void kill('SIGKILL').catch(() => {}),
     });
+  }
+
+  /** The process of a command, once the engine knows it; 0 if the command has ended. */
+  async #pidOf(inspect: () => Promise<ExecState>): Promise<number> {
+    for (let left = PID_TRIES; left > 0; left--) {
+      const { Pid: pid, ExitCode: exitCode } = await inspect();
+      if (exitCode !== null) break;
+      if (pid > 0) return pid;
+      await sleep(this.#clock, EXIT_POLL_MS, new AbortController().signal);
+    }
+    return 0;
   }
 
   async #attach(
