@@ -130,6 +130,8 @@ export class LeaderCalls {
   /** The leader, connected to; looked for again and again for `waitMs`. */
   async #reach(signal: AbortSignal, waitMs: number): Promise<RpcConnection | 'self'> {
     const { clock, connect } = this.#dependencies;
+    if (this.#dependencies.leader() === 'self' && !signal.aborted && !this.#stop.signal.aborted)
+      return 'self';
     const giveUp = new AbortController();
     const end = (): void => giveUp.abort(new SwarmdError('CANCELLED', 'the call was cancelled'));
     const timer = clock.setTimer(waitMs, end);

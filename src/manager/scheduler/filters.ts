@@ -189,10 +189,11 @@ export interface Pipeline {
 export function preparePipeline(task: Task, around: Surroundings): Pipeline {
   const terms = prepareTerms(task, around);
   const own = terms.filter((term) => term.isOwn);
-  const active = filters.flatMap((filter) => {
+  const active: ActiveFilter[] = [];
+  for (const filter of filters) {
     const check = filter.prepare(task, terms, around);
-    return check === null ? [] : [{ filter, check }];
-  });
+    if (check !== null) active.push({ filter, check });
+  }
   const checks = active.map((entry) => entry.check);
   return {
     accepts: (info) => {
@@ -212,8 +213,10 @@ export function preparePipeline(task: Task, around: Surroundings): Pipeline {
 }
 
 function prepareWishes(task: Task, terms: readonly PreparedTerm[]): Pipeline['unmet'] {
+  const { preferredConstraints = [] } = task.spec.placement;
+  if (terms.length + preferredConstraints.length === 0) return null;
   const preferred = terms.filter(({ term }) => !term.required);
-  const constraints = parseConstraints(task.spec.placement.preferredConstraints ?? []);
+  const constraints = parseConstraints(preferredConstraints);
   const wishes = [
     ...preferred.map((term) => term.holds),
     ...(constraints.ok ? constraints.value : []).map(

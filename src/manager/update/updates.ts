@@ -23,7 +23,7 @@ import {
   type Draft,
 } from '../orchestrator/draft.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
-import { isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
+import { isActive, isGlobal, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { dirtyCheck, isDirtySlot } from './dirty.ts';
@@ -62,9 +62,24 @@ function updatableSlots(view: StateView, service: Service): Slot[] {
   });
 }
 
+/** Whether all tasks are of the present spec, and no two are wanted in one slot: as a rule they are. */
+function isUniform(view: StateView, service: Service): boolean {
+  const ofNodes = isGlobal(service);
+  const taken = new Set<string | number>();
+  for (const task of view.tasksOfService(service.id)) {
+    if (task.specVersion !== service.specVersion) return false;
+    if (!isActive(task)) continue;
+    const key = ofNodes ? task.nodeId : task.slot;
+    if (taken.has(key)) return false;
+    taken.add(key);
+  }
+  return true;
+}
+
 function planService(draft: Draft, view: StateView, service: Service): void {
   const status = service.updateStatus;
   if (status?.state === 'paused' || status?.state === 'rollback_paused') return;
+  if ((status === undefined || !isUnderWay(status)) && isUniform(view, service)) return;
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);
   const dirty = slots.filter((slot) => isDirtySlot(slot, isDirty));
