@@ -1,5 +1,5 @@
 /**
- * How long the leader's control loop thinks at size: whole turns, every planner of src/manager/leadership.ts through
+ * How long the leader's control loop thinks at size: whole turns, every planner of src/manager/forecast/planner-chain.ts through
  * Store.tentatively, and the application of what they plan, without log and network.
  *
  * `node bench/control-loop.ts [--runs 3] [--nodes 1000] [--services 100] [--replicas 100] [--scale 1000] [--detail]`.
@@ -9,6 +9,7 @@ import { parseArgs } from 'node:util';
 import { seededRandom } from '../src/base/random.ts';
 import { planners } from '../src/manager/forecast/planner-chain.ts';
 import type { Action } from '../src/manager/state/actions.ts';
+import { attentionOf } from '../src/manager/state/attention.ts';
 import type { Store } from '../src/manager/state/store.ts';
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../src/model/objects.ts';
@@ -50,13 +51,16 @@ const random = seededRandom(1);
 /** One turn as src/manager/control-loop.ts takes it. */
 function turn(store: Store, nowMs: number, byPlanner: Map<string, number>): Action[] {
   return store.tentatively(nowMs, (apply, conclude) => {
+    const attention = store.derived(attentionOf);
+    const scope = attention.begin(nowMs);
     for (const planner of planners) {
       const startedMs = performance.now();
-      const { actions } = planner.plan(store, { nowMs, random });
+      const { actions } = planner.plan(store, { nowMs, random, ...(scope && { scope }) });
       const refusal = actions.length === 0 ? null : (planner.concludes ? conclude : apply)(actions);
       if (refusal !== null) throw new Error(`${planner.name}: ${JSON.stringify(refusal)}`);
       byPlanner.set(planner.name, (byPlanner.get(planner.name) ?? 0) + performance.now() - startedMs);
     }
+    attention.end();
   });
 }
 
@@ -72,7 +76,8 @@ function settle(store: Store): Settling {
     planMs += plannedMs - startedMs;
     applyMs += performance.now() - plannedMs;
     actions += planned.length;
-    if (planned.length === 0) return { turns, actions, planMs, applyMs, longestTurnMs, byPlanner };
+    if (planned.length === 0 && !store.derived(attentionOf).isOpen)
+      return { turns, actions, planMs, applyMs, longestTurnMs, byPlanner };
   }
   throw new Error(`the planners did not come to rest in ${TURNS_MAX} turns`);
 }
@@ -101,6 +106,13 @@ function first<T>(values: Iterable<T>, what: string): T {
   throw new Error(`the cluster has no ${what}`);
 }
 
+function scaleTo(store: Store, replicas: number): Settling {
+  const service = store.get('service', 's0' as ServiceId) as Service;
+  const object = { ...service, spec: { ...service.spec, mode: { kind: 'replicated', replicas } as const } };
+  applyAll(store, [{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
+  return settle(store);
+}
+
 /** One life of a cluster; what each event leads to, by name. */
 function live(options: Options, overlay: boolean): Map<string, Settling> {
   const { nodes, services, replicas } = options;
@@ -112,7 +124,7 @@ function live(options: Options, overlay: boolean): Map<string, Settling> {
     nodes: Array.from({ length: nodes }, (_, i) =>
       makeNode(`n${i}`, { address: `10.9.${i >> 8}.${i & 255}` }),
     ),
-    networks: overlay ? [makeNetwork('app', { subnet: '10.64.0.0/16' })] : [],
+    networks: overlay ? [makeNetwork('app', { subnet: '10.64.0.0/14' })] : [],
   });
   settle(store);
 
@@ -144,20 +156,18 @@ function live(options: Options, overlay: boolean): Map<string, Settling> {
   reportRunning(store);
   settle(store);
 
-  const service = store.get('service', 's0' as ServiceId) as Service;
-  const mode = { kind: 'replicated', replicas: replicas + options.scale } as const;
-  const object = { ...service, spec: { ...service.spec, mode } };
-  applyAll(store, [{ kind: 'update', table: 'service', object, expect: service.meta.version }]);
-  results.set(`a service scaled up by ${options.scale}, assigned`, settle(store));
+  const steps = Array.from({ length: 21 }, (_, step) => scaleTo(store, replicas + step + 1));
+  steps.sort((a, b) => a.longestTurnMs - b.longestTurnMs);
+  results.set('a service scaled up by one, assigned', steps[steps.length >> 1] as Settling);
+  scaleTo(store, replicas);
+
+  results.set(`a service scaled up by ${options.scale}, assigned`, scaleTo(store, replicas + options.scale));
   const alive = tasksOf(store).filter((one) => one.desiredState === 'running').length;
   check(alive >= total + options.scale - 1, `${total + options.scale} tasks are wanted, not ${alive}`);
   reportRunning(store);
   settle(store);
 
-  const scaled = store.get('service', service.id) as Service;
-  const fewer = { ...scaled, spec: { ...scaled.spec, mode: service.spec.mode } };
-  applyAll(store, [{ kind: 'update', table: 'service', object: fewer, expect: scaled.meta.version }]);
-  results.set(`the service scaled down by ${options.scale}`, settle(store));
+  results.set(`the service scaled down by ${options.scale}`, scaleTo(store, replicas));
   return results;
 }
 

@@ -1,34 +1,40 @@
 /**
- * The addresses of one network: which are held, which were freed of late, and which to hand out next.
+ * The addresses of one network: which to hand out next.
  *
- * Owns: one pool a network, derived from the view for one plan.
+ * Owns: what one plan has taken, on top of the leases of the view.
  * Invariants: an address is held by one task, node or service at a time; the network and broadcast addresses are
  * never handed out; an address that an ended task still shows is used only when no other is free, the longest-free
  * first; tasks take addresses upward from the last one given, nodes and services take theirs from the top; only an
  * address that was asked for by itself lies outside the network's range.
  */
 import { lastAddress, type Ipv4Block } from './ipv4.ts';
+import { type AddressRange, isInRange, type NetworkLeases } from './leases.ts';
 
 /** Addresses of one network. */
 export class AddressPool {
+  readonly #leases: NetworkLeases;
   readonly #subnet: Ipv4Block;
-  /** First and last address handed out. */
-  readonly #first: number;
-  readonly #last: number;
-  readonly #held = new Set<number>();
+  /** What is handed out. */
+  readonly #range: AddressRange;
+  readonly #taken = new Set<number>();
   #free: number;
-  /** Address -> wall-clock ms of the end of the last task that had it. */
-  readonly #freed = new Map<number, number>();
+  /** The last address given to a task. */
   #cursor: number;
-  #cursorAt = Number.NEGATIVE_INFINITY;
+  /** No address above it is unused. */
+  #top: number;
+  /** Once no address is unused: those of ended tasks, the next one last. */
+  #reusable: number[] | null = null;
 
-  /** `range`: the part of `subnet` to hand out; default all of it. */
-  constructor(subnet: Ipv4Block, range: Ipv4Block = subnet) {
+  /** `part`: what of `subnet` to hand out. */
+  constructor(leases: NetworkLeases, subnet: Ipv4Block, part: Ipv4Block) {
+    const first = Math.max(subnet.first + 1, part.first);
+    const last = Math.min(lastAddress(subnet) - 1, lastAddress(part));
+    this.#leases = leases;
     this.#subnet = subnet;
-    this.#first = Math.max(subnet.first + 1, range.first);
-    this.#last = Math.min(lastAddress(subnet) - 1, lastAddress(range));
-    this.#cursor = this.#last;
-    this.#free = this.#last - this.#first + 1;
+    this.#range = { first, last };
+    this.#free = last - first + 1 - leases.heldIn(this.#range);
+    this.#cursor = leases.lastGivenIn(this.#range) ?? last;
+    this.#top = last;
   }
 
   /** Addresses that can still be handed out. */
@@ -36,86 +42,60 @@ export class AddressPool {
     return this.#free;
   }
 
-  /** Marks an address as held. `givenAt`: when its task was made; the newest one is where the search goes on. */
-  hold(address: number, givenAt: number | null): void {
-    this.#hold(address);
-    this.#advance(address, givenAt);
-  }
-
-  /** Marks an address as freed by a task made at `givenAt` that ended at `endedAt`. */
-  noteFreed(address: number, givenAt: number, endedAt: number): void {
-    this.#freed.set(address, Math.max(endedAt, this.#freed.get(address) ?? endedAt));
-    this.#advance(address, givenAt);
-  }
-
   /** An address for a task, or null when none is free. */
   takeForTask(): number | null {
-    const count = this.#last - this.#first + 1;
-    for (let step = 1; step <= count; step++) {
-      const address = this.#first + ((this.#cursor - this.#first + step) % count);
-      if (this.#held.has(address) || this.#freed.has(address)) continue;
+    const { first, last } = this.#range;
+    const count = last - first + 1;
+    for (let step = 1; step <= count && this.#reusable === null; step++) {
+      const address = first + ((this.#cursor - first + step) % count);
+      if (!this.#isUnused(address)) continue;
+      this.#cursor = address;
       return this.#take(address);
     }
-    const reused = this.#longestFreed();
-    return reused === null ? null : this.#take(reused);
+    return this.#reuse();
   }
 
   /** The address `address` itself, wherever it lies in the subnet; says why it cannot be had. */
   takeExactly(address: number): 'taken' | 'held' | 'outside' {
     if (address <= this.#subnet.first || address >= lastAddress(this.#subnet)) return 'outside';
-    if (this.#held.has(address)) return 'held';
-    this.#hold(address);
+    if (this.#isHeld(address)) return 'held';
+    this.#take(address);
     return 'taken';
   }
 
   /** An address for a node (its gateway) or a service (its virtual address), from the top; null when none is free. */
   takeLasting(): number | null {
-    for (let address = this.#last; address >= this.#first; address--) {
-      if (this.#held.has(address) || this.#freed.has(address)) continue;
-      this.#hold(address);
-      return address;
-    }
-    const reused = this.#longestFreed();
-    if (reused !== null) this.#hold(reused);
-    return reused;
+    for (; this.#top >= this.#range.first; this.#top--)
+      if (this.#isUnused(this.#top)) return this.#take(this.#top);
+    return this.#reuse();
   }
 
   /** Gives back an address taken in this plan. */
   release(address: number): void {
-    if (this.#held.delete(address) && this.#isHandedOut(address)) this.#free++;
+    if (!this.#taken.delete(address) || !isInRange(address, this.#range)) return;
+    this.#free++;
+    this.#top = Math.max(this.#top, address);
+    this.#reusable?.push(address);
   }
 
-  #hold(address: number): void {
-    if (this.#held.has(address)) return;
-    this.#held.add(address);
-    if (this.#isHandedOut(address)) this.#free--;
+  #isHeld(address: number): boolean {
+    return this.#taken.has(address) || this.#leases.isHeld(address);
   }
 
-  #isHandedOut(address: number): boolean {
-    return address >= this.#first && address <= this.#last;
-  }
-
-  #advance(address: number, givenAt: number | null): void {
-    if (givenAt === null || givenAt < this.#cursorAt) return;
-    if (!this.#isHandedOut(address)) return;
-    this.#cursorAt = givenAt;
-    this.#cursor = address;
+  #isUnused(address: number): boolean {
+    return !this.#isHeld(address) && !this.#leases.isFreed(address);
   }
 
   #take(address: number): number {
-    this.#hold(address);
-    this.#cursor = address;
+    this.#taken.add(address);
+    if (isInRange(address, this.#range)) this.#free--;
     return address;
   }
 
-  #longestFreed(): number | null {
-    let best: number | null = null;
-    let bestAt = Number.POSITIVE_INFINITY;
-    for (const [address, endedAt] of this.#freed) {
-      if (this.#held.has(address) || endedAt >= bestAt) continue;
-      best = address;
-      bestAt = endedAt;
-    }
-    return best;
+  #reuse(): number | null {
+    this.#reusable ??= this.#leases.freedIn(this.#range);
+    for (let address = this.#reusable.pop(); address !== undefined; address = this.#reusable.pop())
+      if (!this.#isHeld(address)) return this.#take(address);
+    return null;
   }
 }

@@ -12,13 +12,13 @@ import type { NetworkId } from '../../model/ids.ts';
 import type { NetworkAttachmentConfig } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
 import type { Arrivals, Plan, PlanContext } from '../state/planner.ts';
-import { connectedServices } from '../state/connected-services.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
+import { connectedServices, joinsNetworks, usesIngressNetwork } from './connected-services.ts';
 import { isAllocated, isManaged, planNetworks, type NetworkPlan } from './network-allocation.ts';
 import { buildPools, type NetworkPool } from './network-pools.ts';
 import { findAttachmentNeeds, planAttachmentActions, type AttachmentNeed } from './node-attachments.ts';
-import { joinsNetworks, planPorts, usesIngressNetwork } from './port-allocation.ts';
+import { planPorts } from './port-allocation.ts';
 import { findVirtualIpNeeds, giveVirtualIps } from './virtual-ips.ts';
 
 /** Status text of a task that waits for the scheduler. */
@@ -33,7 +33,12 @@ interface WantedNetwork {
   readonly config: Omit<NetworkAttachmentConfig, 'target'>;
 }
 
-/** Every connected service after this plan: with its endpoint, or with why it has none. */
+interface WaitingTask {
+  readonly task: Task;
+  readonly wanted: Result<readonly WantedNetwork[]>;
+}
+
+/** Every unchecked service after this plan: with its endpoint, or with why it has none. */
 interface ServicePlan {
   readonly services: ReadonlyMap<string, Service>;
   readonly reasons: ReadonlyMap<string, string>;
@@ -42,8 +47,10 @@ interface ServicePlan {
 /** Plans everything the managers allocate. */
 export function planAllocation(view: StateView, context: PlanContext): Plan {
   const networks = planNetworks(view);
+  const connected = view.derived(connectedServices);
+  if (networks.actions.length > 0) connected.checkAll();
   const ports = planPorts(view);
-  const waiting: { readonly task: Task; readonly wanted: Result<readonly WantedNetwork[]> }[] = [];
+  const waiting: WaitingTask[] = [];
   for (const task of view.derived(waitingTasks).new.values()) {
     const last = waiting.at(-1);
     const isAlike = last?.task.spec === task.spec && last.task.serviceId === task.serviceId;
@@ -53,6 +60,9 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const ingress = ports.usesIngress ? networks.ingress : null;
   const needs = findAttachmentNeeds(view, networks.networks, ingress);
   const virtualIpNeeds = findVirtualIpNeeds(ports.services.values(), networks.networks, networks.ingress);
+  const needy = new Set(virtualIpNeeds.map(({ service }) => service));
+  for (const [id, service] of ports.services)
+    if (service === connected.unchecked.get(id) && !needy.has(service)) connected.unchecked.delete(id);
 
   const ids = poolIds([...needs, ...virtualIpNeeds]);
   for (const { wanted } of waiting) {
@@ -63,9 +73,14 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const attachments = planAttachmentActions(needs, pools);
   const reasons = new Map(ports.reasons);
   const services = giveVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
-  const plan = { services, reasons };
-  const pending: TaskStatus = { state: 'pending', at: context.nowMs, message: PENDING_MESSAGE, error: '' };
-  const taskActions = waiting.flatMap(({ task, wanted }) => allocateTask(task, wanted, plan, pools, pending));
+  const portsOf = (id: string): Task['endpointPorts'] =>
+    (services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE;
+  const addressesOf = ({ task, wanted }: WaitingTask): Result<Task['networks']> => {
+    if (!wanted.ok) return wanted;
+    const missing = reasons.get(task.serviceId);
+    return missing === undefined ? takeAddresses(wanted.value, pools) : refuse(missing);
+  };
+  const taskActions = allocateTasks(waiting, addressesOf, portsOf, context.nowMs);
   return {
     actions: [...networks.actions, ...serviceActions(view, services), ...attachments.actions, ...taskActions],
     wakeAt: null,
@@ -92,8 +107,7 @@ export function planAttachments(view: StateView, arrivals?: Arrivals): Plan {
     networks.set(network.id, network);
     if (isManaged(network) && network.spec.ingress) ingress ??= network;
   }
-  let usesIngress = false;
-  for (const service of view.derived(connectedServices).all()) usesIngress ||= usesIngressNetwork(service);
+  const { usesIngress } = view.derived(connectedServices);
   const needs = findAttachmentNeeds(view, networks, usesIngress ? ingress : null, arrivals);
   const { actions, notes } = planAttachmentActions(needs, buildPools(view, networks, poolIds(needs)));
   return { actions, wakeAt: null, notes };
@@ -148,29 +162,29 @@ function wantedNetworks(
   return ok(all);
 }
 
-function allocateTask(
-  task: Task,
-  wanted: Result<readonly WantedNetwork[]>,
-  plan: ServicePlan,
-  pools: ReadonlyMap<string, NetworkPool>,
-  pending: TaskStatus,
-): readonly Action[] {
-  const missing = plan.reasons.get(task.serviceId);
-  if (wanted.ok && missing !== undefined) return explain(task, missing, pending.at);
-  const addresses = wanted.ok ? takeAddresses(wanted.value, pools) : wanted;
-  if (!addresses.ok) return explain(task, addresses.reason, pending.at);
-  return [
-    {
-      kind: 'patch-task',
-      id: task.id,
-      expect: task.meta.version,
-      patch: {
-        networks: addresses.value,
-        endpointPorts: plan.services.get(task.serviceId)?.endpoint.ports ?? NONE,
-        status: pending,
-      },
-    },
-  ];
+function allocateTasks(
+  waiting: readonly WaitingTask[],
+  addressesOf: (one: WaitingTask) => Result<Task['networks']>,
+  portsOf: (serviceId: string) => Task['endpointPorts'],
+  nowMs: number,
+): Action[] {
+  const status: TaskStatus = { state: 'pending', at: nowMs, message: PENDING_MESSAGE, error: '' };
+  const actions: Action[] = [];
+  /** Null where the task was served, else why not. */
+  const serve = (one: WaitingTask): string | null => {
+    const addresses = addressesOf(one);
+    if (!addresses.ok) return addresses.reason;
+    const { id, meta, serviceId } = one.task;
+    const patch = { networks: addresses.value, endpointPorts: portsOf(serviceId), status };
+    actions.push({ kind: 'patch-task', id, expect: meta.version, patch });
+    return null;
+  };
+  // Who is refused is asked again after the others, so that its reason holds for the end of the plan.
+  for (const refused of waiting.filter((one) => serve(one) !== null)) {
+    const reason = serve(refused);
+    if (reason !== null) actions.push(...explain(refused.task, reason, nowMs));
+  }
+  return actions;
 }
 
 /** One address on each network, or none at all. */

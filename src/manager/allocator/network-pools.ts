@@ -1,17 +1,16 @@
 /**
- * Address pools of the networks a plan gives addresses on, derived from the tasks, nodes and services that hold some.
+ * Address pools of the networks a plan gives addresses on.
  *
- * Invariant: what a task holds it holds until it has ended; a node's gateway is held while the node shows it, a
- * virtual address while its service exists. Tasks and services leave enough addresses for the gateways of the nodes that
+ * Invariant: tasks and services leave enough addresses for the gateways of the nodes that
  * tasks with an address may run on: a task whose node gets none would hold its own for ever, and never start.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { type IpPrefix, parseIpPrefix } from '../../model/ip-address.ts';
-import type { Network, NetworkAttachment, Task } from '../../model/objects.ts';
+import type { Network, NetworkAttachment } from '../../model/objects.ts';
 import type { NetworkAttachmentConfig } from '../../model/spec.ts';
-import { isTerminalState } from '../../model/task-state.ts';
 import type { StateView } from '../state/view.ts';
 import { AddressPool } from './address-pool.ts';
+import { leasesOf, type NetworkLeases } from './leases.ts';
 import { isOverlay } from './network-allocation.ts';
 import { formatIpv4, type Ipv4Block, parseAttachmentAddress, parseBlock, parseIpv4 } from './ipv4.ts';
 import { pairedAddress, pairedIpv4 } from './ipv6.ts';
@@ -22,50 +21,28 @@ export class NetworkPool {
   readonly #subnet: Ipv4Block;
   readonly #subnet6: IpPrefix | null;
   readonly #pool: AddressPool;
-  /** Nodes that have a gateway here. */
-  readonly #gateways = new Set<string>();
-  /** Nodes that have tasks here and no gateway yet. */
-  readonly #bare = new Set<string>();
+  readonly #leases: NetworkLeases;
+  /** Nodes without a gateway here. */
+  #without: number;
+  /** Of these, those that have tasks here. */
+  #bare: number;
   /** Tasks with an address here that have no node yet. */
-  #unplaced = 0;
-  readonly #nodeCount: number;
+  #unplaced: number;
 
   /** `nodeCount`: nodes that may need a gateway here, those that have one included. */
-  constructor(network: Network, subnet: Ipv4Block, nodeCount: number) {
+  constructor(network: Network, subnet: Ipv4Block, leases: NetworkLeases, nodeCount: number) {
     const { ipRange, gateway } = network.spec;
     const range = ipRange === undefined ? null : parseBlock(ipRange);
     this.#network = network;
-    this.#nodeCount = nodeCount;
+    this.#leases = leases;
+    this.#without = nodeCount - leases.gateways.size;
+    this.#bare = leases.bare.size;
+    this.#unplaced = leases.unplaced;
     this.#subnet = subnet;
     this.#subnet6 = network.subnet6 === undefined ? null : parseIpPrefix(network.subnet6);
-    this.#pool = new AddressPool(subnet, range?.ok === true ? range.value : subnet);
+    this.#pool = new AddressPool(leases, subnet, range?.ok === true ? range.value : subnet);
     const reserved = gateway === undefined ? null : parseIpv4(gateway);
-    if (reserved !== null) this.#pool.hold(reserved, null);
-  }
-
-  /** Notes an address that a task, live or ended, shows. */
-  noteTask(task: Task, address: string): void {
-    const number = parseAttachmentAddress(address);
-    if (number === null) return;
-    if (isTerminalState(task.status.state)) {
-      this.#pool.noteFreed(number, task.meta.createdAt, task.status.at);
-      return;
-    }
-    this.#pool.hold(number, task.meta.createdAt);
-    if (task.nodeId === '') this.#unplaced++;
-    else if (!this.#gateways.has(task.nodeId)) this.#bare.add(task.nodeId);
-  }
-
-  /** Notes the gateway of a node. Before the tasks. */
-  noteGateway(nodeId: string, address: string): void {
-    this.#gateways.add(nodeId);
-    this.noteLasting(address);
-  }
-
-  /** Notes an address that a service or container holds. */
-  noteLasting(address: string): void {
-    const number = parseAttachmentAddress(address);
-    if (number !== null) this.#pool.hold(number, null);
+    if (reserved !== null) this.#pool.takeExactly(reserved);
   }
 
   /** An address for a task: the one it asks for, or any. */
@@ -83,12 +60,19 @@ export class NetworkPool {
     return ok(this.#attachment(address));
   }
 
-  /** The gateway of a node. */
+  /** An address for a container that is no task, and has its node: the one it asked for, or any. */
+  giveContainer(asked: string | undefined): Result<NetworkAttachment> {
+    const given = this.giveTask(asked === undefined ? {} : { ipv4Address: asked });
+    if (given.ok) this.#unplaced--;
+    return given;
+  }
+
+  /** The gateway of a node that has none. */
   giveGateway(nodeId: string): Result<NetworkAttachment> {
     const address = this.#pool.takeLasting();
     if (address === null) return refuse(this.#full());
-    this.#gateways.add(nodeId);
-    this.#bare.delete(nodeId);
+    this.#without--;
+    if (this.#leases.bare.has(nodeId)) this.#bare--;
     return ok(this.#attachment(address));
   }
 
@@ -108,8 +92,7 @@ export class NetworkPool {
 
   /** Whether gateways are left for every node that may need one after one more address, of `tasks` tasks, is given. */
   #hasRoom(tasks: 0 | 1): boolean {
-    const without = this.#nodeCount - this.#gateways.size;
-    return this.#pool.free > Math.min(without, this.#bare.size + this.#unplaced + tasks);
+    return this.#pool.free > Math.min(this.#without, this.#bare + this.#unplaced + tasks);
   }
 
   #exact(ipv4: string | undefined, ipv6: string | undefined): number | Result<never> {
@@ -165,26 +148,12 @@ export function buildPools(
   ids: ReadonlySet<string>,
 ): ReadonlyMap<string, NetworkPool> {
   const pools = new Map<string, NetworkPool>();
-  const nodes = [...view.all('node')];
   for (const id of ids) {
     const network = networks.get(id);
     const block = parseBlock(network?.subnet ?? '');
     if (network === undefined || !block.ok) continue;
-    pools.set(id, new NetworkPool(network, block.value, isOverlay(network) ? nodes.length : 0));
+    const nodeCount = isOverlay(network) ? view.count('node') : 0;
+    pools.set(id, new NetworkPool(network, block.value, view.derived(leasesOf).on(id), nodeCount));
   }
-  if (pools.size === 0) return pools;
-  const lasting = (attachments: readonly NetworkAttachment[]): void => {
-    for (const { networkId, address } of attachments) pools.get(networkId)?.noteLasting(address);
-  };
-  for (const node of nodes) {
-    for (const { networkId, address } of node.attachments) {
-      pools.get(networkId)?.noteGateway(node.id, address);
-    }
-    lasting(node.containers ?? []);
-  }
-  for (const task of view.all('task')) {
-    for (const { networkId, address } of task.networks) pools.get(networkId)?.noteTask(task, address);
-  }
-  for (const service of view.all('service')) lasting(service.endpoint.virtualIps);
   return pools;
 }

@@ -6,13 +6,12 @@
  * overlays has one as long as containers are published through the mesh; containers that are gone hold no address.
  */
 import type { AttachedContainer, ClusterNode, Network, NetworkAttachment } from '../../model/objects.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import type { Arrivals, PlanNote } from '../state/planner.ts';
-import { networkedNodes } from '../state/networked-nodes.ts';
 import type { StateView } from '../state/view.ts';
 import type { NetworkPool } from './network-pools.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
+import { needsGateways, uncheckedNodes } from './unchecked-nodes.ts';
 
 /** Networks a node must gain, and the attachments it keeps. */
 export interface AttachmentNeed {
@@ -33,40 +32,40 @@ export function findAttachmentNeeds(
   arrivals?: Arrivals,
 ): readonly AttachmentNeed[] {
   const needs: AttachmentNeed[] = [];
-  const networked = view.derived(networkedNodes);
-  for (const node of view.all('node')) {
-    const joinsIngress = ingress !== null && node.description.networkRung === 'overlay';
-    const arriving = arrivals?.get(node.id);
-    const hasTasks = arriving !== undefined || networked.has(node.id);
-    if (!joinsIngress && !hasTasks && (node.containers?.length ?? 0) + node.attachments.length === 0)
-      continue;
-    const { goneContainers = [] } = node.description;
-    const containers = (node.containers ?? []).filter(({ container }) => !goneContainers.includes(container));
-    const wanted = new Set<string>(joinsIngress ? [ingress.id] : []);
-    for (const task of hasTasks ? view.tasksOfNode(node.id) : []) {
-      const { state } = task.status;
-      if (taskStateRank[state] < taskStateRank.assigned || isTerminalState(state)) continue;
-      for (const { networkId } of task.networks) wanted.add(networkId);
-    }
-    for (const networkId of arriving ?? []) wanted.add(networkId);
-    for (const { networkId } of containers) wanted.add(networkId);
-    const waiting = containers.flatMap(({ address, networkId }) => {
-      const network = address === '' ? networks.get(networkId) : undefined;
-      return network !== undefined && isAllocated(network) ? [network] : [];
-    });
-    const keep = node.attachments.filter(({ networkId }) => wanted.has(networkId));
-    const held = new Set<string>(keep.map(({ networkId }) => networkId));
-    const gain = [...wanted].flatMap((id) => {
-      const network = networks.get(id);
-      return network !== undefined && isAllocated(network) && !held.has(id) ? [network] : [];
-    });
-    const isLess =
-      keep.length < node.attachments.length || containers.length < (node.containers ?? []).length;
-    if (gain.length + waiting.length > 0 || isLess) {
-      needs.push({ node, keep, gain, containers, waiting });
-    }
+  const unchecked = view.derived(uncheckedNodes).ids(ingress?.id ?? null);
+  for (const id of arrivals?.keys() ?? []) unchecked.add(id);
+  for (const id of unchecked) {
+    const node = view.get('node', id);
+    const arriving = arrivals?.get(id);
+    const joins = ingress !== null && node?.description.networkRung === 'overlay' ? [ingress.id] : [];
+    const need = node === undefined ? null : needOf(view, node, networks, [...joins, ...(arriving ?? [])]);
+    if (need !== null) needs.push(need);
+    else if (arriving === undefined) unchecked.delete(id);
   }
-  return needs;
+  return needs.sort((a, b) => (a.node.id < b.node.id ? -1 : 1));
+}
+
+/** What the node lacks or has too much of, be it on networks that are not ready; null: nothing. `joins`: beside those of its tasks. */
+function needOf(
+  view: StateView,
+  node: ClusterNode,
+  networks: ReadonlyMap<string, Network>,
+  joins: readonly string[],
+): AttachmentNeed | null {
+  const { goneContainers = [] } = node.description;
+  const containers = (node.containers ?? []).filter(({ container }) => !goneContainers.includes(container));
+  const wanted = new Set(joins);
+  for (const task of view.tasksOfNode(node.id))
+    if (needsGateways(task)) for (const { networkId } of task.networks) wanted.add(networkId);
+  for (const { networkId } of containers) wanted.add(networkId);
+  const keep = node.attachments.filter(({ networkId }) => wanted.has(networkId));
+  for (const { networkId } of keep) wanted.delete(networkId);
+  const waiting = containers.filter(({ address }) => address === '').map(({ networkId }) => networkId);
+  const isLess = keep.length < node.attachments.length || containers.length < (node.containers ?? []).length;
+  if (wanted.size + waiting.length === 0 && !isLess) return null;
+  const ready = (ids: readonly string[]): Network[] =>
+    ids.flatMap((id) => networks.get(id) ?? []).filter(isAllocated);
+  return { node, keep, gain: ready([...wanted].sort()), containers, waiting: ready(waiting) };
 }
 
 /** Gives the nodes their gateways. A network without a free address is noted and tried again. */
@@ -92,10 +91,7 @@ export function planAttachmentActions(
       attachments.push(attachment.value);
     }
     const containers = left.map((one): AttachedContainer => {
-      const given =
-        one.address === ''
-          ? pools.get(one.networkId)?.giveTask(one.asked === undefined ? {} : { ipv4Address: one.asked })
-          : undefined;
+      const given = one.address === '' ? pools.get(one.networkId)?.giveContainer(one.asked) : undefined;
       return given?.ok === true ? { ...one, ...given.value } : one;
     });
     const same =

@@ -7,12 +7,12 @@
  */
 import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from '../../model/defaults.ts';
 import type { Service } from '../../model/objects.ts';
-import type { PortConfig, PortProtocol, TaskSpec } from '../../model/spec.ts';
-import { connectedServices } from '../state/connected-services.ts';
+import type { PortConfig, PortProtocol } from '../../model/spec.ts';
 import type { StateView } from '../state/view.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { connectedServices, usesIngressNetwork } from './connected-services.ts';
 
-/** Every connected service after this plan: with its ports, or with why it has none. */
+/** Every unchecked service after this plan: with its ports, or with why it has none. */
 export interface PortPlan {
   /** Services whose ports agree with their spec, by id. */
   readonly services: ReadonlyMap<string, Service>;
@@ -27,21 +27,6 @@ type PortOwners = Map<string, Service>;
 
 function portKey(protocol: PortProtocol, port: number): string {
   return `${protocol}/${port}`;
-}
-
-/** Whether the service publishes a port on every node. */
-export function publishesIngress(ports: readonly PortConfig[]): boolean {
-  return ports.some((port) => port.publishMode === 'ingress');
-}
-
-/** Whether the service's tasks join the ingress network: containers behind an ingress port. */
-export function usesIngressNetwork(service: Service): boolean {
-  return joinsNetworks(service.spec.task) && publishesIngress(service.endpoint.ports);
-}
-
-/** Whether tasks have addresses of their own: containers, and processes of a service that names networks. */
-export function joinsNetworks({ runtime, networks }: Pick<TaskSpec, 'runtime' | 'networks'>): boolean {
-  return runtime === 'docker' || networks.length > 0;
 }
 
 /** Whether `given` is what `wanted` asks for, the number aside where any would do. */
@@ -69,10 +54,15 @@ export function portsAgree(service: Service): boolean {
 
 /** Gives every service the ports of its spec. Fixed numbers are served before any-number ones. */
 export function planPorts(view: StateView): PortPlan {
-  const agreeing: Service[] = [];
+  const { unchecked, withPorts, usesIngress } = view.derived(connectedServices);
+  const services = new Map<string, Service>();
   const waiting: Service[] = [];
-  for (const service of view.derived(connectedServices).all())
-    (portsAgree(service) ? agreeing : waiting).push(service);
+  for (const service of [...unchecked.values()].sort(oldestFirst)) {
+    if (portsAgree(service)) services.set(service.id, service);
+    else waiting.push(service);
+  }
+  if (waiting.length === 0) return { services, reasons: new Map(), usesIngress };
+  const agreeing = [...withPorts.values()].filter(portsAgree);
   const dynamic = (service: Service): number =>
     service.spec.endpoint.ports.some((port) => port.publishMode === 'ingress' && port.publishedPort === 0)
       ? 1
@@ -85,11 +75,15 @@ export function planPorts(view: StateView): PortPlan {
     const plan = attempt(agreeing, ordered, stuck);
     const before = stuck.size;
     for (const id of plan.reasons.keys()) stuck.add(id);
-    if (stuck.size === before) return plan;
+    if (stuck.size === before) return { ...plan, services: new Map([...services, ...plan.services]) };
   }
 }
 
-/** One try, in which services of `stuck` keep the ports they have until they get those they want. */
+function oldestFirst(a: Service, b: Service): number {
+  return a.meta.createdAt - b.meta.createdAt || (a.id < b.id ? -1 : 1);
+}
+
+/** One try for the `waiting`, in which services of `stuck` keep the ports they have until they get those they want. */
 function attempt(
   agreeing: readonly Service[],
   waiting: readonly Service[],
@@ -104,18 +98,25 @@ function attempt(
       owners.set(portKey(port.protocol, port.publishedPort), service);
     }
   }
-  const services = new Map<string, Service>(agreeing.map((service) => [service.id, service]));
+  const services = new Map<string, Service>();
   const reasons = new Map<string, string>();
-  for (const service of waiting) {
-    const ports = givePorts(service, owners);
-    if (!ports.ok) {
-      reasons.set(service.id, ports.reason);
-      continue;
+  // Who is refused is asked again after the others, so that its reason holds for the end of the plan.
+  for (let served = -1; served < services.size; ) {
+    served = services.size;
+    reasons.clear();
+    for (const service of waiting.filter(({ id }) => !services.has(id))) {
+      const ports = givePorts(service, owners);
+      if (ports.ok)
+        services.set(service.id, { ...service, endpoint: { ...service.endpoint, ports: ports.value } });
+      else reasons.set(service.id, ports.reason);
     }
-    services.set(service.id, { ...service, endpoint: { ...service.endpoint, ports: ports.value } });
   }
   // A service that could not move still publishes what it had.
-  const publishing = [...services.values(), ...waiting.filter((service) => reasons.has(service.id))];
+  const publishing = [
+    ...agreeing,
+    ...services.values(),
+    ...waiting.filter((service) => reasons.has(service.id)),
+  ];
   return { services, reasons, usesIngress: publishing.some(usesIngressNetwork) };
 }
 
@@ -156,7 +157,10 @@ function givePorts(service: Service, owners: PortOwners): Result<readonly PortCo
     }
     given.push({ ...port, publishedPort: number });
   }
-  for (const [key, owner] of owners) if (owner.id === service.id) owners.delete(key);
+  for (const { protocol, publishedPort } of service.endpoint.ports) {
+    const key = portKey(protocol, publishedPort);
+    if (owners.get(key)?.id === service.id) owners.delete(key);
+  }
   for (const key of taken) owners.set(key, service);
   return ok(given);
 }

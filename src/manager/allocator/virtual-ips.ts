@@ -6,9 +6,9 @@
  * the service or when the service leaves the network; a service without all of its addresses says why.
  */
 import type { Network, NetworkAttachment, Service } from '../../model/objects.ts';
+import { usesIngressNetwork } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
-import { usesIngressNetwork } from './port-allocation.ts';
 
 /** What must change at one service. */
 export interface VirtualIpNeed {

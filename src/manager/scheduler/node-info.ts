@@ -4,6 +4,7 @@
  * Invariants: reservations and host ports are held until a task leaves RUNNING, whatever is desired of it; only tasks
  * that are wanted count as load; taking a task away restores exactly what adding it changed.
  */
+import { tally } from '../../base/tally.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import {
@@ -79,12 +80,6 @@ export function isWanted(task: Task): boolean {
   return task.desiredState !== 'shutdown' && task.desiredState !== 'remove';
 }
 
-function count<K>(counts: Map<K, number>, key: K, by: 1 | -1): void {
-  const next = (counts.get(key) ?? 0) + by;
-  if (next === 0) counts.delete(key);
-  else counts.set(key, next);
-}
-
 function countNames({ namesTaken }: NodeInfo, named: NonNullable<Task['genericNames']>, by: 1 | -1): void {
   for (const [kind, names] of Object.entries(named)) {
     for (const name of names) {
@@ -97,11 +92,11 @@ function countNames({ namesTaken }: NodeInfo, named: NonNullable<Task['genericNa
 /** Adds an assigned task to its node (`by` 1), or takes it away (-1). */
 export function countTask(info: NodeInfo, task: Task, by: 1 | -1): void {
   takeClaim(info.available, resourceClaim(task), by);
-  if (task.endpointPorts.length > 0) for (const key of hostPortKeys(task)) count(info.hostPorts, key, by);
+  if (task.endpointPorts.length > 0) for (const key of hostPortKeys(task)) tally(info.hostPorts, key, by);
   if (task.genericNames !== undefined) countNames(info, task.genericNames, by);
   if (!isWanted(task)) return;
   info.activeTasks += by;
-  count(info.activeByService, task.serviceId, by);
+  tally(info.activeByService, task.serviceId, by);
 }
 
 /** Wanted tasks of the service on the node. */

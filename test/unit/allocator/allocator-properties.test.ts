@@ -8,8 +8,10 @@ import {
   parseAttachmentAddress,
   parseBlock,
 } from '../../../src/manager/allocator/ipv4.ts';
+import { portsAgree } from '../../../src/manager/allocator/port-allocation.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { Store } from '../../../src/manager/state/store.ts';
+import { waitingTasks } from '../../../src/manager/state/waiting-tasks.ts';
 import type { NetworkId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Network, Service, Task } from '../../../src/model/objects.ts';
 import type { PortConfig } from '../../../src/model/spec.ts';
@@ -30,7 +32,13 @@ const networkIds = ['app', 'db', 'tiny', 'ingress'] as const;
 
 type Step =
   | { readonly kind: 'network'; readonly pick: number; readonly subnet: string | null }
-  | { readonly kind: 'service'; readonly pick: number; readonly ports: readonly PortConfig[] }
+  | {
+      readonly kind: 'service';
+      readonly pick: number;
+      readonly ports: readonly PortConfig[];
+      readonly networks: readonly string[];
+    }
+  | { readonly kind: 'node'; readonly node: number; readonly networks: readonly string[] }
   | { readonly kind: 'task'; readonly service: number; readonly networks: readonly string[] }
   | { readonly kind: 'assign'; readonly pick: number; readonly node: number }
   | { readonly kind: 'end'; readonly pick: number }
@@ -53,6 +61,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({
     kind: fc.constant('service' as const),
     pick: fc.nat({ max: 3 }),
+    networks: fc.subarray(['app', 'tiny']),
     ports: fc.uniqueArray(port, {
       maxLength: 3,
       selector: (item) => `${item.protocol}/${item.publishedPort}/${item.targetPort}`,
@@ -64,10 +73,19 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     networks: fc.subarray(['app', 'db', 'tiny']),
   }),
   fc.record({ kind: fc.constant('assign' as const), pick: fc.nat(), node: fc.nat({ max: 2 }) }),
+  fc.record({
+    kind: fc.constant('node' as const),
+    node: fc.nat({ max: 2 }),
+    networks: fc.subarray(['tiny']),
+  }),
   fc.record({ kind: fc.constant('end' as const), pick: fc.nat() }),
   fc.record({ kind: fc.constant('forget' as const), pick: fc.nat() }),
   fc.record({ kind: fc.constant('failover' as const) }),
 );
+
+function specOn(networks: readonly string[]): Task['spec'] {
+  return makeTaskSpec({ networks: networks.map((id) => ({ target: id as NetworkId, aliases: [] })) });
+}
 
 function pickTask(store: Store, pick: number, wanted: (task: Task) => boolean): Task | null {
   const tasks = [...store.all('task')].filter(wanted);
@@ -95,24 +113,39 @@ function actionsOf(store: Store, item: Step, serial: number): readonly Action[] 
       const inUse = [...store.all('task')].some((task) =>
         task.spec.networks.some(({ target }) => target === id),
       );
+      const isJoined = store.all('node').some((node) => node.containers?.some((one) => one.networkId === id));
+      // A service that waits for a port keeps all that it had.
+      const isKept = store
+        .all('service')
+        .some((one) => !portsAgree(one) && one.endpoint.virtualIps.length > 0);
       if (store.get('network', id) !== undefined)
-        return inUse || id === 'ingress' ? [] : [{ kind: 'delete', table: 'network', id, expect: null }];
+        return inUse || isKept || isJoined || id === 'ingress'
+          ? []
+          : [{ kind: 'delete', table: 'network', id, expect: null }];
       const spec = { ingress: id === 'ingress', ...(item.subnet === null ? {} : { subnet: item.subnet }) };
       return [{ kind: 'create', table: 'network', object: makeNetwork(id, spec) }];
     }
     case 'service': {
       const id = `s${item.pick}`;
       const endpoint = { mode: 'vip', ports: item.ports } as const;
+      const task = specOn(item.networks);
       const current = store.get('service', id);
       if (current === undefined)
-        return [{ kind: 'create', table: 'service', object: makeService(id, { spec: { endpoint } }) }];
-      const object: Service = { ...current, spec: { ...current.spec, endpoint } };
+        return [{ kind: 'create', table: 'service', object: makeService(id, { spec: { endpoint, task } }) }];
+      const object: Service = { ...current, spec: { ...current.spec, endpoint, task } };
       return [{ kind: 'update', table: 'service', object, expect: current.meta.version }];
     }
+    case 'node': {
+      const node = store.get('node', `n${item.node}`) as ClusterNode;
+      const containers = item.networks.map((id) => ({
+        container: `c${serial}`,
+        networkId: id as NetworkId,
+        address: '',
+      }));
+      return [{ kind: 'update', table: 'node', object: { ...node, containers }, expect: node.meta.version }];
+    }
     case 'task': {
-      const spec = makeTaskSpec({
-        networks: item.networks.map((id) => ({ target: id as NetworkId, aliases: [] })),
-      });
+      const spec = specOn(item.networks);
       const object = makeTask(`t${serial}`, { service: `s${item.service}`, spec, status: { state: 'new' } });
       return [{ kind: 'create', table: 'task', object }];
     }
@@ -136,6 +169,12 @@ function actionsOf(store: Store, item: Step, serial: number): readonly Action[] 
 
 function assertUnique(items: readonly string[], what: string): void {
   assert.equal(new Set(items).size, items.length, `${what}: ${items.toSorted().join(' ')}`);
+}
+
+function lastingAddresses(store: Store): Set<string> {
+  const gateways = store.all('node').flatMap(({ attachments }) => attachments);
+  const virtual = store.all('service').flatMap(({ endpoint }) => endpoint.virtualIps);
+  return new Set([...gateways, ...virtual].map(({ address }) => address));
 }
 
 function assertSound(store: Store): void {
@@ -172,7 +211,10 @@ function assertSound(store: Store): void {
       'one gateway a node and network',
     );
     for (const { networkId, address } of node.attachments) note(networkId, address);
+    for (const { networkId, address } of node.containers ?? []) if (address !== '') note(networkId, address);
   }
+  for (const { endpoint } of store.all('service'))
+    for (const { networkId, address } of endpoint.virtualIps) note(networkId, address);
   assertUnique(held, 'addresses');
   const ports = [...store.all('service')].flatMap((service) =>
     service.endpoint.ports
@@ -185,11 +227,11 @@ function assertSound(store: Store): void {
 
 test('under churn and failovers nothing is given twice, and allocations stay', () => {
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
       let store = makeStore({
         clusters: [makeCluster({ defaultAddressPool: ['10.0.0.0/22'], subnetSize: 24 })],
         nodes: ['n0', 'n1', 'n2'].map((id) => makeNode(id)),
-        networks: [makeNetwork('tiny', { subnet: '10.9.0.0/29' })],
+        networks: [makeNetwork('tiny', { subnet: '10.8.0.0/29' })],
       });
       for (const [serial, item] of steps.entries()) {
         if (item.kind === 'failover') {
@@ -203,8 +245,14 @@ test('under churn and failovers nothing is given twice, and allocations stay', (
         const before = new Map<string, Network>(
           [...store.all('network')].map((network) => [network.id, network]),
         );
+        const lasting = lastingAddresses(store);
         applyAll(store, planAllocation(store, planContext()).actions);
         assertSound(store);
+        // What a plan takes from a node or a service, only the next one gives to others.
+        if (!lasting.isSubsetOf(lastingAddresses(store))) {
+          applyAll(store, planAllocation(store, planContext()).actions);
+          assertSound(store);
+        }
         for (const network of store.all('network')) {
           const old = before.get(network.id);
           if (old !== undefined && old.subnet !== '') assert.equal(network.subnet, old.subnet);
@@ -232,4 +280,72 @@ test('the same state gives the same plan', () => {
     }),
     { numRuns: 50 },
   );
+});
+
+/** The same state at a new leader, who has its rows in another order. Waiting tasks keep their turn. */
+function atNewLeader(store: Store): Store {
+  const { tables, ...rest } = store.contents();
+  const waiting = store.derived(waitingTasks).new;
+  const task = [...tables.task.filter(({ id }) => !waiting.has(id)).reverse(), ...waiting.values()];
+  const next = new Store();
+  next.load({
+    ...rest,
+    tables: { ...tables, task, node: tables.node.toReversed(), service: tables.service.toReversed() },
+  });
+  return next;
+}
+
+test('a leader that followed every change plans as a new one does, whatever became of its plans', () => {
+  const fate = fc.constantFrom('applied', 'applied', 'applied', 'lost', 'taken back');
+  fc.assert(
+    fc.property(fc.array(fc.tuple(step, fate), { maxLength: 120, size: 'max' }), (steps) => {
+      const store = makeStore({
+        nodes: ['n0', 'n1', 'n2'].map((id) => makeNode(id)),
+        networks: [makeNetwork('tiny', { subnet: '10.8.0.0/29' }), makeNetwork('app'), makeNetwork('db')],
+      });
+      const plan = (): readonly Action[] => {
+        const planned = planAllocation(store, planContext());
+        assert.deepEqual(planned, planAllocation(atNewLeader(store), planContext()));
+        return planned.actions;
+      };
+      for (const [serial, [item, end]] of steps.entries()) {
+        const actions = actionsOf(store, item, serial);
+        if (end === 'taken back') {
+          store.tentatively(serial, (apply) => {
+            apply(actions);
+            apply(plan());
+            plan();
+            // As if a task had been placed on each node.
+            planAttachments(store, new Map(['n0', 'n1', 'n2'].map((id) => [id, new Set(['app'])])));
+          });
+        } else applyAll(store, actions, serial >> 2);
+        const planned = plan();
+        if (end === 'applied') applyAll(store, planned);
+      }
+    }),
+    { numRuns: 100 },
+  );
+});
+
+test('an address for one more task is found without a look at other nodes, tasks and services', (context) => {
+  const task = specOn(['app']);
+  const store = makeStore({
+    nodes: [makeNode('n0')],
+    networks: [makeNetwork('app')],
+    services: [makeService('s0', { spec: { task } })],
+  });
+  const addTask = (serial: number): void => {
+    applyAll(store, actionsOf(store, { kind: 'task', service: 0, networks: ['app'] }, serial));
+    applyAll(store, planAllocation(store, planContext()).actions);
+  };
+  addTask(0);
+  const listed = context.mock.method(store, 'all');
+  const visited = context.mock.method(store, 'tasksOfNode');
+  addTask(1);
+  assert.equal(store.get('task', 't1')?.networks.length, 1);
+  assert.deepEqual(
+    listed.mock.calls.map((call) => call.arguments[0]),
+    ['network'],
+  );
+  assert.equal(visited.mock.callCount(), 0);
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { connectedServices } from '../../../src/manager/state/connected-services.ts';
+import { connectedServices } from '../../../src/manager/allocator/connected-services.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { PortConfig } from '../../../src/model/spec.ts';
 import { aService, aServiceSpec, aTaskSpec } from '../../support/builders.ts';
@@ -10,7 +10,7 @@ const port: PortConfig = { protocol: 'tcp', publishedPort: 80, targetPort: 80, p
 
 test('services with networks or ports are known, until both are gone from spec and endpoint', () => {
   const store = makeStore({});
-  const known = (): string[] => [...store.derived(connectedServices).all()].map(({ id }) => id);
+  const known = (): string[] => [...store.derived(connectedServices).unchecked.keys()];
   const networks = [{ target: 'net', aliases: [] }] as never;
   const onNetwork = aService('a', { spec: aServiceSpec('a', { task: aTaskSpec({ networks }) }) });
   const plain = aService('b');

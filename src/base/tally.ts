@@ -1,0 +1,17 @@
+/** PURE: counts by key, of which none is zero. */
+
+/** Counts `key` up or down. @returns its count now. */
+export function tally<K>(counts: Map<K, number>, key: K, by: 1 | -1): number {
+  const next = (counts.get(key) ?? 0) + by;
+  if (next === 0) counts.delete(key);
+  else counts.set(key, next);
+  return next;
+}
+
+/** Counts `key` up or down within its group; no group is empty. */
+export function tallyIn<G, K>(groups: Map<G, Map<K, number>>, group: G, key: K, by: 1 | -1): void {
+  const counts = groups.get(group) ?? new Map<K, number>();
+  tally(counts, key, by);
+  if (counts.size === 0) groups.delete(group);
+  else groups.set(group, counts);
+}
