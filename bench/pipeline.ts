@@ -14,7 +14,7 @@ import { connectApi } from '../src/http/client.ts';
 import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { aServiceSpec } from '../test/support/builders.ts';
-import { type Assignments, isUnwanted, startManagers, startWorkers } from './lib/fleet.ts';
+import { Deliveries, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 import {
   mebibytes,
   memoryOf,
@@ -42,32 +42,7 @@ const swarmkit: Readonly<Record<string, number>> = { '1x10000': 3, '1000x10': 5.
 
 /** Rounds of services so far, for names of their own. */
 let made = 0;
-/** Tasks that reached their nodes and are wanted there. */
-const received = new Set<string>();
-let onReceived = (): void => {};
-
-/** Counts what is wanted of a node. */
-function take({ put, remove }: Assignments): void {
-  for (const item of put) if (item.kind === 'task' && !isUnwanted(item.value)) received.add(item.id);
-  for (const { kind, id } of remove) if (kind === 'task') received.delete(id);
-  onReceived();
-}
-
-async function until(count: number): Promise<void> {
-  const limit = Promise.withResolvers<never>();
-  const timer = setTimeout(
-    () => limit.reject(new Error(`${received.size} tasks instead of ${count} after ${STEP_MS_MAX} ms`)),
-    STEP_MS_MAX,
-  );
-  const reached = new Promise<void>((resolve) => {
-    onReceived = () => {
-      if (received.size === count) resolve();
-    };
-    onReceived();
-  });
-  await Promise.race([reached, limit.promise]);
-  clearTimeout(timer);
-}
+const deliveries = new Deliveries();
 
 async function forEach<T>(items: readonly T[], run: (item: T) => Promise<unknown>): Promise<void> {
   const left = items.values();
@@ -94,12 +69,12 @@ async function measure(leader: Daemon, shape: string): Promise<void> {
   const before = processorSeconds(leader.pid);
   const startedMs = performance.now();
   await createEach(leader, specs);
-  await until(services * replicas);
+  await deliveries.until(services * replicas);
   const seconds = [(performance.now() - startedMs) / 1_000, processorSeconds(leader.pid) - before];
   const [took, processor] = seconds.map((value) => `${value.toFixed(2)} s`);
   print(`${shape}: ${took}; leader ${processor}, ${mebibytes(memoryOf(leader.pid).rss)}`);
   await forEach(specs, ({ name }) => leader.call('service.remove', { ref: name }, STEP_MS_MAX));
-  await until(0);
+  await deliveries.until(0);
 }
 
 /** How services are made: a request each, or as a stack is deployed. */
@@ -154,12 +129,9 @@ const referenceOf = (shape: string): string =>
 async function main(): Promise<void> {
   const { cluster, leader } = await startManagers('--log-level', 'debug');
   printHeading(`pipeline: 3 managers, ${nodes.toLocaleString('en')} workers`);
-  const links = await startWorkers(leader, nodes, take);
+  const links = await startWorkers(leader, nodes, deliveries.take);
   // All workers share this machine with the managers: late heartbeats are no news of the product.
-  const { meta, spec } = await leader.call('cluster.inspect', {});
-  await leader.call('cluster.update', { version: meta.version, spec: { ...spec, heartbeatMs: 60_000 } });
-  // Each is told with its next heartbeat.
-  await new Promise((resolve) => setTimeout(resolve, 12_000));
+  await setHeartbeat(leader, 60_000);
   const shapes = values.shapes.split(',').filter((text) => text !== '');
   const runs = Array.from({ length: Number(values.runs) }, (_, run) => run);
   print(

@@ -3,10 +3,10 @@
  * leader, all in this process: they hold sessions, send heartbeats and take tasks, but run none.
  */
 import { hostname } from 'node:os';
-import { systemClock } from '../../src/base/clock.ts';
+import { sleep, systemClock } from '../../src/base/clock.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
 import { silentLogger } from '../../src/base/log.ts';
-import { seededRandom } from '../../src/base/random.ts';
+import { systemRandom } from '../../src/base/random.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { NodeDescription, Task, TaskStatus } from '../../src/model/objects.ts';
 import type { JoinAnswer, JoinRequest, SessionMessage } from '../../src/model/wire.ts';
@@ -21,20 +21,25 @@ import type { Daemon } from '../../test/e2e/lib/daemon.ts';
 import { addressOf, LocalCluster } from '../../test/integration/lib/cluster.ts';
 
 /** What a worker is told of its tasks. */
-export type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
+type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
 
 /** Workers that join at once. */
 const JOINS_MAX = 20;
+/** Longest wait for tasks, milliseconds. */
+const DELIVERY_MS_MAX = 120_000;
 const clock = systemClock();
 const forever = new AbortController();
 
 /** Three managers that take no tasks. `flags` are the leader's. */
-export async function startManagers(...flags: string[]): Promise<{ cluster: LocalCluster; leader: Daemon }> {
+export async function startManagers(
+  ...flags: string[]
+): Promise<{ cluster: LocalCluster; leader: Daemon; follower: Daemon }> {
   const cluster = new LocalCluster();
   const leader = await cluster.init('m1', ...flags);
-  for (const name of ['m2', 'm3']) await cluster.join(name, leader, 'manager');
+  const follower = await cluster.join('m2', leader, 'manager');
+  await cluster.join('m3', leader, 'manager');
   for (const { id } of await leader.call('node.list', {})) await drain(leader, id);
-  return { cluster, leader };
+  return { cluster, leader, follower };
 }
 
 /** Resolves once so many workers have joined and have their sessions. */
@@ -54,8 +59,45 @@ export async function startWorkers(
   return links;
 }
 
+/** Resolves once every worker has been told, which it is with its next heartbeat. */
+export async function setHeartbeat(leader: Daemon, heartbeatMs: number): Promise<void> {
+  const { meta, spec } = await leader.call('cluster.inspect', {});
+  await leader.call('cluster.update', { version: meta.version, spec: { ...spec, heartbeatMs } });
+  await sleep(clock, 12 * spec.heartbeatMs, forever.signal);
+}
+
+/** The tasks that reached their nodes and are wanted there. */
+export class Deliveries {
+  readonly #ids = new Set<string>();
+  #onChange = (): void => {};
+
+  get count(): number {
+    return this.#ids.size;
+  }
+
+  readonly take = ({ put, remove }: Assignments): void => {
+    for (const item of put) if (item.kind === 'task' && !isUnwanted(item.value)) this.#ids.add(item.id);
+    for (const { kind, id } of remove) if (kind === 'task') this.#ids.delete(id);
+    this.#onChange();
+  };
+
+  /** Resolves when they are so many. */
+  async until(count: number): Promise<void> {
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const timer = clock.setTimer(DELIVERY_MS_MAX, () =>
+      reject(new Error(`${this.count} tasks instead of ${count} after ${DELIVERY_MS_MAX} ms`)),
+    );
+    this.#onChange = () => {
+      if (this.count === count) resolve();
+    };
+    this.#onChange();
+    await promise;
+    timer.cancel();
+  }
+}
+
 /** Whether the task is to end. Workers report at once that it has. */
-export function isUnwanted({ desiredState }: Task): boolean {
+function isUnwanted({ desiredState }: Task): boolean {
   return desiredState === 'shutdown' || desiredState === 'remove';
 }
 
@@ -78,10 +120,10 @@ async function startWorker(
     port: 1,
     hostname: hostname(),
   };
-  const open = (credentials: ClientCredentials): ReturnType<typeof connect> =>
+  const open = (credentials: ClientCredentials, at = port): ReturnType<typeof connect> =>
     connect({
       host,
-      port,
+      port: at,
       credentials,
       handlers: { calls: {}, streams: {}, notifications: {} },
       clock,
@@ -108,17 +150,19 @@ async function startWorker(
   return await new Promise((resolve) => {
     const link = new ManagerLink(
       {
-        connect: () => open({ kind: 'node', rootPem, certificatePem, keyPem }),
+        connect: (address) =>
+          open({ kind: 'node', rootPem, certificatePem, keyPem }, Number(address.split(':')[1])),
         openWatch: (address, secret, signal) => openWatch(address, secret, clock, signal),
         handlers: { calls: {}, streams: {}, notifications: {} },
         clock,
-        random: seededRandom(port),
+        random: systemRandom(),
         log: silentLogger,
         nodeAddress: '127.0.0.1',
         rpcAddress: '',
         description: () => description,
         onMessage: (message) => {
           if (message.kind === 'welcome') resolve(link);
+          if ('managers' in message) link.setAddresses(message.managers.map(({ address }) => address));
           if (message.kind !== 'assignments') return Promise.resolve();
           for (const item of message.put)
             if (item.kind === 'task' && isUnwanted(item.value)) ended.add(item.id);

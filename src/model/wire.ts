@@ -26,6 +26,8 @@ export interface SessionRequest {
   readonly rpcAddress: string;
   /** The session to replace, '' at first. */
   readonly previousSession: string;
+  /** The worker knows items of the kind `peer`. Earlier versions do not, and get networks with their peers in them. */
+  readonly takesPeers?: boolean;
 }
 
 export interface ManagerPeer {
@@ -72,6 +74,14 @@ export interface AssignedNetwork {
   }[];
 }
 
+/** A network as it is sent: the node puts its peers together from {@link PeerRecord}s, unless they come with it. */
+export type NetworkRecord = Omit<AssignedNetwork, 'peers'> & Partial<Pick<AssignedNetwork, 'peers'>>;
+
+/** A node that is on networks, as all others see it. */
+export interface PeerRecord extends Omit<AssignedNetwork['peers'][number], 'gateway' | 'gateway6'> {
+  readonly attachments: readonly NetworkAttachment[];
+}
+
 /** A service as routing and DNS see it. */
 export interface ServiceRecord {
   readonly id: ServiceId;
@@ -110,7 +120,8 @@ export interface AssignedFile {
 
 export type AssignmentItem =
   | { readonly kind: 'task'; readonly id: TaskId; readonly value: Task }
-  | { readonly kind: 'network'; readonly id: NetworkId; readonly value: AssignedNetwork }
+  | { readonly kind: 'network'; readonly id: NetworkId; readonly value: NetworkRecord }
+  | { readonly kind: 'peer'; readonly id: NodeId; readonly value: PeerRecord }
   | { readonly kind: 'service'; readonly id: ServiceId; readonly value: ServiceRecord }
   | { readonly kind: 'endpoint'; readonly id: TaskId; readonly value: EndpointRecord }
   | {

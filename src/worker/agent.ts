@@ -283,7 +283,7 @@ export class Agent {
         this.#dependencies.onTrust?.(message.rootsPem, message.signingRootPem);
         break;
       case 'assignments': {
-        const received = receive(this.#assignments, message);
+        const received = receive(this.#assignments, message, this.#options.nodeId);
         if (!received.ok) throw new SwarmdError('CONFLICT', `assignments refused: ${received.reason}`);
         this.#assignments = received.value.assignments;
         const { change } = received.value;

@@ -218,6 +218,7 @@ export class ManagerLink {
       address: nodeAddress,
       rpcAddress,
       previousSession: this.#previousSession,
+      takesPeers: true,
     };
     const stream = connection.openStream('dispatcher.session', request, { signal });
     const onHeard = (contact: Contact, heartbeatMs: number): void => {

@@ -13,7 +13,7 @@ function isPeer(value: unknown): value is ManagerPeer {
   return isFields(value) && typeof value['nodeId'] === 'string' && typeof value['address'] === 'string';
 }
 
-const assignmentKinds = ['task', 'network', 'service', 'endpoint', 'secret', 'config', 'credential'];
+const assignmentKinds = ['task', 'network', 'peer', 'service', 'endpoint', 'secret', 'config', 'credential'];
 
 function isAssignmentKey(value: unknown): value is Fields {
   return (
@@ -23,6 +23,7 @@ function isAssignmentKey(value: unknown): value is Fields {
 
 function isAssignmentItem(value: unknown): boolean {
   if (!isAssignmentKey(value) || !isFields(value['value'])) return false;
+  if (value['kind'] === 'peer') return Array.isArray(value['value']['attachments']);
   if (value['kind'] !== 'task') return true;
   const task = value['value'];
   return task['id'] === value['id'] && isFields(task['spec']) && isFields(task['status']);

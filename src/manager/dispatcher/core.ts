@@ -15,12 +15,7 @@ import { type Contact, withoutWatch } from '../../model/contact.ts';
 import type { NetworkId, NodeId, TaskId } from '../../model/ids.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import {
-  type AssignmentItem,
-  type AssignmentKind,
-  awaitsUnrouting,
-  type SessionMessage,
-} from '../../model/wire.ts';
+import { type AssignmentItem, awaitsUnrouting, type SessionMessage } from '../../model/wire.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import {
@@ -40,13 +35,15 @@ import {
   assignedNetworkOf,
   commonSet,
   endpointOf,
-  type FileKind,
-  fileItem,
+  fileChanges,
   isDispatchable,
   ownSet,
+  peerOf,
   sameAssignment,
   sentFiles,
   serviceItem,
+  servicesOf,
+  withPeersInside,
 } from './items.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
@@ -57,6 +54,8 @@ type OwnKind = (typeof ownKinds)[number];
 interface Session {
   readonly id: string;
   readonly nodeId: NodeId;
+  /** @see SessionRequest.takesPeers */
+  readonly takesPeers: boolean;
   contact: Contact;
   isWatched: boolean;
   /** Managers are few, and a new leader must soon know whether the last one's node is lost: they are heard of often. */
@@ -127,7 +126,13 @@ export class DispatcherCore {
   }
 
   /** Opens a session; its messages are the COMPLETE set. The node's older session, if any, is over. */
-  open(view: StateView, node: ClusterNode, sessionId: string, nowMs: number): AssignmentMessage[] {
+  open(
+    view: StateView,
+    node: ClusterNode,
+    sessionId: string,
+    nowMs: number,
+    takesPeers = true,
+  ): AssignmentMessage[] {
     const items = ownSet(view, node);
     const files = sentFiles(view, node.id);
     this.#awaited.delete(node.id);
@@ -137,6 +142,7 @@ export class DispatcherCore {
     this.#sessions.set(node.id, {
       id: sessionId,
       nodeId: node.id,
+      takesPeers,
       contact: { heardMs: nowMs, restMs: 0 },
       isWatched: false,
       isManager: node.spec.role === 'manager',
@@ -153,7 +159,8 @@ export class DispatcherCore {
       isLeaving(task) && !this.#withdrawals.isWaiting(task.id) ? [task.id] : [],
     );
     const parts = [...this.#commonParts(view), ...partsOf(items, [])];
-    return messages('complete', 1, parts, { withdrawal: version, unrouted });
+    const list = messages('complete', 1, parts, { withdrawal: version, unrouted });
+    return takesPeers ? list : list.map((message) => withPeersInside(view, node.id, message));
   }
 
   #commonParts(view: StateView): readonly Part[] {
@@ -267,6 +274,7 @@ export class DispatcherCore {
 
   /** Takes note of one applied batch. `view` is the state after it. */
   changed(view: StateView, changes: readonly Change[]): void {
+    /** Networks whose peers changed. */
     const networks = new Set<NetworkId>();
     for (const change of changes) {
       switch (change.table) {
@@ -281,7 +289,7 @@ export class DispatcherCore {
           this.#nodeChanged(view, change.before, change.after, networks);
           break;
         case 'network':
-          if (change.after !== null) networks.add(change.after.id);
+          if (change.after !== null) this.#networkChanged(view, change.after.id);
           break;
         case 'cluster':
         case 'secret':
@@ -291,7 +299,9 @@ export class DispatcherCore {
           break;
       }
     }
-    for (const id of networks) this.#networkChanged(view, id);
+    if (networks.size === 0) return;
+    for (const { nodeId, takesPeers } of this.#sessions.values())
+      if (!takesPeers) for (const id of networks) this.#markNetwork(view, nodeId, id);
   }
 
   /**
@@ -323,7 +333,8 @@ export class DispatcherCore {
         told = Math.min(told, session.told);
       }
       if (!hears) continue;
-      const list = this.#difference(view, session, tellsAll);
+      let list = this.#difference(view, session, tellsAll);
+      if (!session.takesPeers) list = list.map((message) => withPeersInside(view, session.nodeId, message));
       out.push({ nodeId: session.nodeId, sessionId: session.id, messages: list });
     }
     this.#broadcasts.forget(told);
@@ -332,9 +343,9 @@ export class DispatcherCore {
 
   /** What the node is told now; afterwards nothing of its own is pending. */
   #difference(view: StateView, session: Session, tellsAll: boolean): AssignmentMessage[] {
-    const put: AssignmentItem[] = [];
-    const remove: { kind: AssignmentKind; id: string }[] = [];
-    if (session.pending.task.size > 0) this.#refreshFiles(view, session, put, remove);
+    const files = session.pending.task.size > 0 ? sentFiles(view, session.nodeId) : session.files;
+    const { put, remove } = fileChanges(view, session.files, files);
+    session.files = files;
     for (const kind of ownKinds) {
       for (const [id, item] of session.pending[kind]) {
         if (item !== null) put.push(item);
@@ -356,26 +367,6 @@ export class DispatcherCore {
     const notes = session.withdrawal === version ? own : { withdrawal: version, ...own };
     session.withdrawal = version;
     return messages('incremental', session.sequence, parts, notes);
-  }
-
-  #refreshFiles(
-    view: StateView,
-    session: Session,
-    put: AssignmentItem[],
-    remove: { kind: AssignmentKind; id: string }[],
-  ): void {
-    const next = sentFiles(view, session.nodeId);
-    for (const [key, version] of next) {
-      const [kind, id] = key.split('/') as [FileKind, string];
-      const item = session.files.get(key) === version ? null : fileItem(view, kind, id);
-      if (item !== null) put.push(item);
-    }
-    for (const key of session.files.keys()) {
-      if (next.has(key)) continue;
-      const [kind, id] = key.split('/') as [FileKind, string];
-      remove.push({ kind, id });
-    }
-    session.files = next;
   }
 
   #taskChanged(view: StateView, before: Task | null, after: Task | null): void {
@@ -423,19 +414,18 @@ export class DispatcherCore {
     const session = this.#sessions.get(id);
     if (after === null) this.#forget(id);
     else if (session !== undefined) session.isManager = after.spec.role === 'manager';
-    const attachmentsChanged = before?.attachments !== after?.attachments;
-    if (before?.containers !== after?.containers) {
-      for (const { networkId } of [...(before?.containers ?? []), ...(after?.containers ?? [])])
-        networks.add(networkId);
+    const attachmentsChanged = !sameData(before?.attachments, after?.attachments);
+    const own = [...(before?.attachments ?? []), ...(after?.attachments ?? [])];
+    if (attachmentsChanged || !sameData(before?.containers, after?.containers))
+      for (const { networkId } of own) this.#markNetwork(view, id, networkId);
+    const peer = peerOf(after);
+    if (!sameData(peerOf(before), peer)) {
+      this.#broadcasts.put(`peer/${id}`, peer && { kind: 'peer', id, value: peer });
+      this.#urge();
+      for (const { networkId } of own) networks.add(networkId);
     }
     const addressChanged = before?.status.address !== after?.status.address;
     const downChanged = (before?.status.state === 'down') !== (after?.status.state === 'down');
-    const keyChanged = before?.description.wireguardKey !== after?.description.wireguardKey;
-    if (attachmentsChanged || addressChanged || downChanged || keyChanged) {
-      for (const attachment of [...(before?.attachments ?? []), ...(after?.attachments ?? [])]) {
-        networks.add(attachment.networkId);
-      }
-    }
     if (!attachmentsChanged && !addressChanged && !downChanged && after !== null) return;
     for (const task of view.tasksOfNode(id)) {
       if (downChanged || addressChanged || after === null) this.#endpointChanged(view, task.id, task);
@@ -447,12 +437,14 @@ export class DispatcherCore {
   }
 
   #networkChanged(view: StateView, id: NetworkId): void {
-    for (const session of this.#sessions.values()) {
-      const node = view.get('node', session.nodeId);
-      if (node === undefined) continue;
-      const network = assignedNetworkOf(view, id, node);
-      this.#mark(node.id, 'network', id, network && { kind: 'network', id, value: network });
-    }
+    for (const node of view.all('node'))
+      if (node.attachments.some(({ networkId }) => networkId === id)) this.#markNetwork(view, node.id, id);
+  }
+
+  #markNetwork(view: StateView, nodeId: NodeId, id: NetworkId): void {
+    const node = view.get('node', nodeId);
+    const network = node === undefined ? null : assignedNetworkOf(view, id, node);
+    this.#mark(nodeId, 'network', id, network && { kind: 'network', id, value: network });
   }
 
   #forget(nodeId: NodeId): void {
@@ -477,15 +469,6 @@ export class DispatcherCore {
   #mark(nodeId: NodeId, kind: OwnKind, id: string, item: AssignmentItem | null): void {
     this.#sessions.get(nodeId)?.pending[kind].set(id, item);
   }
-}
-
-/** The services of the tasks in `items`. */
-function servicesOf(view: StateView, items: readonly AssignmentItem[]): AssignmentItem[] {
-  const ids = new Set(items.flatMap((item) => (item.kind === 'task' ? [item.value.serviceId] : [])));
-  return [...ids].flatMap((id) => {
-    const service = view.get('service', id);
-    return service === undefined ? [] : [serviceItem(service)];
-  });
 }
 
 function isLeaving(task: Task): boolean {

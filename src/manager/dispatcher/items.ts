@@ -4,6 +4,7 @@
  * Invariants: a task is assigned to exactly the node it names; an endpoint exists exactly while its task runs,
  * is healthy, is wanted and its node is not down; a network is assigned to exactly the nodes attached to it.
  */
+import { withPeers } from '../../model/network-peers.ts';
 import { containersOf } from '../../model/pod.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
 import { isEncrypted } from '../../model/defaults.ts';
@@ -12,10 +13,12 @@ import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../mo
 import { configIdsOf, secretIdsOf } from '../../model/config-uses.ts';
 import type {
   AssignedFile,
-  AssignedNetwork,
   AssignmentItem,
+  AssignmentKind,
   EndpointRecord,
   ManagerPeer,
+  NetworkRecord,
+  PeerRecord,
   ServiceRecord,
   SessionMessage,
 } from '../../model/wire.ts';
@@ -97,29 +100,45 @@ function imagesOf({ spec, previousSpec }: Service): readonly string[] {
   return [...new Set(images)].filter((image) => image !== '');
 }
 
+/** The node as those see it that share a network with it; null: it is on none, or cannot be reached. */
+export function peerOf(node: ClusterNode | null): PeerRecord | null {
+  if (node === null || node.attachments.length === 0 || node.status.address === '') return null;
+  const { wireguardKey } = node.description;
+  return {
+    nodeId: node.id,
+    address: node.status.address,
+    attachments: node.attachments,
+    ...(wireguardKey === undefined ? {} : { wireguardKey }),
+    ...(node.status.state === 'down' ? { down: true } : {}),
+  };
+}
+
+function peersOf(view: StateView): PeerRecord[] {
+  return [...view.all('node')].flatMap((node) => peerOf(node) ?? []);
+}
+
+/** The message for a worker that knows no items of the kind `peer`: its networks have their peers in them. */
+export function withPeersInside(
+  view: StateView,
+  nodeId: NodeId,
+  message: AssignmentMessage,
+): AssignmentMessage {
+  const put = message.put
+    .filter(({ kind }) => kind !== 'peer')
+    .map((item) =>
+      item.kind === 'network' ? { ...item, value: withPeers(item.value, peersOf(view), nodeId) } : item,
+    );
+  return { ...message, put, remove: message.remove.filter(({ kind }) => kind !== 'peer') };
+}
+
 /** A network as `node` sees it, or null when the node is not attached to it. */
-export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterNode): AssignedNetwork | null {
+export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterNode): NetworkRecord | null {
   const network = view.get('network', id);
   const own = node.attachments.find((attachment) => attachment.networkId === id);
   if (network === undefined || own === undefined) return null;
   const { driver, driverOptions } = network.spec;
   const encrypted = isEncrypted(network.spec);
   if (driver === 'overlay' && network.subnet === '') return null;
-  const peers: AssignedNetwork['peers'][number][] = [];
-  for (const other of view.all('node')) {
-    if (other.id === node.id) continue;
-    const theirs = other.attachments.find((attachment) => attachment.networkId === id);
-    if (theirs === undefined || other.status.address === '') continue;
-    const { wireguardKey } = other.description;
-    peers.push({
-      nodeId: other.id,
-      address: other.status.address,
-      gateway: theirs.address,
-      ...(theirs.address6 === undefined ? {} : { gateway6: theirs.address6 }),
-      ...(encrypted && wireguardKey !== undefined ? { wireguardKey } : {}),
-      ...(other.status.state === 'down' ? { down: true as const } : {}),
-    });
-  }
   const containers = (node.containers ?? [])
     .filter(({ networkId, address }) => networkId === id && address !== '')
     .map(({ container, address, address6 }) => ({
@@ -127,7 +146,6 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
       address,
       ...(address6 === undefined ? {} : { address6 }),
     }));
-  peers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
   return {
     id,
     name: network.spec.name,
@@ -143,15 +161,14 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
     ...(network.subnet6 === undefined ? {} : { subnet6: network.subnet6 }),
     ...(own.address6 === undefined ? {} : { gateway6: own.address6 }),
     ...(containers.length === 0 ? {} : { containers }),
-    peers,
   };
 }
 
 /** What is sent only to nodes that run a user of it, and kept there in memory. */
-export type FileKind = 'secret' | 'config' | 'credential';
+type FileKind = 'secret' | 'config' | 'credential';
 
 /** A secret, config or credential as its users' nodes get it; null where it is gone. */
-export function fileItem(view: StateView, kind: FileKind, id: string): AssignmentItem | null {
+function fileItem(view: StateView, kind: FileKind, id: string): AssignmentItem | null {
   if (kind === 'credential') {
     const object = view.get('credential', id);
     return object === undefined ? null : { kind, id: object.id, value: { auths: object.auths } };
@@ -179,14 +196,44 @@ export function sentFiles(view: StateView, nodeId: NodeId): ReadonlyMap<string, 
   return files;
 }
 
+/** The services of the tasks in `items`. */
+export function servicesOf(view: StateView, items: readonly AssignmentItem[]): AssignmentItem[] {
+  const ids = new Set(items.flatMap((item) => (item.kind === 'task' ? [item.value.serviceId] : [])));
+  return [...ids].flatMap((id) => {
+    const service = view.get('service', id);
+    return service === undefined ? [] : [serviceItem(service)];
+  });
+}
+
+/** What a node is told that was sent the files `sent`, and is to have `next`; see {@link sentFiles}. */
+export function fileChanges(
+  view: StateView,
+  sent: ReadonlyMap<string, number>,
+  next: ReadonlyMap<string, number>,
+): {
+  readonly put: AssignmentItem[];
+  readonly remove: { kind: AssignmentKind; id: string }[];
+} {
+  const named = (key: string): { kind: FileKind; id: string } => {
+    const [kind, id] = key.split('/') as [FileKind, string];
+    return { kind, id };
+  };
+  const changed = [...next.keys()].filter((key) => sent.get(key) !== next.get(key)).map(named);
+  return {
+    put: changed.flatMap(({ kind, id }) => fileItem(view, kind, id) ?? []),
+    remove: [...sent.keys()].filter((key) => !next.has(key)).map(named),
+  };
+}
+
 /** Everything a node should hold: the content of a COMPLETE set. */
 export function completeSet(view: StateView, node: ClusterNode): AssignmentItem[] {
   return [...commonSet(view), ...ownSet(view, node)];
 }
 
-/** What all nodes hold alike: services, and the endpoints of their tasks. */
+/** What all nodes hold alike: nodes on networks, services, and the endpoints of their tasks. */
 export function commonSet(view: StateView): AssignmentItem[] {
   const items: AssignmentItem[] = [];
+  for (const value of peersOf(view)) items.push({ kind: 'peer', id: value.nodeId, value });
   for (const service of view.all('service')) items.push(serviceItem(service));
   for (const task of view.all('task')) {
     const endpoint = endpointOf(view, task);
@@ -197,12 +244,7 @@ export function commonSet(view: StateView): AssignmentItem[] {
 
 /** What is this node's own: files first, tasks last. */
 export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
-  const items: AssignmentItem[] = [];
-  for (const key of sentFiles(view, node.id).keys()) {
-    const [kind, id] = key.split('/') as [FileKind, string];
-    const item = fileItem(view, kind, id);
-    if (item !== null) items.push(item);
-  }
+  const items = fileChanges(view, new Map(), sentFiles(view, node.id)).put;
   for (const attachment of node.attachments) {
     const network = assignedNetworkOf(view, attachment.networkId, node);
     if (network !== null) items.push({ kind: 'network', id: network.id, value: network });

@@ -73,6 +73,7 @@ export function parseSessionRequest(params: unknown): SessionRequest {
     address: textOf(request['address']),
     rpcAddress: textOf(request['rpcAddress']),
     previousSession: textOf(request['previousSession']),
+    takesPeers: request['takesPeers'] === true,
   };
 }
 

@@ -221,7 +221,7 @@ export class DispatcherServer {
     this.#send(session, roleOf(node));
     const [cluster] = store.all('cluster');
     if (cluster !== undefined) this.#send(session, trustOf(cluster));
-    for (const message of this.#core.open(store, node, session.id, clock.monotonicMs()))
+    for (const message of this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers))
       this.#sendSet(session, message);
     this.#arm();
     log.info('session opened', { node: nodeId, hostname: node.description.hostname });

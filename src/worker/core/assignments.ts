@@ -9,6 +9,7 @@
 import { ok, type Result, refuse } from '../../base/result.ts';
 import { sameData } from '../../base/same-data.ts';
 import type { TaskId } from '../../model/ids.ts';
+import { withPeers } from '../../model/network-peers.ts';
 import type { Credential, Task } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import type {
@@ -16,6 +17,8 @@ import type {
   AssignedNetwork,
   AssignmentKind,
   EndpointRecord,
+  NetworkRecord,
+  PeerRecord,
   ServiceRecord,
   SessionMessage,
 } from '../../model/wire.ts';
@@ -26,7 +29,10 @@ export type AssignmentMessage = Extract<SessionMessage, { readonly kind: 'assign
 /** Assigned objects by id. */
 export interface AssignmentTables {
   readonly task: ReadonlyMap<string, Task>;
+  /** Put together from the next two. */
   readonly network: ReadonlyMap<string, AssignedNetwork>;
+  readonly networkRecord: ReadonlyMap<string, NetworkRecord>;
+  readonly peer: ReadonlyMap<string, PeerRecord>;
   readonly service: ReadonlyMap<string, ServiceRecord>;
   readonly endpoint: ReadonlyMap<string, EndpointRecord>;
   readonly secret: ReadonlyMap<string, AssignedFile>;
@@ -64,6 +70,8 @@ function emptyTables(): AssignmentTables {
   return {
     task: new Map(),
     network: new Map(),
+    networkRecord: new Map(),
+    peer: new Map(),
     service: new Map(),
     endpoint: new Map(),
     secret: new Map(),
@@ -81,6 +89,7 @@ export function beginSession(assignments: Assignments): Assignments {
 export function receive(
   assignments: Assignments,
   message: AssignmentMessage,
+  ownNode: string,
 ): Result<{ readonly assignments: Assignments; readonly change: AssignmentChange | null }> {
   const { partial, sequence } = assignments;
   const whole = partial === null ? message : joined(partial, message);
@@ -92,7 +101,7 @@ export function receive(
     return refuse(`a set of more than ${ASSIGNMENT_ITEMS_MAX} assignments`);
   }
   if (message.more) return ok({ assignments: { ...assignments, partial: whole }, change: null });
-  return ok(applied(assignments, whole));
+  return ok(applied(assignments, whole, ownNode));
 }
 
 function joined(first: AssignmentMessage, next: AssignmentMessage): AssignmentMessage | null {
@@ -103,17 +112,27 @@ function joined(first: AssignmentMessage, next: AssignmentMessage): AssignmentMe
 function applied(
   assignments: Assignments,
   set: AssignmentMessage,
+  ownNode: string,
 ): { assignments: Assignments; change: AssignmentChange } {
   const complete = set.type === 'complete';
   const base = assignments.tables;
   const kinds = new Set<AssignmentKind>(
-    complete ? ['task', 'network', 'service', 'endpoint', 'secret', 'config', 'credential'] : [],
+    complete ? ['task', 'network', 'peer', 'service', 'endpoint', 'secret', 'config', 'credential'] : [],
   );
   for (const { kind } of set.put) kinds.add(kind);
   for (const { kind } of set.remove) kinds.add(kind);
+  const networkRecord = changed(base.networkRecord, 'network', set, kinds);
+  const peer = changed(base.peer, 'peer', set, kinds);
+  const network =
+    kinds.has('network') || kinds.has('peer')
+      ? networksOf({ networkRecord, peer }, ownNode, base.network)
+      : base.network;
+  if (network !== base.network) kinds.add('network');
   const tables: AssignmentTables = {
     task: changed(base.task, 'task', set, kinds),
-    network: changed(base.network, 'network', set, kinds),
+    network,
+    networkRecord,
+    peer,
     service: changed(base.service, 'service', set, kinds),
     endpoint: changed(base.endpoint, 'endpoint', set, kinds),
     secret: changed(base.secret, 'secret', set, kinds),
@@ -144,6 +163,23 @@ function changed<Value>(
     next.set(item.id, known !== undefined && sameData(known, item.value) ? known : (item.value as Value));
   }
   return next;
+}
+
+/** The networks of the node, each with its peers. What is as in `known` stays the same object, and so does the whole. */
+function networksOf(
+  { networkRecord, peer }: Pick<AssignmentTables, 'networkRecord' | 'peer'>,
+  ownNode: string,
+  known: ReadonlyMap<string, AssignedNetwork>,
+): ReadonlyMap<string, AssignedNetwork> {
+  const networks = new Map<string, AssignedNetwork>();
+  for (const [id, record] of networkRecord) {
+    const { peers } = record;
+    const next = peers === undefined ? withPeers(record, peer.values(), ownNode) : { ...record, peers };
+    const before = known.get(id);
+    networks.set(id, before !== undefined && sameData(before, next) ? before : next);
+  }
+  const isSame = networks.size === known.size && [...networks].every(([id, one]) => known.get(id) === one);
+  return isSame ? known : networks;
 }
 
 /** What this node must keep: for its own tasks, and for what services and their rollbacks may start here. */

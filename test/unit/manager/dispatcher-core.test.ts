@@ -214,7 +214,10 @@ describe('dispatcher: assignments', () => {
     const action: Action = { kind: 'update', table: 'node', object, expect: current.meta.version };
     core.changed(store, store.apply(3, { at: 3, actions: [action] }).changes);
     const [update] = core.flush(store);
-    assert.deepEqual(update?.messages[0]?.put.map((item) => item.kind).sort(), ['network', 'task']);
+    assert.deepEqual(
+      update?.messages.flatMap(({ put }) => put.map((item) => item.kind)),
+      ['peer', 'network', 'task'],
+    );
   });
 
   it('sends a secret to the nodes of its tasks only, and takes it back', () => {

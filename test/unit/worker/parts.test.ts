@@ -39,57 +39,61 @@ describe('assignments', () => {
   const put = [{ kind: 'task' as const, id: task.id, value: task }];
 
   test('a set in pieces takes effect with its last piece', () => {
-    const first = receive(noAssignments(), set({ put, more: true }));
+    const first = receive(noAssignments(), set({ put, more: true }), 'n1');
     assert.ok(first.ok);
     assert.equal(first.value.change, null);
     assert.equal(first.value.assignments.tables.task.size, 0);
-    const last = receive(first.value.assignments, set({}));
+    const last = receive(first.value.assignments, set({}), 'n1');
     assert.ok(last.ok);
     assert.deepEqual(last.value.change?.putTasks, [task]);
     assert.equal(last.value.assignments.tables.task.size, 1);
   });
 
   test('incrementals count up from the complete set; others are refused', () => {
-    const whole = receive(noAssignments(), set({ put, sequence: 4 }));
+    const whole = receive(noAssignments(), set({ put, sequence: 4 }), 'n1');
     assert.ok(whole.ok);
     const { assignments } = whole.value;
-    assert.equal(receive(assignments, set({ type: 'incremental', sequence: 6 })).ok, false);
-    assert.equal(receive(noAssignments(), set({ type: 'incremental', sequence: 1 })).ok, false);
+    assert.equal(receive(assignments, set({ type: 'incremental', sequence: 6 }), 'n1').ok, false);
+    assert.equal(receive(noAssignments(), set({ type: 'incremental', sequence: 1 }), 'n1').ok, false);
     const remove = [{ kind: 'task' as const, id: task.id }];
-    const next = receive(assignments, set({ type: 'incremental', sequence: 5, remove }));
+    const next = receive(assignments, set({ type: 'incremental', sequence: 5, remove }), 'n1');
     assert.ok(next.ok);
     assert.deepEqual(next.value.change?.removedTasks, [task.id]);
     assert.equal(next.value.assignments.tables.task.size, 0);
   });
 
   test('a new session keeps everything until its complete set replaces it', () => {
-    const whole = receive(noAssignments(), set({ put }));
+    const whole = receive(noAssignments(), set({ put }), 'n1');
     assert.ok(whole.ok);
     const begun = beginSession(whole.value.assignments);
     assert.equal(begun.tables.task.size, 1);
-    assert.equal(receive(begun, set({ type: 'incremental', sequence: 1 })).ok, false);
-    const fresh = receive(begun, set({}));
+    assert.equal(receive(begun, set({ type: 'incremental', sequence: 1 }), 'n1').ok, false);
+    const fresh = receive(begun, set({}), 'n1');
     assert.ok(fresh.ok);
     assert.equal(fresh.value.assignments.tables.task.size, 0);
   });
 
   test('an object that is sent again as it was stays the same one, in a complete set too', () => {
-    const whole = receive(noAssignments(), set({ put }));
+    const whole = receive(noAssignments(), set({ put }), 'n1');
     assert.ok(whole.ok);
     const again = structuredClone(put);
-    const fresh = receive(beginSession(whole.value.assignments), set({ put: again }));
+    const fresh = receive(beginSession(whole.value.assignments), set({ put: again }), 'n1');
     assert.ok(fresh.ok);
     assert.equal(fresh.value.assignments.tables.task.get(task.id), task);
     const changed = again.map((item) => ({ ...item, value: { ...item.value, slot: task.slot + 1 } }));
-    const next = receive(fresh.value.assignments, set({ type: 'incremental', sequence: 1, put: changed }));
+    const next = receive(
+      fresh.value.assignments,
+      set({ type: 'incremental', sequence: 1, put: changed }),
+      'n1',
+    );
     assert.ok(next.ok);
     assert.equal(next.value.assignments.tables.task.get(task.id)?.slot, task.slot + 1);
   });
 
   test('a piece of another set is refused', () => {
-    const first = receive(noAssignments(), set({ put, more: true }));
+    const first = receive(noAssignments(), set({ put, more: true }), 'n1');
     assert.ok(first.ok);
-    assert.equal(receive(first.value.assignments, set({ sequence: 1 })).ok, false);
+    assert.equal(receive(first.value.assignments, set({ sequence: 1 }), 'n1').ok, false);
   });
 });
 

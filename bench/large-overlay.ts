@@ -1,0 +1,89 @@
+/**
+ * Everyday changes in a large cluster whose nodes are all on one overlay, as they are once a port is published: how long each
+ * takes until the worker has its task, and what it costs the leader.
+ *
+ * `node bench/large-overlay.ts [--nodes 1000] [--runs 5]`. Needs nothing but Node; the cluster is that of lib/fleet.ts, with
+ * the default heartbeat once all are on the network. Nothing is asserted.
+ */
+import { setTimeout } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { aNetwork, aServiceSpec, aTaskSpec } from '../test/support/builders.ts';
+import { waitFor } from '../test/support/wait.ts';
+import { print, printHeading, processorSeconds, spreadOf, spreadText } from './lib/figures.ts';
+import { Deliveries, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
+
+const { values } = parseArgs({
+  options: { nodes: { type: 'string', default: '1000' }, runs: { type: 'string', default: '5' } },
+});
+const nodes = Number(values.nodes);
+/** Time in which the other nodes are told of a change, milliseconds. */
+const AFTERMATH_MS = 2_000;
+
+const { cluster, leader, follower } = await startManagers();
+printHeading(`large overlay: 3 managers, ${nodes.toLocaleString('en')} workers`);
+const deliveries = new Deliveries();
+const links = await startWorkers(leader, nodes, deliveries.take);
+
+/** Prints the time from `change` until workers have so many more tasks. */
+async function measure(
+  name: string,
+  tasks: number,
+  change: () => Promise<unknown>,
+  runs = Number(values.runs),
+): Promise<void> {
+  const tookMs: number[] = [];
+  const usedMs: number[] = [];
+  for (let run = 0; run < runs; run++) {
+    const before = processorSeconds(leader.pid);
+    const startedMs = performance.now();
+    await Promise.all([deliveries.until(deliveries.count + tasks), change()]);
+    tookMs.push(performance.now() - startedMs);
+    await setTimeout(AFTERMATH_MS);
+    usedMs.push((processorSeconds(leader.pid) - before) * 1_000);
+  }
+  print(`${name}: ${spreadText(spreadOf(tookMs), 'ms')}; leader ${spreadText(spreadOf(usedMs), 'ms')}`);
+}
+
+const network = await leader.call('network.create', {
+  spec: { ...aNetwork('app').spec, subnet: '10.64.0.0/16' },
+});
+const task = aTaskSpec({ networks: [{ target: network.id, aliases: [] }] });
+const create = (replicas: number): Promise<unknown> =>
+  leader.call('service.create', {
+    spec: aServiceSpec(`s${deliveries.count}`, { task, mode: { kind: 'replicated', replicas } }),
+  });
+
+// Each worker reads of all others, and here all of them do it in one process.
+await setHeartbeat(leader, 5_000);
+await measure('a task for each node, which joins the network', nodes, () => create(nodes), 1);
+await setHeartbeat(leader, 1_000);
+await measure('a node is lost, its task replaced', 1, async () => await links.pop()?.stop());
+await measure('a service of one task', 1, () => create(1));
+const ref = (await leader.call('node.list', {})).find(({ attachments }) => attachments.length > 0)?.id ?? '';
+await measure('a node is given a label', 0, async () => {
+  const { meta, spec } = await leader.call('node.inspect', { ref });
+  await leader.call('node.update', {
+    ref,
+    version: meta.version,
+    spec: { ...spec, labels: { version: `${meta.version}` } },
+  });
+});
+const down = (await leader.call('node.list', {})).filter(({ status }) => status.state === 'down');
+print(`nodes that are down: ${down.length}, of ${nodes - links.length} that were stopped`);
+
+const countTasks = async (): Promise<number> =>
+  (await follower.call('task.list', { service: null, node: null, stack: null })).length;
+const tasks = await countTasks();
+const killedMs = performance.now();
+process.kill(leader.pid, 'SIGKILL');
+await setTimeout(AFTERMATH_MS);
+await waitFor('sessions with the next leader', () => links.every((link) => link.connected), {
+  timeoutMs: 120_000,
+});
+const backMs = Math.round(performance.now() - killedMs);
+await setTimeout(5 * AFTERMATH_MS);
+print(
+  `the leader is killed: all workers back after ${backMs} ms; ${(await countTasks()) - tasks} tasks replaced`,
+);
+cluster.remove();
+process.exit(0);
