@@ -63,6 +63,52 @@ function keyed(key: string): { readonly kind: AssignmentKind; readonly id: strin
   return { kind: key.slice(0, slash) as AssignmentKind, id: key.slice(slash + 1) };
 }
 
+/** News without a new session after which the whole set is not kept up any more. */
+const NEWS_UNASKED_MAX = 10_000;
+
+interface Page {
+  readonly items: Map<string, AssignmentItem>;
+  /** Null since an item changed. */
+  part: Part | null;
+}
+
+/** Everything that all nodes hold, in pages: news between two new sessions has only its own page encoded again. */
+class WholeSet {
+  readonly #pages: Page[] = [];
+  readonly #withRoom = new Set<Page>();
+  readonly #pageOf = new Map<string, Page>();
+
+  constructor(items: readonly AssignmentItem[]) {
+    for (const item of items) this.put(`${item.kind}/${item.id}`, item);
+  }
+
+  get parts(): readonly Part[] {
+    return this.#pages
+      .filter(({ items }) => items.size > 0)
+      .map((page) => (page.part ??= { put: [...page.items.values()], remove: [] }));
+  }
+
+  put(key: string, item: AssignmentItem | null): void {
+    const page = this.#pageOf.get(key) ?? this.#withRoom.values().next().value ?? this.#newPage();
+    page.part = null;
+    if (item === null) {
+      page.items.delete(key);
+      this.#pageOf.delete(key);
+    } else {
+      page.items.set(key, item);
+      this.#pageOf.set(key, page);
+    }
+    if (page.items.size * ITEM_BYTES_ESTIMATE < MESSAGE_BYTES_TARGET) this.#withRoom.add(page);
+    else this.#withRoom.delete(page);
+  }
+
+  #newPage(): Page {
+    const page = { items: new Map(), part: null };
+    this.#pages.push(page);
+    return page;
+  }
+}
+
 /** The news of one term of leadership. */
 export class Broadcasts {
   /** Number of the newest news. */
@@ -71,6 +117,9 @@ export class Broadcasts {
   readonly #news = new Map<string, { readonly version: number; readonly item: AssignmentItem | null }>();
   /** Parts by the version after which they begin, for the present `version`. */
   readonly #parts = new Map<number, readonly Part[]>();
+  #whole: WholeSet | null = null;
+  /** `version` when it was asked for last. */
+  #wholeAsked = 0;
 
   /** Tells all nodes of an object by its key `kind/id`; what they were to be told of it before is void. */
   put(key: string, item: AssignmentItem | null): void {
@@ -78,6 +127,15 @@ export class Broadcasts {
     this.#news.delete(key);
     this.#news.set(key, { version: this.version, item });
     this.#parts.clear();
+    if (this.version - this.#wholeAsked > NEWS_UNASKED_MAX) this.#whole = null;
+    this.#whole?.put(key, item);
+  }
+
+  /** Everything as of now, for a new session. `read` takes it from the state, where it is not at hand. */
+  whole(read: () => readonly AssignmentItem[]): readonly Part[] {
+    this.#wholeAsked = this.version;
+    this.#whole ??= new WholeSet(read());
+    return this.#whole.parts;
   }
 
   /** Everything after news number `version`. */

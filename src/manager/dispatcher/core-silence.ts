@@ -29,3 +29,17 @@ export function excusedAfter(silence: Silence, pausedMs: number, nowMs: number):
   if (pausedMs < limitMs) return backMs;
   return Math.max(backMs, nowMs + heartbeatMs * NEW_LEADER_GRACE_PERIODS - limitMs - heardUntil(contact));
 }
+
+/** How long a node that arrives puts off the loss of any other, in heartbeat periods. */
+const ARRIVAL_PERIODS = 0.05;
+/** How far ahead such patience reaches at most, in heartbeat periods. */
+export const PATIENCE_PERIODS_MAX = 10;
+
+/**
+ * Until when no node counts as gone, after one more has arrived. A crowd, as it comes to a new leader, keeps its own members
+ * waiting; to replace their tasks would keep the rest waiting longer still. A few nodes make no difference.
+ */
+export function patientUntil(untilMs: number, nowMs: number, heartbeatMs: number): number {
+  const longer = Math.max(untilMs, nowMs) + heartbeatMs * ARRIVAL_PERIODS;
+  return Math.min(longer, nowMs + heartbeatMs * PATIENCE_PERIODS_MAX);
+}

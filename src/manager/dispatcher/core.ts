@@ -8,6 +8,7 @@
  * 3. Applying a session's messages in order gives exactly `completeSet` of the state they were made from.
  * 4. A node of which nothing was heard for `heartbeatMs * HEARTBEATS_MISSED_MAX` is expired, once. While a watch stands
  *    its heartbeats may be further apart (core-beats.ts); the loss of one expires nobody before a heartbeat was asked for.
+ *    While a crowd of nodes arrives, none expires (core-silence.ts).
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
 import { sameData } from '../../base/same-data.ts';
@@ -28,8 +29,8 @@ import {
   watchesHelp,
   WatchOffers,
 } from './core-beats.ts';
-import { Broadcasts, messages, type Part, partsOf } from './core-broadcasts.ts';
-import { excusedAfter, expiryOf, NEW_LEADER_GRACE_PERIODS } from './core-silence.ts';
+import { Broadcasts, messages, partsOf } from './core-broadcasts.ts';
+import { excusedAfter, expiryOf, NEW_LEADER_GRACE_PERIODS, patientUntil } from './core-silence.ts';
 import { type LeavingTask, Withdrawals } from './core-withdrawals.ts';
 import {
   assignedNetworkOf,
@@ -91,6 +92,8 @@ export class DispatcherCore {
   readonly #sessions = new Map<NodeId, Session>();
   /** Nodes without a session since this leader began: when their grace ends. */
   readonly #awaited = new Map<NodeId, number>();
+  /** No node expires before. */
+  #patientUntilMs = 0;
   #heartbeatMs: number;
   readonly #beatsASecond: number | undefined;
   readonly #ownNode: NodeId | undefined;
@@ -99,8 +102,6 @@ export class DispatcherCore {
   /** Number of the latest news that cannot wait. */
   #urgent = 0;
   readonly #offers = new WatchOffers();
-  /** What all nodes hold alike as of that news. */
-  #common: { readonly version: number; readonly parts: readonly Part[] } | null = null;
 
   /** Whether the last flush left out something that nodes are told alike. */
   isBehind = false;
@@ -135,6 +136,9 @@ export class DispatcherCore {
   ): AssignmentMessage[] {
     const items = ownSet(view, node);
     const files = sentFiles(view, node.id);
+    // One that only renews its session does not count: it could go on for ever.
+    if (this.#sessions.get(node.id)?.excusedMs !== 0)
+      this.#patientUntilMs = patientUntil(this.#patientUntilMs, nowMs, this.#heartbeatMs);
     this.#awaited.delete(node.id);
     this.#release(this.#withdrawals.seal());
     this.#withdrawals.join(node.id);
@@ -158,15 +162,9 @@ export class DispatcherCore {
     const unrouted = [...view.tasksOfNode(node.id)].flatMap((task) =>
       isLeaving(task) && !this.#withdrawals.isWaiting(task.id) ? [task.id] : [],
     );
-    const parts = [...this.#commonParts(view), ...partsOf(items, [])];
+    const parts = [...this.#broadcasts.whole(() => commonSet(view)), ...partsOf(items, [])];
     const list = messages('complete', 1, parts, { withdrawal: version, unrouted });
     return takesPeers ? list : list.map((message) => withPeersInside(view, node.id, message));
-  }
-
-  #commonParts(view: StateView): readonly Part[] {
-    const { version } = this.#broadcasts;
-    if (this.#common?.version !== version) this.#common = { version, parts: partsOf(commonSet(view), []) };
-    return this.#common.parts;
   }
 
   get heartbeatMs(): number {
@@ -240,6 +238,7 @@ export class DispatcherCore {
 
   /** Ids of nodes whose time is over. Their sessions end; each is returned once. */
   expire(nowMs: number): NodeId[] {
+    if (nowMs < this.#patientUntilMs) return [];
     const gone: NodeId[] = [];
     for (const session of this.#sessions.values()) {
       if (nowMs >= expiryOf(session)) gone.push(session.nodeId);
@@ -269,7 +268,7 @@ export class DispatcherCore {
       if (next === null || at < next) next = at;
     }
     for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
-    return next;
+    return next === null ? null : Math.max(next, this.#patientUntilMs);
   }
 
   /** Takes note of one applied batch. `view` is the state after it. */

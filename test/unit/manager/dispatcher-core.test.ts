@@ -367,7 +367,7 @@ function actionsOf(store: Store, one: Step, next: number): Action[] {
 describe('dispatcher: property', () => {
   it('the differences add up to what a fresh session would be sent', () => {
     fc.assert(
-      fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
+      fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const store = clusterOf(
           ...nodeIds.map((id) => node(id)),
           { kind: 'create', table: 'network', object: aNetwork('net1') },
@@ -395,6 +395,12 @@ describe('dispatcher: property', () => {
             normal(withoutDetached(store, [...(mirrors.get(id)?.items.values() ?? [])])),
             normal(expected),
             `node ${id}`,
+          );
+          const fresh = core.open(store, store.get('node', id) as ClusterNode, 'fresh', 0);
+          assert.deepEqual(
+            normal(fresh.flatMap(({ put }) => put)),
+            normal(expected),
+            `a new session of ${id}`,
           );
         }
       }),
@@ -448,4 +454,53 @@ it('credentials go to nodes that run the service, and again when they changed', 
     for (const message of messages) mirrors[nodeId === 'n1' ? 0 : 1]?.take(message);
   }
   assert.deepEqual(auths(), [{ auths: next.auths }, undefined]);
+});
+
+describe('dispatcher: a crowd at a new leader', () => {
+  const crowd = (length: number) => {
+    const store = clusterOf(node('lost'), ...Array.from({ length }, (_, i) => node(`n${i}`)));
+    const core = new DispatcherCore(store, HEARTBEAT);
+    const open = (i: number, nowMs: number) =>
+      core.open(store, store.get('node', `n${i}`) as ClusterNode, 's', nowMs);
+    return { store, core, open };
+  };
+
+  it('nobody is lost while it arrives, and who is missing soon after', () => {
+    const { core, open } = crowd(1_000);
+    for (let i = 0; i < 1_000; i++) {
+      assert.deepEqual(core.expire(i * 20), []);
+      open(i, i * 20);
+    }
+    const dueMs = core.nextExpiryMs() as number;
+    assert.equal(dueMs, 999 * 20 + 10_000);
+    for (let i = 0; i < 1_000; i++) core.heartbeat(`n${i}` as NodeId, 's', dueMs - 1);
+    assert.deepEqual(core.expire(dueMs), ['lost']);
+  });
+
+  it('a node that opens one session after the other is none', () => {
+    const { core, open } = crowd(1);
+    for (let nowMs = 0; nowMs <= 5_000; nowMs += 10) open(0, nowMs);
+    assert.deepEqual(core.expire(5_000), ['lost']);
+  });
+
+  it('news between two sessions leaves most of their lists the same, to be encoded once', () => {
+    const { store, core, open } = crowd(2);
+    const apply = (actions: Action[]): void =>
+      core.changed(store, store.apply(store.index + 1, { at: 1, actions }).changes);
+    apply(
+      Array.from({ length: 1_000 }, (_, i) => ({
+        kind: 'create',
+        table: 'service',
+        object: aService(`s${i}`),
+      })),
+    );
+    const first = open(0, 0);
+    apply([{ kind: 'delete', table: 'service', id: 's0', expect: null }]);
+    const second = open(1, 0);
+    assert.deepEqual(
+      second.map(({ put }, at) => put === first[at]?.put),
+      [false, true, true, true],
+    );
+    assert.equal(second.flatMap(({ put }) => put).length, 999);
+  });
 });
