@@ -17,6 +17,8 @@ const benchmarks: readonly string[] = [
   'scheduler',
   'metrics',
   'pipeline',
+  'requests',
+  'large-overlay',
   'idle',
   'ingress',
   'network',

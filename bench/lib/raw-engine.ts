@@ -9,11 +9,11 @@ export type ContainerNetwork = 'none' | 'bridge' | 'user bridge';
 const USER_BRIDGE = 'bench-raw';
 
 /** Calls an engine over connections that are kept, so that connecting is not what is measured. */
-class EngineCalls {
+export class EngineCalls {
   readonly #socketPath: string;
   readonly #agent: Agent;
 
-  constructor(engine: Engine, atOnce: number) {
+  constructor(engine: Pick<Engine, 'socketPath'>, atOnce: number) {
     this.#socketPath = engine.socketPath;
     this.#agent = new Agent({ keepAlive: true, maxSockets: atOnce });
   }
@@ -53,7 +53,7 @@ class EngineCalls {
   }
 }
 
-async function forEachAtOnce<T>(
+export async function forEachAtOnce<T>(
   items: readonly T[],
   atOnce: number,
   work: (item: T) => Promise<void>,
