@@ -261,14 +261,16 @@ export class DispatcherCore {
   }
 
   /** When `expire` should next be called; null while nothing is awaited. */
-  nextExpiryMs(): number | null {
+  nextExpiryMs(nowMs: number): number | null {
     let next: number | null = null;
     for (const session of this.#sessions.values()) {
       const at = expiryOf(session);
       if (next === null || at < next) next = at;
     }
     for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
-    return next === null ? null : Math.max(next, this.#patientUntilMs);
+    // A patient leader still wakes up: only a timer that is late shows it that it did not run.
+    const patientMs = Math.min(this.#patientUntilMs, nowMs + this.#heartbeatMs / 4);
+    return next === null ? null : Math.max(next, patientMs);
   }
 
   /** Takes note of one applied batch. `view` is the state after it. */
@@ -423,11 +425,13 @@ export class DispatcherCore {
       this.#urge();
       for (const { networkId } of own) networks.add(networkId);
     }
-    const addressChanged = before?.status.address !== after?.status.address;
-    const downChanged = (before?.status.state === 'down') !== (after?.status.state === 'down');
-    if (!attachmentsChanged && !addressChanged && !downChanged && after !== null) return;
+    const endpointsChanged =
+      before?.status.address !== after?.status.address ||
+      before?.description.networkRung !== after?.description.networkRung ||
+      (before?.status.state === 'down') !== (after?.status.state === 'down');
+    if (!attachmentsChanged && !endpointsChanged) return;
     for (const task of view.tasksOfNode(id)) {
-      if (downChanged || addressChanged || after === null) this.#endpointChanged(view, task.id, task);
+      if (endpointsChanged) this.#endpointChanged(view, task.id, task);
       // A task waits for its node's addresses; it may be complete now.
       if (attachmentsChanged && isDispatchable(view, task)) {
         this.#mark(id, 'task', task.id, { kind: 'task', id: task.id, value: task });

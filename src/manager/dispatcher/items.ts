@@ -123,6 +123,9 @@ export function withPeersInside(
   nodeId: NodeId,
   message: AssignmentMessage,
 ): AssignmentMessage {
+  // Lists that many nodes get stay the same ones, to be encoded once.
+  if (![...message.put, ...message.remove].some(({ kind }) => kind === 'peer' || kind === 'network'))
+    return message;
   const put = message.put
     .filter(({ kind }) => kind !== 'peer')
     .map((item) =>

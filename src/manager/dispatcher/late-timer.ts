@@ -19,10 +19,10 @@ export class LateTimer {
   }
 
   /** Sets it to what `dueMs` gives, monotonic time; null: to nothing. */
-  set(dueMs: () => number | null): void {
+  set(dueMs: (nowMs: number) => number | null): void {
     this.#noteLateness();
     this.#timer?.cancel();
-    const next = dueMs();
+    const next = dueMs(this.#clock.monotonicMs());
     if (next === null) return;
     this.#dueMs = Math.max(this.#clock.monotonicMs() + 1, next);
     this.#timer = this.#clock.setTimer(this.#dueMs - this.#clock.monotonicMs(), () => {

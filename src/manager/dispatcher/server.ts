@@ -463,7 +463,7 @@ export class DispatcherServer {
   }
 
   #arm(): void {
-    this.#timer.set(() => (this.#abort.signal.aborted ? null : this.#core.nextExpiryMs()));
+    this.#timer.set((nowMs) => (this.#abort.signal.aborted ? null : this.#core.nextExpiryMs(nowMs)));
   }
 
   #expire(): void {

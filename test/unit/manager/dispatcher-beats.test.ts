@@ -74,7 +74,7 @@ function aWatchingLeader(role: 'manager' | 'worker' = 'worker', beatsASecond?: n
 
 /** Asserts that `n0` is taken for lost at that time, and not a millisecond before. */
 function assertLostAt(core: DispatcherCore, atMs: number): void {
-  assert.equal(core.nextExpiryMs(), atMs);
+  assert.equal(core.nextExpiryMs(0), atMs);
   assert.deepEqual(core.expire(atMs - 1), []);
   assert.deepEqual(core.expire(atMs), [n0]);
 }
@@ -95,7 +95,7 @@ describe('dispatcher: nodes with a watch', () => {
     const core = aWatchingLeader();
     core.heartbeat(n0, 's', 2_000);
     core.unwatched(n0, 4_000);
-    assert.equal(core.nextExpiryMs(), 7_000);
+    assert.equal(core.nextExpiryMs(0), 7_000);
     assert.deepEqual(core.heartbeat(n0, 's', 6_010), {
       nextMs: 990,
       restMs: 0,
@@ -129,7 +129,7 @@ describe('dispatcher: nodes with a watch', () => {
     const core = aWatchingLeader('worker', BEATS_A_SECOND);
     const next = core.heartbeat(n0, 's', 2_000);
     assert.deepEqual([next?.nextMs, next?.mayBeShort], [600, false]);
-    assert.equal(core.nextExpiryMs(), 12_000);
+    assert.equal(core.nextExpiryMs(0), 12_000);
     core.unwatched(n0, 2_500);
     assertLostAt(core, 5_500);
   });
@@ -179,7 +179,7 @@ describe('dispatcher: nodes with a watch', () => {
           core.unwatched(n0, goneMs - askedByLeader);
           contact = withoutWatch(contact, goneMs - askedByNode);
         }
-        const lostMs = core.nextExpiryMs() ?? Number.NaN;
+        const lostMs = core.nextExpiryMs(0) ?? Number.NaN;
         assert.ok(lostMs <= goneMs + (isCutOff ? 3 : BEAT_PERIODS_MAX + 2) * HEARTBEAT_MS);
         // The leader waits for as long as this from then on, and longer, before it starts a fenced task elsewhere.
         const fenceMs = CUT_OFF_HEARTBEATS * HEARTBEAT_MS;

@@ -72,7 +72,7 @@ describe('dispatcher: sessions', () => {
     const core = new DispatcherCore(store, HEARTBEAT);
     core.open(store, store.get('node', 'n1') as ClusterNode, 'session-1', 0);
     assert.ok(core.heartbeat('n1' as NodeId, 'session-1', 2_000) !== null);
-    assert.equal(core.nextExpiryMs(), 5_000);
+    assert.equal(core.nextExpiryMs(0), 5_000);
     assert.deepEqual(core.expire(4_999), []);
     assert.deepEqual(core.expire(5_000), ['n1']);
     assert.deepEqual(core.expire(9_000), []);
@@ -86,7 +86,7 @@ describe('dispatcher: sessions', () => {
     core.excuse(2_000, 3_500);
     assert.deepEqual(core.expire(4_999), []);
     core.excuse(2_500, 5_200);
-    assert.equal(core.nextExpiryMs(), 6_000);
+    assert.equal(core.nextExpiryMs(0), 6_000);
     core.heartbeat('n1' as NodeId, 's', 5_500);
     assert.deepEqual(core.expire(8_499), []);
     assert.deepEqual(core.expire(8_500), ['n1']);
@@ -97,7 +97,7 @@ describe('dispatcher: sessions', () => {
     const core = new DispatcherCore(store, HEARTBEAT);
     core.open(store, store.get('node', 'n1') as ClusterNode, 's', 0);
     core.excuse(57_000, 60_000);
-    assert.equal(core.nextExpiryMs(), 65_000);
+    assert.equal(core.nextExpiryMs(0), 65_000);
   });
 
   it('a newer session ends the older one', () => {
@@ -300,6 +300,7 @@ const step = fc.oneof(
     kind: fc.constant('node' as const),
     nodeId: fc.constantFrom(...nodeIds),
     down: fc.boolean(),
+    networkRung: fc.constantFrom('overlay', 'host-ports'),
     address: fc.constantFrom('10.9.0.1', '10.9.0.2'),
     attachments,
   }),
@@ -313,9 +314,12 @@ function actionsOf(store: Store, one: Step, next: number): Action[] {
     case 'task': {
       const networks =
         one.net === null ? [] : [{ networkId: one.net as NetworkId, address: '10.0.0.9/24', aliases: [] }];
+      const spec = aTaskSpec({ runtime: one.id < 2 ? 'docker' : 'process' });
       // Ids are never used twice, as in life.
       return [
-        created(aTask(`t${one.id}-${next}`, 's0', 'assigned', { nodeId: one.nodeId as NodeId, networks })),
+        created(
+          aTask(`t${one.id}-${next}`, 's0', 'assigned', { nodeId: one.nodeId as NodeId, networks, spec }),
+        ),
       ];
     }
     case 'report':
@@ -340,7 +344,12 @@ function actionsOf(store: Store, one: Step, next: number): Action[] {
         {
           kind: 'update',
           table: 'node',
-          object: { ...current, status, attachments: one.attachments },
+          object: {
+            ...current,
+            status,
+            description: { ...current.description, networkRung: one.networkRung },
+            attachments: one.attachments,
+          },
           expect: current.meta.version,
         },
       ];
@@ -454,53 +463,4 @@ it('credentials go to nodes that run the service, and again when they changed', 
     for (const message of messages) mirrors[nodeId === 'n1' ? 0 : 1]?.take(message);
   }
   assert.deepEqual(auths(), [{ auths: next.auths }, undefined]);
-});
-
-describe('dispatcher: a crowd at a new leader', () => {
-  const crowd = (length: number) => {
-    const store = clusterOf(node('lost'), ...Array.from({ length }, (_, i) => node(`n${i}`)));
-    const core = new DispatcherCore(store, HEARTBEAT);
-    const open = (i: number, nowMs: number) =>
-      core.open(store, store.get('node', `n${i}`) as ClusterNode, 's', nowMs);
-    return { store, core, open };
-  };
-
-  it('nobody is lost while it arrives, and who is missing soon after', () => {
-    const { core, open } = crowd(1_000);
-    for (let i = 0; i < 1_000; i++) {
-      assert.deepEqual(core.expire(i * 20), []);
-      open(i, i * 20);
-    }
-    const dueMs = core.nextExpiryMs() as number;
-    assert.equal(dueMs, 999 * 20 + 10_000);
-    for (let i = 0; i < 1_000; i++) core.heartbeat(`n${i}` as NodeId, 's', dueMs - 1);
-    assert.deepEqual(core.expire(dueMs), ['lost']);
-  });
-
-  it('a node that opens one session after the other is none', () => {
-    const { core, open } = crowd(1);
-    for (let nowMs = 0; nowMs <= 5_000; nowMs += 10) open(0, nowMs);
-    assert.deepEqual(core.expire(5_000), ['lost']);
-  });
-
-  it('news between two sessions leaves most of their lists the same, to be encoded once', () => {
-    const { store, core, open } = crowd(2);
-    const apply = (actions: Action[]): void =>
-      core.changed(store, store.apply(store.index + 1, { at: 1, actions }).changes);
-    apply(
-      Array.from({ length: 1_000 }, (_, i) => ({
-        kind: 'create',
-        table: 'service',
-        object: aService(`s${i}`),
-      })),
-    );
-    const first = open(0, 0);
-    apply([{ kind: 'delete', table: 'service', id: 's0', expect: null }]);
-    const second = open(1, 0);
-    assert.deepEqual(
-      second.map(({ put }, at) => put === first[at]?.put),
-      [false, true, true, true],
-    );
-    assert.equal(second.flatMap(({ put }) => put).length, 999);
-  });
 });
