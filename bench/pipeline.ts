@@ -92,6 +92,8 @@ async function assigned(leader: Daemon, shape: string, way: keyof typeof ways): 
   const specs = Array.from({ length: services }, (_, index) =>
     aServiceSpec(`a${made++}-${index}`, { mode: { kind: 'replicated', replicas } }),
   );
+  // The leader is still closing the workers' connections, or clearing up after the list of the last run's tasks.
+  await new Promise((resolve) => setTimeout(resolve, 2_000));
   const before = processorSeconds(leader.pid);
   const startedMs = Date.now();
   await ways[way](leader, specs);

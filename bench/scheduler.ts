@@ -45,6 +45,8 @@ const shapes: readonly Shape[] = [
   { services: 1_000, nodes: 100_000, tasks: 1_000, swarmkit: 47 },
   { services: 1, nodes: 1_000, tasks: 1, swarmkit: 20 },
   { services: 1, nodes: 100_000, tasks: 1, swarmkit: null },
+  { services: 1, nodes: 1_000, tasks: 1, isFull: true, swarmkit: null },
+  { services: 1, nodes: 100_000, tasks: 1, isFull: true, swarmkit: null },
 ];
 
 const { values } = parseArgs({

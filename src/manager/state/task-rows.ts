@@ -45,21 +45,28 @@ export type TaskRow = Task | readonly unknown[];
 /** Writes tasks one after the other. */
 export class TaskRowWriter {
   /** The last task that was written with a spec. Tasks of a service hold one object together. */
-  readonly #bases = new Map<Task['spec'], { readonly number: number; readonly task: Task }>();
+  readonly #bases = new Map<Task['spec'], { number: number; readonly values: unknown[] }>();
   #count = 0;
 
   write(task: Task): TaskRow {
     const base = this.#bases.get(task.spec);
-    this.#bases.set(task.spec, { number: this.#count++, task });
-    if (base === undefined) return task;
+    const number = this.#count++;
+    if (base === undefined) {
+      this.#bases.set(task.spec, { number, values: taskMembers.map((member) => task[member]) });
+      return task;
+    }
     let members = 0;
     const row: unknown[] = [base.number, 0];
-    taskMembers.forEach((member, bit) => {
-      const value = task[member];
-      if (sameData(base.task[member], value)) return;
+    for (let bit = 0; bit < taskMembers.length; bit++) {
+      const value = task[taskMembers[bit] as keyof Task];
+      const earlier = base.values[bit];
+      if (earlier === value) continue;
+      base.values[bit] = value;
+      if (sameData(earlier, value)) continue;
       members |= 1 << bit;
       row.push(value);
-    });
+    }
+    base.number = number;
     row[1] = members;
     return row;
   }
