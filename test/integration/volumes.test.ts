@@ -5,7 +5,7 @@ import type { Daemon } from '../e2e/lib/daemon.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { FakeEngine } from '../support/fake-engine.ts';
 import { waitFor } from '../support/wait.ts';
-import { addressOf, LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
+import { addressOf, LocalCluster, NODE_FLAGS, waitUntilReady } from './lib/cluster.ts';
 
 const cluster = new LocalCluster();
 const engines: FakeEngine[] = [];
@@ -22,6 +22,7 @@ async function workerWithEngine(name: string, manager: Daemon, token: string): P
   const daemon = cluster.daemon(name);
   const flags = [...NODE_FLAGS, '--engine-host', engine.host, '--token', token];
   await daemon.start('join', ...flags, await addressOf(manager));
+  await waitUntilReady(daemon, manager);
   return daemon;
 }
 

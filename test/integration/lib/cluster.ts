@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { Daemon, plainPlace, type Place } from '../../e2e/lib/daemon.ts';
 import { freePort } from '../../support/free-port.ts';
 import { projectFolder } from '../../support/imports.ts';
+import { waitFor } from '../../support/wait.ts';
 
 /** The first port that process tasks may be given: published ports of tests stay below. */
 const TASK_PORT_FIRST = 20_000;
@@ -65,11 +66,12 @@ export class LocalCluster {
     return daemon;
   }
 
-  /** A node joined through `manager`. */
+  /** A node joined through `manager`, ready for tasks. */
   async join(name: string, manager: Daemon, role: 'worker' | 'manager'): Promise<Daemon> {
     const daemon = this.daemon(name);
     const tokens = await manager.call('cluster.tokens', { rotate: null });
     await daemon.start('join', ...NODE_FLAGS, '--token', tokens[role], await addressOf(manager));
+    await waitUntilReady(daemon, manager);
     return daemon;
   }
 
@@ -86,6 +88,19 @@ export class LocalCluster {
 /** host:port other nodes reach the daemon at. */
 export async function addressOf(daemon: Daemon): Promise<string> {
   return (await daemon.call('info', {})).advertiseAddress;
+}
+
+/** Waits until `manager` lists the node as ready: a daemon answers before it has a session, and gets no task till then. */
+export async function waitUntilReady(daemon: Daemon, manager: Daemon): Promise<void> {
+  const { nodeId } = await daemon.call('info', {});
+  await waitFor(
+    `${daemon.name} to be ready`,
+    async () => {
+      const nodes = await manager.call('node.list', {});
+      return nodes.some(({ id, status }) => id === nodeId && status.state === 'ready');
+    },
+    { timeoutMs: 30_000 },
+  );
 }
 
 /** A port to publish a service on. */
