@@ -1,11 +1,10 @@
 /** PURE: counts by key, of which none is zero. */
 
-/** Counts `key` up or down. @returns its count now. */
-export function tally<K>(counts: Map<K, number>, key: K, by: 1 | -1): number {
+/** Counts `key` up or down. */
+export function tally<K>(counts: Map<K, number>, key: K, by: 1 | -1): void {
   const next = (counts.get(key) ?? 0) + by;
   if (next === 0) counts.delete(key);
   else counts.set(key, next);
-  return next;
 }
 
 /** Counts `key` up or down within its group; no group is empty. */
