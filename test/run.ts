@@ -101,6 +101,12 @@ function runnable(
   return { files: kept.toSorted(), notices };
 }
 
+/** The reporter keeps reasons for its summary, which a run that is cut off never reaches. */
+function reasonOf({ data }: TestEvent): TestEvent {
+  const { nesting, details } = data as { nesting: number; details: { error: Error } };
+  return { type: 'test:diagnostic', data: { nesting, message: details.error.message, level: 'error' } };
+}
+
 async function runSuite(
   suite: Suite,
   files: readonly string[],
@@ -117,6 +123,7 @@ async function runSuite(
   });
   for await (const event of events as AsyncIterable<TestEvent>) {
     if (event.type !== 'test:summary' && !totals.take(event)) output.write(event);
+    if (event.type === 'test:fail') output.write(reasonOf(event));
   }
 }
 

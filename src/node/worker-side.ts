@@ -25,6 +25,7 @@ import { detectRung, type NetworkRung } from '../network/rung.ts';
 import { formatAddress } from '../rpc/address.ts';
 import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
 import { Agent } from '../worker/agent.ts';
+import { stuckWarning } from '../worker/core/local-task.ts';
 import { engineAddress } from '../worker/docker-engine.ts';
 import { defaultKeepTimes } from '../worker/docker-garbage.ts';
 import { dockerEngineNetworks } from '../worker/docker-networks.ts';
@@ -285,6 +286,7 @@ export class WorkerSide {
       ...this.#dns.status().map(({ state, error }) => (state === 'failed' ? error : '')),
       ...this.#networks.status().map(({ error }) => error),
       ...this.#networks.problems,
+      stuckWarning(this.#agent.tasks()),
     ];
     return failed.filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
   }

@@ -439,7 +439,7 @@ export class Agent {
         const next = await bounded(clock, LIST_TIMEOUT_MS, signal, describe);
         if (JSON.stringify(next) === JSON.stringify(this.#description)) continue;
         this.#description = next;
-        log.info('description of this node changed', { runtimes: next.runtimes });
+        log.info('description of this node changed', { runtimes: next.runtimes, warnings: this.warnings });
         this.#link?.descriptionChanged();
       } catch (error) {
         log.debug('this node could not be described', { error: errorMessage(error) });

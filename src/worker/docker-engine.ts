@@ -73,7 +73,9 @@ export function engineAddress(host: string): Dockerode.DockerOptions {
 /** A bounded connection to one engine. */
 export class DockerEngine {
   readonly host: string;
-  readonly docker: Dockerode;
+  readonly reads: Dockerode;
+  /** For every request that changes something; see {@link engineClient}. */
+  readonly changes: Dockerode;
   readonly #dependencies: DockerEngineDependencies;
   readonly #abort = new AbortController();
   #facts: Partial<NodeDescription> | null = null;
@@ -88,7 +90,8 @@ export class DockerEngine {
 
   constructor(host: string, dependencies: DockerEngineDependencies) {
     this.host = host;
-    this.docker = engineClient(engineAddress(host));
+    this.reads = engineClient(engineAddress(host), 'reads');
+    this.changes = engineClient(engineAddress(host), 'changes');
     this.#dependencies = dependencies;
     this.#firstTry = new Promise((resolve) => (this.#tried = resolve));
   }
@@ -238,8 +241,8 @@ export class DockerEngine {
     return this.#dial({ path: `${path}?`, method: 'PUT', abortSignal, file, options: { _query: query } });
   }
 
-  #dial<T>(options: object): Promise<T> {
-    const modem = this.docker.modem as {
+  #dial<T>(options: { readonly method: string; readonly [name: string]: unknown }): Promise<T> {
+    const modem = (options.method === 'GET' ? this.reads : this.changes).modem as {
       dial(options: object, callback: (error: unknown, answer: T) => void): void;
     };
     const statusCodes = { 200: true, 201: true, 204: true };
@@ -311,7 +314,7 @@ export class DockerEngine {
 
   /** The typings of these two know no options, which is where the signal goes. */
   #plain(method: 'info' | 'ping', abortSignal: AbortSignal): Promise<unknown> {
-    const docker = this.docker as unknown as Record<typeof method, (options: object) => Promise<unknown>>;
+    const docker = this.reads as unknown as Record<typeof method, (options: object) => Promise<unknown>>;
     return docker[method]({ abortSignal });
   }
 

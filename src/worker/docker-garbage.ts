@@ -92,11 +92,11 @@ export class DockerGarbage {
   }
 
   async #remove({ kind, name }: Leftover, signal: AbortSignal): Promise<boolean> {
-    const { docker } = this.#engine;
+    const { changes } = this.#engine;
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       kind === 'image'
-        ? docker.getImage(name).remove({ abortSignal } as object)
-        : docker.getVolume(name).remove({ abortSignal } as object);
+        ? changes.getImage(name).remove({ abortSignal } as object)
+        : changes.getVolume(name).remove({ abortSignal } as object);
     try {
       await this.#engine.call(`remove ${kind} ${name}`, signal, work);
       this.#log.info('removed what no service needs any more', { kind, name });

@@ -63,7 +63,7 @@ export class DockerImages {
   async #present(image: string, signal: AbortSignal): Promise<boolean> {
     try {
       const look = (abortSignal: AbortSignal) =>
-        this.#engine.docker.getImage(image).inspect({ abortSignal } as object);
+        this.#engine.reads.getImage(image).inspect({ abortSignal } as object);
       await this.#engine.call(`look for image ${image}`, signal, look);
       return true;
     } catch (error) {

@@ -5,6 +5,7 @@
  * memory and time at the start of every daemon. Empty modules stand for them while it is loaded.
  * @see docs/adr/0013-dockerode-in-parts.md
  */
+import { Agent, globalAgent } from 'node:http';
 import { createRequire, registerHooks } from 'node:module';
 import type Dockerode from 'dockerode';
 
@@ -16,10 +17,15 @@ type Library = new (options: Dockerode.DockerOptions) => Dockerode;
 
 let library: Library | null = null;
 
-/** A client of the engine that `options` lead to. */
-export function engineClient(options: Dockerode.DockerOptions): Dockerode {
+/**
+ * A client of the engine that `options` lead to. One for `changes` opens a connection a request: an engine that is ending
+ * refuses new connections but serves those it has, and a container started then fails, or leaves a mount behind that
+ * keeps it from ever being removed.
+ */
+export function engineClient(options: Dockerode.DockerOptions, use: 'reads' | 'changes'): Dockerode {
   library ??= load();
-  return new library(options);
+  const agent = use === 'changes' ? new Agent({ keepAlive: false }) : globalAgent;
+  return new library({ ...options, agent } as Dockerode.DockerOptions);
 }
 
 function load(): Library {

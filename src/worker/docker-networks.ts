@@ -20,7 +20,7 @@ const REQUEST_TIMEOUT_MS = 30_000;
 
 /** The networks of the engine that `options` lead to (`{ socketPath }` or `{ host, port }`). */
 export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetworks {
-  const docker = engineClient({ timeout: REQUEST_TIMEOUT_MS, ...options });
+  const docker = engineClient({ timeout: REQUEST_TIMEOUT_MS, ...options }, 'changes');
   return {
     async create(spec, signal) {
       try {

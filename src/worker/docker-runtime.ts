@@ -235,11 +235,11 @@ export class DockerRuntime implements Runtime {
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
     // The engine removes in its own time, and a crash may have left more than one.
-    for (;;) {
-      const found = await this.#find(taskId, signal);
-      if (found === null) break;
+    let found = await this.#find(taskId, signal);
+    while (found !== null) {
       await this.#delete(found.id, signal);
-      if ((await this.#inspect(found.id, signal)) !== null) await sleep(this.#clock, REMOVAL_POLL_MS, signal);
+      found = await this.#find(taskId, signal);
+      if (found !== null) await sleep(this.#clock, REMOVAL_POLL_MS, signal);
     }
     await (await this.#secretFolder())?.remove(taskId);
     this.#ids.delete(taskId);
@@ -354,7 +354,7 @@ export class DockerRuntime implements Runtime {
   }
 
   #container(id: string): Dockerode.Container {
-    return this.#engine.docker.getContainer(id);
+    return this.#engine.changes.getContainer(id);
   }
 
   async #make(plan: ContainerPlan, name: string, taskId: TaskId, signal: AbortSignal): Promise<string> {
@@ -371,7 +371,7 @@ export class DockerRuntime implements Runtime {
 
   async #connect(id: string, { network, endpoint }: NetworkJoin, signal: AbortSignal): Promise<void> {
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
-      this.#engine.docker.getNetwork(network).connect({
+      this.#engine.changes.getNetwork(network).connect({
         Container: id,
         EndpointConfig: endpoint,
         abortSignal,
@@ -423,7 +423,7 @@ export class DockerRuntime implements Runtime {
 
   #search(labels: readonly string[], signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
     const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInfo[]> =>
-      this.#engine.docker.listContainers({
+      this.#engine.reads.listContainers({
         all: true,
         filters: JSON.stringify({ label: [TASK_LABEL, ...labels] }),
         abortSignal,
@@ -433,7 +433,8 @@ export class DockerRuntime implements Runtime {
 
   async #inspect(id: string, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> {
     const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> =>
-      this.#container(id)
+      this.#engine.reads
+        .getContainer(id)
         .inspect({ abortSignal } as object)
         .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error)));
     return this.#engine.call(`inspect container ${id.slice(0, 12)}`, signal, work);

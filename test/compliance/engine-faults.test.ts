@@ -10,6 +10,7 @@ import { silentLogger } from '../../src/base/log.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { Agent } from '../../src/worker/agent.ts';
+import { type LocalTask, stuckWarning } from '../../src/worker/core/local-task.ts';
 import { operationsAtOnceMax } from '../../src/worker/operations.ts';
 import { DockerRuntime } from '../../src/worker/docker-runtime.ts';
 import { FakeEngine, type SlowPull } from '../support/fake-engine.ts';
@@ -23,6 +24,7 @@ const patient = { timeoutMs: 60_000 };
 interface World {
   readonly engine: FakeEngine;
   readonly manager: FakeManager;
+  readonly records: () => readonly LocalTask[];
   /** Another life of the worker, on the same disk and engine. */
   restart(): Promise<void>;
 }
@@ -33,12 +35,13 @@ async function makeWorld(t: TestContext, tasks: readonly Task[]): Promise<World>
   const manager = new FakeManager('m:2377');
   manager.onSession = () => assign(manager, tasks);
   const dataDir = await mkdtemp(join(tmpdir(), 'swarmd-faults-'));
+  let agent: Agent;
   const open = async (): Promise<() => Promise<void>> => {
     const runtime = new DockerRuntime(
       { engineHost: engine.host, nodeId, clusterId: 'c1' },
       { clock: systemClock(), log: silentLogger },
     );
-    const agent = new Agent(
+    agent = new Agent(
       { nodeId, dataDir, nodeAddress: '10.0.0.7', hostname: 'w1', initialManagers: [manager.address] },
       {
         runtimes: [runtime],
@@ -68,6 +71,7 @@ async function makeWorld(t: TestContext, tasks: readonly Task[]): Promise<World>
   return {
     engine,
     manager,
+    records: () => agent.tasks(),
     restart: async () => {
       await close();
       close = await open();
@@ -112,6 +116,39 @@ test('containers that ended with their engine have failed, and are told only onc
   await engine.start();
   await waitFor('the failure', () => manager.status(task.id)?.state === 'failed', patient);
   assert.match(manager.status(task.id)?.error ?? '', /ended while the engine was away/);
+});
+
+test('an engine that is ending tells what ended, and is given nothing to make or start', async (t) => {
+  const [first, late] = [containerTask(), containerTask()];
+  const next = containerTask();
+  const { engine, manager } = await makeWorld(t, [first, { ...next, desiredState: 'ready' }]);
+  await waitFor('both', () => isRunning(manager, first) && manager.status(next.id)?.state === 'ready');
+  engine.beginToEnd();
+  engine.exit(first.id, 137);
+  await waitFor('the failure', () => manager.status(first.id)?.state === 'failed');
+  for (const tasks of [[next], [next, late]]) {
+    assign(manager, [first, ...tasks]);
+    const task = tasks.at(-1) as Task;
+    await waitFor('the try', () => isRunning(manager, task) || Boolean(manager.status(task.id)?.error));
+    assert.match(manager.status(task.id)?.error ?? '', /does not answer/);
+  }
+  assert.deepEqual([engine.running(), engine.containers.size], [[], 2]);
+  await engine.kill();
+  await engine.start();
+  await waitFor('the same tasks to run', () => isRunning(manager, next) && isRunning(manager, late));
+});
+
+test('a container that the engine cannot remove is told of, and tried ever more rarely until it goes', async (t) => {
+  const task = containerTask();
+  const { engine, manager, records } = await makeWorld(t, [task]);
+  await waitFor('running', () => isRunning(manager, task));
+  engine.faults.push({ on: /^DELETE /, status: 500, message: 'device or resource busy' });
+  assign(manager, []);
+  await waitFor('a third attempt in a row', () => (records()[0]?.attempts ?? 0) >= 3, { timeoutMs: 20_000 });
+  assert.match(stuckWarning(records()), new RegExp(`task ${task.id} .*device or resource busy`));
+  engine.faults.length = 0;
+  await waitFor('no warning', () => stuckWarning(records()) === '');
+  assert.equal(engine.containers.size, 0);
 });
 
 test('an engine that hangs says nothing about its tasks; they go on when it answers', async (t) => {

@@ -5,7 +5,7 @@
  * Containers run until they are stopped; their command plays no part.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, Server as NetServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 
 interface FakeContainer {
@@ -65,6 +65,12 @@ export class FakeEngine {
     await new Promise<void>((resolve) => server.listen(this.#port, '127.0.0.1', resolve));
     this.#server = server;
     this.#port = (server.address() as AddressInfo).port;
+  }
+
+  /** As an engine that was told to end: takes no new connection, and serves those it has until `kill`. */
+  beginToEnd(): void {
+    // The HTTP server's own `close` would end idle connections, too.
+    NetServer.prototype.close.call(this.#server);
   }
 
   /** Ends it at once. Its containers end with it unless they live on (`--live-restore`). */

@@ -53,6 +53,8 @@ export interface LocalTask {
   readonly listens: boolean;
   /** Set when the worker itself ends the task: the words for its FAILED status. */
   readonly verdict: string | null;
+  /** Why the runtime refused to stop or remove it, until it does; outages are no refusals. */
+  readonly stuck: string | null;
   /** Failures in a row of the current operation, outages not counted. */
   readonly attempts: number;
   /** Outages in a row: they only set the back-off. */
@@ -176,4 +178,12 @@ export function isRetriable(code: ErrorCode): boolean {
 /** Wait before try number `attempt` + 1 (1 is the first failure), milliseconds. */
 export function backoffMs(attempt: number, capMs: number): number {
   return Math.min(capMs, RETRY_BASE_MS * 2 ** Math.min(20, Math.max(0, attempt - 1)));
+}
+
+/** The node's warning about tasks that their runtime does not let go of; empty when there are none. */
+export function stuckWarning(tasks: readonly LocalTask[]): string {
+  const [first, ...more] = tasks.filter(({ stuck }) => stuck !== null);
+  if (first === undefined) return '';
+  const others = more.length === 0 ? '' : ` and ${more.length} more`;
+  return `task ${first.id}${others} cannot be stopped or removed, which is tried again: ${first.stuck}`;
 }

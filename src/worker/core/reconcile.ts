@@ -113,6 +113,7 @@ function newRecord(task: Task, status: TaskStatus, nowMs: number): LocalTask {
     prepared: false,
     listens: false,
     verdict: null,
+    stuck: null,
     attempts: 0,
     outages: 0,
     retryAt: null,
@@ -226,6 +227,7 @@ function stray(
     prepared: false,
     listens: false,
     verdict: null,
+    stuck: null,
     attempts: 0,
     outages: 0,
     retryAt: null,
@@ -261,7 +263,8 @@ function absorbDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>)
     stale: false,
     prepared: local.prepared || event.operation === 'prepare',
     listens: local.listens || event.operation === 'listen',
-    attempts: 0,
+    // The look that follows a refusal is no success of what was refused.
+    ...(local.stuck !== null && event.operation === 'inspect' ? {} : { stuck: null, attempts: 0 }),
     outages: 0,
     // Set while the operation was under way: the managers asked for something else.
     retryAt: local.retryAt,

@@ -69,7 +69,10 @@ function endStray(local: LocalTask): Advance {
 function settle(local: LocalTask, context: StepContext): Advance | null {
   if (local.observed === 'unknown') return { kind: 'run', operation: 'inspect' };
   if (local.observed?.phase === 'running') return { kind: 'run', operation: 'stop' };
-  if (local.assigned && !context.leaving) return null;
+  if (local.assigned && !context.leaving) {
+    // What could not be stopped may have ended by itself.
+    return local.stuck === null ? null : { kind: 'record', local: { ...local, stuck: null } };
+  }
   return local.observed === null ? { kind: 'forget' } : { kind: 'run', operation: 'remove' };
 }
 
@@ -251,9 +254,9 @@ export function afterFailure(
   const outages = failure.waits ? local.outages + 1 : 0;
   const wait = failure.waits ? backoffMs(outages, OUTAGE_CAP_MS) : backoffMs(attempts, RETRY_CAP_MS);
   const retrying: LocalTask = { ...idle, attempts, outages, retryAt: nowMs + wait };
-  if (operation === 'stop' || operation === 'remove' || operation === 'inspect' || operation === 'listen') {
-    return { local: retrying, news: false };
-  }
+  if (operation === 'inspect' || operation === 'listen') return { local: retrying, news: false };
+  if (operation === 'stop' || operation === 'remove')
+    return { local: failure.waits ? retrying : { ...retrying, stuck: failure.message }, news: false };
   const mayRetry =
     operation === 'start'
       ? failure.code === 'TIMEOUT'

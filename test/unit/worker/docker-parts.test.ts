@@ -44,7 +44,7 @@ test('an engine that accepts and never answers ends each call in its time, as an
   const call = engine.call(
     'look',
     new AbortController().signal,
-    (signal) => engine.docker.getContainer('x').inspect({ abortSignal: signal } as object),
+    (signal) => engine.reads.getContainer('x').inspect({ abortSignal: signal } as object),
     50,
   );
   await assert.rejects(call, (error: { code: string; details: { waits?: boolean } }) => {
@@ -63,7 +63,7 @@ test('the address given counts, not one of the environment', (t) => {
     onEvent: () => {},
     onConnected: () => {},
   });
-  const modem = engine.docker.modem as { host?: string; socketPath?: string };
+  const modem = engine.reads.modem as { host?: string; socketPath?: string };
   assert.deepEqual([modem.host, modem.socketPath], [undefined, '/run/own.sock']);
 });
 
