@@ -14,6 +14,7 @@ import { planScheduling } from '../src/manager/scheduler/scheduler.ts';
 import type { Action } from '../src/manager/state/actions.ts';
 import { decodeBatch, encodeBatch } from '../src/manager/state/codec.ts';
 import type { Store } from '../src/manager/state/store.ts';
+import type { Placement } from '../src/model/spec.ts';
 import {
   applyAll,
   makeNode,
@@ -25,35 +26,50 @@ import {
 } from '../test/support/planner-fixtures.ts';
 import { print, printHeading, printTable, spreadOf, spreadText } from './lib/figures.ts';
 
+const full = {
+  constraints: ['node.labels.zone!=z3', 'node.platform.os==linux'],
+  preferences: [{ spread: 'node.labels.zone' }],
+  maxReplicasPerNode: 100,
+};
+const placements = {
+  full,
+  binpack: { ...full, strategy: 'binpack' },
+  'anti-affinity': { ...full, affinities: [{ kind: 'anti-affinity', service: 's0', required: true }] },
+  'by host name': { constraints: ['node.hostname==host-n999'] },
+} satisfies Record<string, Partial<Placement>>;
+
 interface Shape {
   readonly services: number;
   readonly nodes: number;
   readonly tasks: number;
-  readonly isFull?: true;
+  readonly kind?: keyof typeof placements;
   /** Tasks a second of swarmkit on such a machine, where it was measured. */
   readonly swarmkit: number | null;
 }
 
 const shapes: readonly Shape[] = [
   { services: 1, nodes: 1_000, tasks: 10_000, swarmkit: 15_500 },
-  { services: 1, nodes: 1_000, tasks: 10_000, isFull: true, swarmkit: 19_000 },
+  { services: 1, nodes: 1_000, tasks: 10_000, kind: 'full', swarmkit: 19_000 },
   { services: 1, nodes: 10_000, tasks: 100_000, swarmkit: 13_900 },
-  { services: 1, nodes: 10_000, tasks: 100_000, isFull: true, swarmkit: 10_300 },
+  { services: 1, nodes: 10_000, tasks: 100_000, kind: 'full', swarmkit: 10_300 },
   { services: 1_000, nodes: 10_000, tasks: 100_000, swarmkit: 9_700 },
   { services: 1_000, nodes: 1_000, tasks: 1_000, swarmkit: 7_500 },
   { services: 100_000, nodes: 5_000, tasks: 100_000, swarmkit: 1_700 },
   { services: 1_000, nodes: 100_000, tasks: 1_000, swarmkit: 47 },
   { services: 1, nodes: 1_000, tasks: 1, swarmkit: 20 },
   { services: 1, nodes: 100_000, tasks: 1, swarmkit: null },
-  { services: 1, nodes: 1_000, tasks: 1, isFull: true, swarmkit: null },
-  { services: 1, nodes: 100_000, tasks: 1, isFull: true, swarmkit: null },
+  ...(Object.keys(placements) as (keyof typeof placements)[]).flatMap((kind) =>
+    [1_000, 100_000].map((nodes) => ({ services: 1, nodes, tasks: 1, kind, swarmkit: null })),
+  ),
+  { services: 1_000, nodes: 1_000, tasks: 1_000, kind: 'full', swarmkit: null },
+  { services: 1_000, nodes: 100_000, tasks: 1_000, kind: 'full', swarmkit: null },
 ];
 
 const { values } = parseArgs({
   options: { runs: { type: 'string', default: '3' }, only: { type: 'string', default: '' } },
 });
 
-function clusterOf({ services, nodes, isFull }: Shape): Store {
+function clusterOf({ services, nodes, kind }: Shape): Store {
   return makeStore({
     nodes: Array.from({ length: nodes }, (_, index) =>
       makeNode(`n${index}`, {
@@ -62,20 +78,16 @@ function clusterOf({ services, nodes, isFull }: Shape): Store {
       }),
     ),
     services: Array.from({ length: services }, (_, index) =>
-      makeService(`s${index}`, { spec: { task: specOf(isFull) } }),
+      makeService(`s${index}`, { spec: { task: specOf(kind) } }),
     ),
   });
 }
 
-function specOf(isFull: true | undefined): ReturnType<typeof makeTaskSpec> {
-  if (isFull === undefined) return makeTaskSpec();
+function specOf(kind: Shape['kind']): ReturnType<typeof makeTaskSpec> {
+  if (kind === undefined) return makeTaskSpec();
   return makeTaskSpec({
     resources: { reservations: { nanoCpus: 1e8, memoryBytes: 64 * 1024 ** 2 } },
-    placement: {
-      constraints: ['node.labels.zone!=z3', 'node.platform.os==linux'],
-      preferences: [{ spread: 'node.labels.zone' }],
-      maxReplicasPerNode: 100,
-    },
+    placement: placements[kind],
   });
 }
 
@@ -90,10 +102,13 @@ function schedule(store: Store): number {
 
 function run(shape: Shape): { readonly wallMs: number; readonly cpuMs: number } {
   const store = clusterOf(shape);
-  // The leader schedules something all the time: its view of the nodes is there.
-  applyAll(store, [{ kind: 'create', table: 'task', object: makeTask('first', { service: 's0' }) }]);
+  // The leader schedules something all the time: its view of the nodes is there, in the order of the strategy.
+  const spec = specOf(shape.kind);
+  const first = shape.kind === 'binpack' ? spec : specOf(undefined);
+  applyAll(store, [
+    { kind: 'create', table: 'task', object: makeTask('first', { service: 's0', spec: first }) },
+  ]);
   schedule(store);
-  const spec = specOf(shape.isFull);
   applyAll(
     store,
     Array.from({ length: shape.tasks }, (_, index) => ({
@@ -157,8 +172,8 @@ const rows: string[][] = [
   ],
 ];
 for (const shape of shapes) {
-  const { services, nodes, tasks, isFull, swarmkit } = shape;
-  const name = `${[services, nodes, tasks].map(whole).join(', ')}${isFull ? ', full' : ''}`;
+  const { services, nodes, tasks, kind, swarmkit } = shape;
+  const name = `${[services, nodes, tasks].map(whole).join(', ')}${kind === undefined ? '' : `, ${kind}`}`;
   if (!name.includes(values.only)) continue;
   const samples = Array.from({ length: Number(values.runs) }, () => run(shape));
   const wall = spreadOf(samples.map((sample) => sample.wallMs));

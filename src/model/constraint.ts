@@ -32,6 +32,10 @@ export type ConstraintNode = Pick<ClusterNode, 'id' | 'spec' | 'description' | '
 export interface Constraint {
   /** As written. */
   readonly text: string;
+  /** It asks for what is one node's own: id, host name or address. */
+  readonly isOfIdentity: boolean;
+  /** Ids or host names in lower case, where it holds for no other node; else null. */
+  readonly pinnedTo: readonly string[] | null;
   readonly holds: (node: ConstraintNode) => boolean;
 }
 
@@ -206,7 +210,11 @@ export function parseConstraint(text: string): Result<Constraint, ConstraintRefu
     return refusal('unknown-key', text, `unknown key '${key}'; valid keys are ${constraintKeys.join(', ')}`);
   const test = prepareTest(subject, operator, values);
   if (typeof test === 'object') return refusal(test.kind, text, test.why);
-  return ok({ text, holds: (node) => test(subject.read(node)) });
+  const isOfName = /^node\.(id|hostname)$/i.test(key);
+  const isOfIdentity = isOfName || key.toLowerCase() === 'node.ip';
+  const isPin = isOfName && (operator === '==' || operator === 'in');
+  const pinnedTo = isPin ? values.map((value) => value.toLowerCase()) : null;
+  return ok({ text, isOfIdentity, pinnedTo, holds: (node) => test(subject.read(node)) });
 }
 
 type Test = (text: string | null) => boolean;

@@ -100,7 +100,6 @@ function infoOf(go: GoNodeInfo): NodeInfo {
         plugins: description?.engine?.plugins ?? [],
       },
     }),
-    0,
   );
   for (const [service, count] of Object.entries(go.ActiveTasksCountByService)) {
     info.activeByService.set(service as ServiceId, count);

@@ -30,7 +30,6 @@ function resourcesOf(list: GoList): Required<GenericResources> {
 function nodeWith(resources: GenericResources): NodeInfo {
   return newNodeInfo(
     makeNode('n', { description: { resources: { nanoCpus: 0, memoryBytes: 0, ...resources } } }),
-    0,
   );
 }
 

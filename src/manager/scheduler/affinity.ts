@@ -13,7 +13,8 @@ import { tasksOf, type NodeInfo } from './node-info.ts';
 
 /** What terms are checked against. */
 export interface Surroundings {
-  readonly nodes: readonly NodeInfo[];
+  /** At least the nodes that have tasks of the service. */
+  nodesOf(serviceId: ServiceId): Iterable<NodeInfo>;
   /** Iterated more than once: a getter, or a list. */
   readonly services: Iterable<Service>;
   /** Services with a required anti-affinity. */
@@ -27,6 +28,8 @@ export interface PreparedTerm {
   readonly term: AffinityTerm;
   /** Whether tasks of the group themselves are what the term is about. */
   readonly isOwn: boolean;
+  /** Nodes of which it may say something else than of their class; those of the group's own tasks aside. */
+  readonly singledOut: readonly NodeInfo[];
   readonly holds: (info: NodeInfo) => boolean;
   /** To be called when a task of the group was placed; true where that changes what the term says of other nodes. */
   readonly placed: (info: NodeInfo) => boolean;
@@ -65,21 +68,17 @@ function prepareTerm(
   term: AffinityTerm,
   ids: ReadonlySet<ServiceId>,
   own: ServiceId | null,
-  { nodes }: Surroundings,
+  around: Surroundings,
 ): PreparedTerm {
   const { topology } = term;
-  const countAt = (info: NodeInfo): number => {
-    let sum = 0;
-    for (const id of ids) sum += tasksOf(info, id);
-    return sum;
-  };
   const placeOf = (info: NodeInfo): string =>
     topology === undefined ? info.node.id : spreadValue(topology, info.node);
-  const places = new Set<string>();
-  for (const info of nodes) if (countAt(info) > 0) places.add(placeOf(info));
+  const taken = [...ids].flatMap((id) => [...around.nodesOf(id)].filter((info) => tasksOf(info, id) > 0));
+  const places = new Set(taken.map(placeOf));
   return {
     term,
     isOwn: own !== null,
+    singledOut: topology === undefined ? taken : [],
     holds: (info) => {
       if (term.kind === 'anti-affinity') return !places.has(placeOf(info));
       // The first task of a service that wants to be near itself goes anywhere.

@@ -4,7 +4,7 @@
  * Invariants: filters are tried in the order of {@link filters}, and a node counts for the first one it fails;
  * `prepare` returns null when the filter has nothing to ask of this task.
  */
-import { constraintsHold, parseConstraints } from '../../model/constraint.ts';
+import { type Constraint, constraintsHold, parseConstraints } from '../../model/constraint.ts';
 import { engineNeeds, unmetNeed } from '../../model/engine-needs.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/platform.ts';
@@ -170,13 +170,33 @@ export const filters: readonly Filter[] = [
   volumeFilter,
 ];
 
+/** Filters that say the same of all nodes of a class, but for those that an affinity or a volume singles out. */
+const classFilters: ReadonlySet<Filter> = new Set([
+  runtimeFilter,
+  podFilter,
+  engineFilter,
+  pluginFilter,
+  platformFilter,
+  affinityFilter,
+  volumeFilter,
+]);
+
+/** The constraints of a spec; none where they cannot be read. */
+export function constraintsOf(texts: readonly string[]): readonly Constraint[] {
+  if (texts.length === 0) return [];
+  const parsed = parseConstraints(texts);
+  return parsed.ok ? parsed.value : [];
+}
+
 /** What matters to one task of where it goes, prepared once and asked for many nodes. */
 export interface Pipeline {
   accepts(info: NodeInfo): boolean;
+  /** Asked of a node that nothing singles out: whether all such nodes of its class are refused. */
+  refusesClass(info: NodeInfo): boolean;
   /** How many preferred constraints and affinities the node does not meet; null: the task has none. */
   readonly unmet: ((info: NodeInfo) => number) | null;
-  /** Whether affinities matter: then placing a task anywhere may change where others can go. */
-  readonly hasTerms: boolean;
+  /** Where there are any, placing a task anywhere may change where others can go. */
+  readonly terms: readonly PreparedTerm[];
   /** To be called when such a task was placed; true where that changed what is true of other nodes. */
   placed(info: NodeInfo): boolean;
   /** Why none of the nodes takes the task: `no suitable node (...)`, most frequent reason first. */
@@ -200,8 +220,13 @@ export function preparePipeline(task: Task, around: Surroundings): Pipeline {
       for (const check of checks) if (!check(info)) return false;
       return true;
     },
+    refusesClass: (info) =>
+      active.some(({ filter, check }) => classFilters.has(filter) && !check(info)) ||
+      constraintsOf(task.spec.placement.constraints).some(
+        (one) => !one.isOfIdentity && !one.holds(info.node),
+      ),
     unmet: prepareWishes(task, terms),
-    hasTerms: terms.length > 0,
+    terms,
     placed: (info) => {
       let changed = false;
       for (const term of own) if (term.placed(info)) changed = true;
@@ -216,10 +241,9 @@ function prepareWishes(task: Task, terms: readonly PreparedTerm[]): Pipeline['un
   const { preferredConstraints = [] } = task.spec.placement;
   if (terms.length + preferredConstraints.length === 0) return null;
   const preferred = terms.filter(({ term }) => !term.required);
-  const constraints = parseConstraints(preferredConstraints);
   const wishes = [
     ...preferred.map((term) => term.holds),
-    ...(constraints.ok ? constraints.value : []).map(
+    ...constraintsOf(preferredConstraints).map(
       (constraint) => (info: NodeInfo) => constraint.holds(info.node),
     ),
   ];

@@ -13,14 +13,19 @@ import {
   takeClaim,
   type AvailableResources,
 } from '../../model/resource-claims.ts';
+import type { PlacementStrategy } from '../../model/spec.ts';
 
 /** Time in which failures of a service version on a node count against the node. */
 export const FAILURE_WINDOW_MS = 5 * 60_000;
 
 /** A node and what tasks take of it. */
 export interface NodeInfo {
-  /** Place among all nodes by id: the last tie-break. */
-  index: number;
+  /** The beginning of its id as a number, which compares faster; see {@link compareIds}. */
+  readonly idPrefix: number;
+  /** The same for nodes that differ only in name, address, size and tasks. */
+  className: string;
+  /** It changed, and the orders of nodes do not know yet. */
+  isTouched: boolean;
   node: ClusterNode;
   /** READY and active: may take new tasks. */
   takesTasks: boolean;
@@ -52,10 +57,53 @@ function isOpen(node: ClusterNode): boolean {
   return node.status.state === 'ready' && node.spec.availability === 'active';
 }
 
+/** All that is read of a node by the filters that judge a whole class, by spread keys and by topologies. */
+function classNameOf({ spec, description }: ClusterNode): string {
+  const { engineLabels, platform, runtimes, runsPods, engineVersion, plugins } = description;
+  return JSON.stringify([
+    spec.role,
+    spec.labels,
+    engineLabels,
+    platform,
+    runtimes,
+    runsPods,
+    engineVersion,
+    plugins,
+  ]);
+}
+
+/** Seven ASCII characters are what a number holds exactly. */
+function prefixOf(id: string): number {
+  let prefix = 0;
+  for (let at = 0; at < 7; at++) prefix = prefix * 128 + (id.charCodeAt(at) || 0);
+  return prefix;
+}
+
+/** Lowest id first: the last tie-break. */
+export function compareIds(a: NodeInfo, b: NodeInfo): number {
+  return a.idPrefix - b.idPrefix || Number(a.node.id > b.node.id) - Number(a.node.id < b.node.id);
+}
+
+/** How a strategy likes the node's reserved share (the mean of processors and memory), lower better; spread does not care. */
+export function reservationScore({ node, available }: NodeInfo, strategy: PlacementStrategy): number {
+  if (strategy === 'spread') return 0;
+  const { nanoCpus, memoryBytes } = node.description.resources;
+  const cpu = nanoCpus > 0 ? 1 - available.nanoCpus / nanoCpus : 0;
+  const memory = memoryBytes > 0 ? 1 - available.memoryBytes / memoryBytes : 0;
+  return (cpu + memory) / (strategy === 'binpack' ? -2 : 2);
+}
+
+/** How a strategy likes the number of the node's tasks, lower better. */
+export function loadScore({ activeTasks }: NodeInfo, strategy: PlacementStrategy): number {
+  return strategy === 'binpack' ? -activeTasks : activeTasks;
+}
+
 /** A node without tasks. */
-export function newNodeInfo(node: ClusterNode, index: number): NodeInfo {
+export function newNodeInfo(node: ClusterNode): NodeInfo {
   return {
-    index,
+    idPrefix: prefixOf(node.id),
+    className: classNameOf(node),
+    isTouched: false,
     node,
     takesTasks: isOpen(node),
     activeTasks: 0,
@@ -70,6 +118,7 @@ export function newNodeInfo(node: ClusterNode, index: number): NodeInfo {
 /** Takes over another version of the node; `tasks` are those that hold something there. */
 export function renewNode(info: NodeInfo, node: ClusterNode, tasks: Iterable<Task>): void {
   info.node = node;
+  info.className = classNameOf(node);
   info.takesTasks = isOpen(node);
   info.available = offeredResources(node);
   for (const task of tasks) takeClaim(info.available, resourceClaim(task));

@@ -7,11 +7,17 @@
  * usable or not. Nodes compare by: failures of this version from FAILURES_MIN on, wishes not met, what the strategy
  * says, lowest id.
  */
-import { assert } from '../../base/assert.ts';
 import { spreadValue } from '../../model/constraint.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
-import { recentFailures, tasksOf, type NodeInfo } from './node-info.ts';
+import {
+  compareIds,
+  loadScore,
+  recentFailures,
+  reservationScore,
+  tasksOf,
+  type NodeInfo,
+} from './node-info.ts';
 
 /** Failures of a service version on a node, within the window, from which the node is used last. */
 export const FAILURES_MIN = 5;
@@ -39,6 +45,14 @@ export interface Ranking {
   othersChanged(): void;
 }
 
+/** The nodes that a ranking has to compare. */
+export interface Shortlist {
+  /** Among them every node with tasks of the service. */
+  readonly nodes: readonly NodeInfo[];
+  /** The node that stood behind one that was just used: accepted, of the same branch, and no better than that one was. */
+  successor(used: NodeInfo): NodeInfo | undefined;
+}
+
 interface Candidate {
   readonly info: NodeInfo;
   readonly faults: number;
@@ -62,7 +76,7 @@ function compare(a: Candidate, b: Candidate): number {
     a.unmet - b.unmet ||
     a.first - b.first ||
     a.second - b.second ||
-    a.info.index - b.info.index
+    compareIds(a.info, b.info)
   );
 }
 
@@ -71,21 +85,12 @@ function compareBranches(a: Branch, b: Branch): number {
   return a.tasks - b.tasks || compare(a.best as Candidate, b.best as Candidate);
 }
 
-/** How much of the node is reserved, 0 to 1: the mean of processors and memory. */
-function reservedShare({ node, available }: NodeInfo): number {
-  const { nanoCpus, memoryBytes } = node.description.resources;
-  const cpu = nanoCpus > 0 ? 1 - available.nanoCpus / nanoCpus : 0;
-  const memory = memoryBytes > 0 ? 1 - available.memoryBytes / memoryBytes : 0;
-  return (cpu + memory) / 2;
-}
-
 /** Brings what the node is compared by up to date. */
 function measure(candidate: Candidate, { serviceId, strategy, unmet }: RankedGroup): Candidate {
   const { info } = candidate;
   if (unmet !== null) candidate.unmet = unmet(info);
-  if (strategy === 'spread') candidate.first = tasksOf(info, serviceId);
-  else candidate.first = strategy === 'binpack' ? -reservedShare(info) : reservedShare(info);
-  candidate.second = strategy === 'binpack' ? -info.activeTasks : info.activeTasks;
+  candidate.first = strategy === 'spread' ? tasksOf(info, serviceId) : reservationScore(info, strategy);
+  candidate.second = loadScore(info, strategy);
   return candidate;
 }
 
@@ -123,18 +128,18 @@ function removeTop<T>(heap: T[], order: Order<T>): void {
   siftDown(heap, 0, order);
 }
 
-/** Adds what is better than everything there. */
-function putOnTop<T>(heap: T[], item: T): void {
+function insert<T>(heap: T[], item: T, order: Order<T>): void {
   let at = heap.push(item) - 1;
   while (at > 0) {
     const above = (at - 1) >> 1;
+    if (order(heap[above] as T, item) <= 0) break;
     heap[at] = heap[above] as T;
     at = above;
   }
-  heap[0] = item;
+  heap[at] = item;
 }
 
-/** Grows the tree from all nodes; only those the group accepts become usable. Empty branches are cut. */
+/** Grows the tree from the nodes; only those the group accepts become usable. Empty branches are cut. */
 function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: RankedGroup): Branch {
   let tasks = 0;
   const [key, ...rest] = keys;
@@ -157,8 +162,8 @@ function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: Ranked
   return { tasks, best: children[0]?.best ?? null, children, candidates: [] };
 }
 
-/** Brings the way down to the best node up to date, after a task was placed there. */
-function renew(branch: Branch, fits: boolean, group: RankedGroup): void {
+/** Brings the way down to the best node up to date, after a task was placed there; `next` joins that node's leaf. */
+function renew(branch: Branch, fits: boolean, next: NodeInfo | undefined, group: RankedGroup): void {
   branch.tasks++;
   const { children, candidates } = branch;
   if (children === null) {
@@ -166,73 +171,32 @@ function renew(branch: Branch, fits: boolean, group: RankedGroup): void {
       measure(candidates[0] as Candidate, group);
       siftDown(candidates, 0, compare);
     } else removeTop(candidates, compare);
+    if (next !== undefined) insert(candidates, candidateOf(next, group), compare);
     branch.best = candidates[0] ?? null;
     return;
   }
   const child = children[0] as Branch;
-  renew(child, fits, group);
+  renew(child, fits, next, group);
   if (child.best === null) removeTop(children, compareBranches);
   else siftDown(children, 0, compareBranches);
   branch.best = children[0]?.best ?? null;
 }
 
-/** Ranks all nodes at once: for many tasks, preferences, and strategies other than spread. */
-export function rankAll(nodes: readonly NodeInfo[], group: RankedGroup): Ranking {
-  let root = grow(nodes, group.keys, group);
+/** Ranks only as many nodes as are used. `list` is asked again whenever others changed. */
+export function rankSome(list: () => Shortlist, group: RankedGroup): Ranking {
+  let shortlist = list();
+  let root = grow(shortlist.nodes, group.keys, group);
   return {
     best: () => root.best?.info ?? null,
-    placed: (fits) => renew(root, fits, group),
+    placed: (fits) => renew(root, fits, shortlist.successor((root.best as Candidate).info), group),
     othersChanged: () => {
-      root = grow(nodes, group.keys, group);
+      shortlist = list();
+      root = grow(shortlist.nodes, group.keys, group);
     },
   };
 }
 
-/** Nodes turned down in a row before all the others are looked at at once. */
-const TURNED_DOWN_MAX = 256;
-
-/**
- * Ranks only as many nodes as are used: for few tasks of a service that spreads over all nodes and has no wishes.
- * @param known the nodes where tasks of the service are or were; all others are equal but for their load.
- * @param leastLoaded nodes that take tasks, least loaded first.
- */
-export function rankSome(
-  known: ReadonlySet<NodeInfo>,
-  leastLoaded: Iterator<NodeInfo, undefined>,
-  group: RankedGroup,
-): Ranking {
-  const heap: Candidate[] = [];
-  for (const info of known) if (group.accepts(info)) heap.push(candidateOf(info, group));
-  heapify(heap, compare);
-  let turnedDown = 0;
-  const nextFresh = (): Candidate | null => {
-    for (;;) {
-      const info = leastLoaded.next().value;
-      if (info === undefined) return null;
-      if (known.has(info)) continue;
-      if (group.accepts(info)) return candidateOf(info, group);
-      if (++turnedDown < TURNED_DOWN_MAX) continue;
-      for (let rest = leastLoaded.next().value; rest !== undefined; rest = leastLoaded.next().value) {
-        if (!known.has(rest) && group.accepts(rest)) heap.push(candidateOf(rest, group));
-      }
-      heapify(heap, compare);
-      return null;
-    }
-  };
-  let fresh = nextFresh();
-  return {
-    best() {
-      while (fresh !== null && (heap.length === 0 || compare(fresh, heap[0] as Candidate) < 0)) {
-        putOnTop(heap, fresh);
-        fresh = nextFresh();
-      }
-      return heap[0]?.info ?? null;
-    },
-    placed(fits) {
-      if (!fits) return removeTop(heap, compare);
-      measure(heap[0] as Candidate, group);
-      siftDown(heap, 0, compare);
-    },
-    othersChanged: () => assert(false, 'only nodes of services without wishes are ranked as they are used'),
-  };
+/** Ranks all nodes at once. */
+export function rankAll(nodes: readonly NodeInfo[], group: RankedGroup): Ranking {
+  return rankSome(() => ({ nodes, successor: () => undefined }), group);
 }

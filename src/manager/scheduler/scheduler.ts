@@ -22,7 +22,8 @@ import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
 import { preparePipeline, type Pipeline } from './filters.ts';
 import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
-import { rankAll, rankSome, type Ranking } from './ranking.ts';
+import type { Ranking } from './ranking.ts';
+import { rankFor } from './shortlist.ts';
 import { clusterUsage, type ClusterUsage } from './usage.ts';
 
 /** Status text of a task that was just assigned. */
@@ -30,9 +31,6 @@ export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
 
 /** Node counts in a reason are brought up to date at most this often, however often nodes come and go. */
 export const REASON_REFRESH_MS = 30_000;
-
-/** A group that has this share of the nodes in tasks looks at all nodes at once. */
-const FEW_TASKS_SHARE = 1 / 8;
 
 const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 
@@ -192,16 +190,7 @@ function rank(draft: Draft, version: string, tasks: readonly Task[], pipeline: P
     accepts: (info: NodeInfo) => pipeline.accepts(info),
     unmet: pipeline.unmet,
   };
-  const { nodes } = usage;
-  const isPlain =
-    group.keys.length === 0 && group.strategy === 'spread' && group.unmet === null && !pipeline.hasTerms;
-  if (!isPlain || tasks.length > nodes.length * FEW_TASKS_SHARE) return rankAll(nodes, group);
-  const known = new Set<NodeInfo>();
-  for (const { nodeId } of view.tasksOfService(serviceId)) {
-    const info = nodeId === '' ? undefined : usage.get(nodeId);
-    if (info !== undefined) known.add(info);
-  }
-  return rankSome(known, usage.leastLoaded(), group);
+  return rankFor(usage, tasks, pipeline, group);
 }
 
 /** @returns whether other nodes are worth more or less to the group now. */
@@ -242,7 +231,7 @@ function explainGroup(draft: Draft, { key, tasks, pipeline, node }: Unplaced): v
   for (const task of tasks) refreshAt = earlier(refreshAt, explainTask(task, reason, draft));
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
   // Room that this plan took is free again should the plan be lost.
-  if (node === null && !pipeline.hasTerms && draft.assigned === 0)
+  if (node === null && pipeline.terms.length === 0 && draft.assigned === 0)
     draft.usage.refusals.set(key, { at: draft.usage.changes, refreshAt });
 }
 

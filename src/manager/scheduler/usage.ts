@@ -8,11 +8,20 @@
 import { assertDefined } from '../../base/assert.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import type { PlacementStrategy } from '../../model/spec.ts';
 import { taskStateRank } from '../../model/task-state.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
-import { CLOSED, LoadOrder } from './load-order.ts';
-import { countTask, isWanted, newNodeInfo, renewNode, versionKey, type NodeInfo } from './node-info.ts';
+import {
+  compareIds,
+  countTask,
+  isWanted,
+  newNodeInfo,
+  renewNode,
+  versionKey,
+  type NodeInfo,
+} from './node-info.ts';
+import { NodeOrder, type OrderedNodes } from './node-order.ts';
 
 /** Whether the task takes something of its node. */
 export function holdsPlace(task: Task | null): task is Task {
@@ -34,6 +43,10 @@ function takesSame(before: Task, after: Task): boolean {
 
 function isFailure(task: Task | null): task is Task {
   return task !== null && (task.status.state === 'failed' || task.status.state === 'rejected');
+}
+
+function namesOf({ node }: NodeInfo): readonly string[] {
+  return [node.id.toLowerCase(), node.description.hostname.toLowerCase()];
 }
 
 function keepsOthersAway(service: Service | null): boolean {
@@ -65,17 +78,25 @@ export class ClusterUsage implements Follower {
   readonly refusals = new Map<string, Refusal>();
   readonly #view: StateView;
   readonly #byId = new Map<string, NodeInfo>();
-  #nodes: NodeInfo[] = [];
-  /** Null after nodes came or went: places have to be counted again. */
-  #load: LoadOrder | null = null;
+  /** By id and by host name, in lower case. */
+  readonly #byName = new Map<string, Set<NodeInfo>>();
+  /** Nodes with `isTouched`, of which the orders are told when one is next asked for. */
+  #touched: NodeInfo[] = [];
+  /** Null after nodes came or went. */
+  #nodes: NodeInfo[] | null = null;
+  /** Those in use, by {@link ClusterUsage.classes}'s arguments. */
+  readonly #orders: { strategy: PlacementStrategy; isByClass: boolean; order: NodeOrder }[] = [];
+  /** Where the attempts under way have placed tasks. */
+  readonly #triedNodes = new Map<ServiceId, NodeInfo[]>();
   #changes = 0;
   #tried: Trial[] | null = null;
 
   constructor(view: StateView) {
     this.#view = view;
-    for (const node of view.all('node')) this.#byId.set(node.id, newNodeInfo(node, 0));
+    for (const node of view.all('node')) this.#add(node);
     for (const task of view.all('task')) this.#taskChanged(null, task);
     for (const service of view.all('service')) this.#serviceChanged(null, service);
+    for (const isByClass of [false, true]) this.classes('spread', isByClass);
   }
 
   /** Counts what may make room: nodes that changed and tasks that left. */
@@ -85,8 +106,12 @@ export class ClusterUsage implements Follower {
 
   /** Every node, by id. */
   get nodes(): readonly NodeInfo[] {
-    this.#order();
+    this.#nodes ??= [...this.#byId.values()].sort(compareIds);
     return this.#nodes;
+  }
+
+  get nodeCount(): number {
+    return this.#byId.size;
   }
 
   get services(): Iterable<Service> {
@@ -98,14 +123,32 @@ export class ClusterUsage implements Follower {
   }
 
   get(nodeId: string): NodeInfo | undefined {
-    this.#order();
     return this.#byId.get(nodeId);
   }
 
-  /** Nodes that take tasks, least loaded first; see {@link LoadOrder.ascending} for what may change meanwhile. */
-  *leastLoaded(): Generator<NodeInfo, undefined> {
-    for (const index of this.#order().ascending()) yield this.#nodes[index] as NodeInfo;
-    return undefined;
+  /** Nodes with this id or host name, given in lower case. */
+  nodesCalled(name: string): readonly NodeInfo[] {
+    return [...(this.#byName.get(name) ?? [])];
+  }
+
+  /** Nodes where tasks of the service are or were, also on trial. */
+  nodesOf(serviceId: ServiceId): Set<NodeInfo> {
+    const nodes = new Set(this.#triedNodes.get(serviceId));
+    for (const { nodeId } of this.#view.tasksOfService(serviceId)) {
+      const info = nodeId === '' ? undefined : this.#byId.get(nodeId);
+      if (info !== undefined) nodes.add(info);
+    }
+    return nodes;
+  }
+
+  /** The nodes in the order of a strategy: by their classes, or all as one. Kept up from its first use on. */
+  classes(strategy: PlacementStrategy, isByClass: boolean): ReadonlyMap<string, OrderedNodes> {
+    this.#tellOrders();
+    const kept = this.#orders.find((one) => one.strategy === strategy && one.isByClass === isByClass);
+    if (kept !== undefined) return kept.order.classes();
+    const order = new NodeOrder(this.nodes, strategy, (info) => (isByClass ? info.className : ''));
+    this.#orders.push({ strategy, isByClass, order });
+    return order.classes();
   }
 
   /** Lets `run` place and displace tasks; all of it is taken back afterwards. */
@@ -118,12 +161,16 @@ export class ClusterUsage implements Follower {
     } finally {
       for (const one of tried.reverse()) this.#count(one.info, one.task, one.by === 1 ? -1 : 1);
       this.#tried = before;
+      if (before === null) this.#triedNodes.clear();
     }
   }
 
   /** Adds a task to a node, until the `attempt` around this is over. */
   place(info: NodeInfo, task: Task): void {
     this.#try(info, task, 1);
+    const nodes = this.#triedNodes.get(task.serviceId);
+    if (nodes === undefined) this.#triedNodes.set(task.serviceId, [info]);
+    else nodes.push(info);
   }
 
   /** Takes a task away from its node, until the `attempt` around this is over. */
@@ -193,15 +240,17 @@ export class ClusterUsage implements Follower {
   #nodeChanged(before: ClusterNode | null, after: ClusterNode | null): void {
     this.#changes++;
     if (after === null) {
-      this.#byId.delete(before?.id ?? '');
-      this.#load = null;
+      const gone = assertDefined(this.#byId.get(before?.id ?? ''), 'a node that goes was there');
+      this.#tellOrders();
+      for (const { order } of this.#orders) order.forget(gone);
+      this.#unname(gone);
+      this.#byId.delete(gone.node.id);
+      this.#nodes = null;
       return;
     }
     const known = this.#byId.get(after.id);
     if (known === undefined) {
-      const info = newNodeInfo(after, 0);
-      this.#byId.set(after.id, info);
-      this.#load = null;
+      const info = this.#add(after);
       // Usually none: a node that is new, or whose removal is taken back.
       for (const task of this.#view.tasksOfNode(after.id)) {
         if (holdsPlace(task)) this.#count(info, task, 1);
@@ -209,8 +258,31 @@ export class ClusterUsage implements Follower {
       }
       return;
     }
+    this.#unname(known);
     renewNode(known, after, this.#holders(after));
-    this.#load?.set(known.index, known.takesTasks ? known.activeTasks : CLOSED);
+    this.#name(known);
+    this.#touch(known);
+  }
+
+  #add(node: ClusterNode): NodeInfo {
+    const info = newNodeInfo(node);
+    this.#byId.set(node.id, info);
+    this.#nodes = null;
+    this.#name(info);
+    this.#touch(info);
+    return info;
+  }
+
+  #name(info: NodeInfo): void {
+    for (const name of namesOf(info)) this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(info));
+  }
+
+  #unname(info: NodeInfo): void {
+    for (const name of namesOf(info)) {
+      const nodes = this.#byName.get(name);
+      nodes?.delete(info);
+      if (nodes?.size === 0) this.#byName.delete(name);
+    }
   }
 
   *#holders(node: ClusterNode): Generator<Task> {
@@ -228,18 +300,20 @@ export class ClusterUsage implements Follower {
 
   #count(info: NodeInfo, task: Task, by: 1 | -1): void {
     countTask(info, task, by);
-    if (info.takesTasks) this.#load?.set(info.index, info.activeTasks);
+    this.#touch(info);
   }
 
-  #order(): LoadOrder {
-    if (this.#load !== null) return this.#load;
-    this.#nodes = [...this.#byId.values()].sort((a, b) => (a.node.id < b.node.id ? -1 : 1));
-    this.#load = new LoadOrder(this.#nodes.length);
-    for (const [index, info] of this.#nodes.entries()) {
-      info.index = index;
-      if (info.takesTasks) this.#load.set(index, info.activeTasks);
+  #touch(info: NodeInfo): void {
+    if (!info.isTouched) this.#touched.push(info);
+    info.isTouched = true;
+  }
+
+  #tellOrders(): void {
+    for (const info of this.#touched) {
+      info.isTouched = false;
+      for (const { order } of this.#orders) order.touch(info);
     }
-    return this.#load;
+    this.#touched = [];
   }
 }
 

@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { CLOSED, LoadOrder } from '../../../src/manager/scheduler/load-order.ts';
-import type { NodeInfo } from '../../../src/manager/scheduler/node-info.ts';
-import { rankAll, rankSome, type RankedGroup } from '../../../src/manager/scheduler/ranking.ts';
 import { clusterUsage, ClusterUsage } from '../../../src/manager/scheduler/usage.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
-import type { NodeId, ServiceId, TaskId } from '../../../src/model/ids.ts';
+import type { NodeId, TaskId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import {
   applyAll,
@@ -18,25 +15,10 @@ import {
   NOW_MS,
 } from '../../support/planner-fixtures.ts';
 
-test('nodes come by load, of equals the lowest place first; closed ones never', () => {
-  fc.assert(
-    fc.property(fc.array(fc.option(fc.integer({ min: 0, max: 5 })), { maxLength: 40 }), (loads) => {
-      const order = new LoadOrder(loads.length);
-      // Every load is set twice: what was there before must leave no trace.
-      for (const index of loads.keys()) order.set(index, index % 3);
-      for (const [index, load] of loads.entries()) order.set(index, load ?? CLOSED);
-      const expected = [...loads.keys()]
-        .filter((index) => loads[index] !== null)
-        .sort((a, b) => (loads[a] as number) - (loads[b] as number) || a - b);
-      assert.deepEqual([...order.ascending()], expected);
-    }),
-  );
-});
-
 /** What can be compared of a node. */
 function contentOf({ nodes }: ClusterUsage): unknown {
   return {
-    nodes: nodes.map(({ failures, available, ...info }) => ({
+    nodes: nodes.map(({ failures, available, isTouched: _, ...info }) => ({
       ...info,
       available: { ...available, generic: [...available.generic].filter(([, left]) => left !== 0) },
       failures: [...failures]
@@ -100,65 +82,15 @@ test('usage that follows every change is what would be computed anew', () => {
       });
       assert.deepEqual(contentOf(usage), contentOf(new ClusterUsage(store)));
       assert.deepEqual(
-        [...usage.leastLoaded()].map((info) => info.node.id),
+        [...(usage.classes('spread', false).get('')?.ascending({ nanoCpus: 0, memoryBytes: 0 }) ?? [])].map(
+          (info) => info.node.id,
+        ),
         usage.nodes
           .filter((info) => info.takesTasks)
-          .toSorted((a, b) => a.activeTasks - b.activeTasks || a.index - b.index)
+          .toSorted((a, b) => a.activeTasks - b.activeTasks || (a.node.id < b.node.id ? -1 : 1))
           .map((info) => info.node.id),
       );
     }),
     { numRuns: 300 },
-  );
-});
-
-test('ranking as many nodes as are used gives the same places as ranking them all', () => {
-  const loads = fc.array(fc.record({ own: fc.nat(2), others: fc.nat(3), closed: fc.boolean() }), {
-    minLength: 1,
-    maxLength: 400,
-  });
-  fc.assert(
-    fc.property(loads, fc.integer({ min: 1, max: 12 }), fc.nat(3), (list, count, limit) => {
-      const tasks = list.flatMap(({ own, others }, index) => [
-        ...Array.from({ length: own }, (_, i) =>
-          makeTask(`own${index}-${i}`, { node: `n${index}`, status: { state: 'running' } }),
-        ),
-        ...Array.from({ length: others }, (_, i) =>
-          makeTask(`other${index}-${i}`, { service: 'x', node: `n${index}`, status: { state: 'running' } }),
-        ),
-      ]);
-      const nodes = list.map(({ closed }, index) =>
-        makeNode(`n${index}`, { spec: { availability: closed ? 'pause' : 'active' } }),
-      );
-      const store = makeStore({ nodes, tasks });
-      const usage = store.derived(clusterUsage);
-      const group: RankedGroup = {
-        serviceId: 'svc' as ServiceId,
-        version: 'svc/1',
-        keys: [],
-        strategy: 'spread',
-        nowMs: NOW_MS,
-        accepts: (info) => info.takesTasks && info.activeTasks < 3 + limit,
-        unmet: null,
-      };
-      const place = (make: () => ReturnType<typeof rankAll>): string[] =>
-        usage.attempt(() => {
-          const ranking = make();
-          return Array.from({ length: count }, () => {
-            const info = ranking.best();
-            if (info === null) return 'none';
-            usage.place(info, makeTask('t', { node: info.node.id }));
-            ranking.placed(group.accepts(info));
-            return info.node.id;
-          });
-        });
-      const known = new Set<NodeInfo>(
-        usage.nodes.filter((info) => info.activeByService.has(group.serviceId)),
-      );
-      assert.deepEqual(
-        place(() => rankSome(known, usage.leastLoaded(), group)),
-        place(() => rankAll(usage.nodes, group)),
-      );
-    }),
-    { numRuns: 200 },
   );
 });
