@@ -194,3 +194,14 @@ test('of 10,000 nodes, half of them full, a task asks few', () => {
     assert.ok(looks <= 256, `${JSON.stringify(placement)}: ${looks} looks`);
   }
 });
+
+test('room that comes free among full nodes is found', () => {
+  const nodes = Array.from({ length: NODES }, (_, index) => nodeOf(index, 0));
+  const running = { status: { state: 'running' }, service: 'other', spec: makeTaskSpec(needs(4)) } as const;
+  const tasks = nodes.map(({ id }) => makeTask(`t-${id}`, { ...running, node: id }));
+  const store = makeStore({ nodes, tasks, services });
+  const groups = [makeTask('new', { spec: makeTaskSpec(needs(1)) })];
+  assert.deepEqual(place(store, groups, 1, 'few').places, ['none']);
+  applyAll(store, [{ kind: 'delete', table: 'task', id: (tasks[7] as Task).id, expect: null }]);
+  assert.deepEqual(place(store, groups, 1, 'few').places, ['node-7']);
+});
