@@ -5,7 +5,8 @@
  *
  * `node bench/scheduler.ts [--runs 3] [--only TEXT]`. Needs nothing but Node: no root, no engine. Nodes have 64 CPU,
  * 256 GiB and a zone (number mod 10); "full" adds `zone!=z3`, `os==linux`, a spread over zones, 0.1 CPU, 64 MiB and a
- * limit of replicas a node. Processor time is printed beside the clock's: on a busy machine it says more.
+ * limit of replicas a node; the other kinds are in `placements`.
+ * Processor time is printed beside the clock's: on a busy machine it says more.
  */
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';

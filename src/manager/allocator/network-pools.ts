@@ -137,7 +137,7 @@ export class NetworkPool {
   #full(): string {
     const { spec, subnet } = this.#network;
     const part = spec.ipRange === undefined ? subnet : `range ${spec.ipRange}`;
-    return `no free address on network ${spec.name} (${part}); stop tasks there or use a network with a larger subnet`;
+    return `no free address on network ${spec.name} (${part}); stop tasks there, remove nodes that are down (their tasks keep their addresses), or use a network with a larger subnet`;
   }
 }
 

@@ -13,9 +13,9 @@
  */
 import { sameData } from '../../base/same-data.ts';
 import { type Contact, withoutWatch } from '../../model/contact.ts';
-import type { NetworkId, NodeId, TaskId } from '../../model/ids.ts';
+import type { NetworkId, NodeId, ServiceId, TaskId } from '../../model/ids.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
-import { isTerminalState } from '../../model/task-state.ts';
+import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting, type SessionMessage } from '../../model/wire.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -292,10 +292,14 @@ export class DispatcherCore {
         case 'network':
           if (change.after !== null) this.#networkChanged(view, change.after.id);
           break;
+        case 'credential':
+          // It goes along with tasks; those that still try to pull need it now.
+          for (const task of view.tasksOfService(change.id as ServiceId))
+            if (compareTaskStates(task.status.state, 'ready') < 0) this.#taskChanged(view, null, task);
+          break;
         case 'cluster':
         case 'secret':
         case 'config':
-        case 'credential':
         case 'volume':
           break;
       }

@@ -456,7 +456,7 @@ it('credentials go to nodes that run the service, and again when they changed', 
   const next = { ...object, auths: { 'docker.io': 'second' } };
   const { changes } = store.apply(2, {
     at: 2,
-    actions: [{ kind: 'update', table: 'credential', object: next, expect: 1 }, task('t2', 'n1')],
+    actions: [{ kind: 'update', table: 'credential', object: next, expect: 1 }],
   });
   core.changed(store, changes);
   for (const { nodeId, messages } of core.flush(store)) {
