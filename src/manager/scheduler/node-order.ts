@@ -15,11 +15,14 @@ const BLOCK_NODES_MAX = 128;
 type Room = Pick<ResourceClaim, 'nanoCpus' | 'memoryBytes'>;
 
 /** A node as it was when it was sorted in. */
-interface Entry extends Room {
+interface Entry {
   readonly info: NodeInfo;
-  readonly className: string;
-  readonly first: number;
-  readonly second: number;
+  className: string;
+  first: number;
+  second: number;
+  isTouched: boolean;
+  /** Null while it is in no list. */
+  block: Block | null;
 }
 
 /** Neighbours in the order; never empty. */
@@ -33,33 +36,29 @@ function compare(a: Entry, b: Entry): number {
   return a.first - b.first || a.second - b.second || compareIds(a.info, b.info);
 }
 
-function isSame(a: Entry, b: Entry): boolean {
-  return (
-    a.first === b.first &&
-    a.second === b.second &&
-    a.nanoCpus === b.nanoCpus &&
-    a.memoryBytes === b.memoryBytes &&
-    a.className === b.className
-  );
-}
-
-/** The first place below `end` that is not before what is sought; else `end`. */
-function bisect(end: number, isBefore: (at: number) => boolean): number {
+/** Where `entry` belongs among sorted ones. */
+function placeAmong(entries: readonly Entry[], entry: Entry): number {
   let low = 0;
-  let high = end;
+  let high = entries.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (isBefore(middle)) low = middle + 1;
+    if (compare(entries[middle] as Entry, entry) < 0) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
+function blockOf(entries: Entry[]): Block {
+  const block = { entries, room: null };
+  for (const entry of entries) entry.block = block;
+  return block;
+}
+
 function mayFit(block: Block, { nanoCpus, memoryBytes }: Room): boolean {
   if (nanoCpus === 0 && memoryBytes === 0) return true;
   block.room ??= {
-    nanoCpus: block.entries.reduce((most, entry) => Math.max(most, entry.nanoCpus), 0),
-    memoryBytes: block.entries.reduce((most, entry) => Math.max(most, entry.memoryBytes), 0),
+    nanoCpus: block.entries.reduce((most, { info }) => Math.max(most, info.available.nanoCpus), 0),
+    memoryBytes: block.entries.reduce((most, { info }) => Math.max(most, info.available.memoryBytes), 0),
   };
   return nanoCpus <= block.room.nanoCpus && memoryBytes <= block.room.memoryBytes;
 }
@@ -73,9 +72,11 @@ export interface OrderedNodes {
 /** A sorted list in blocks: a change moves the entries of one block only. */
 class BlockList implements OrderedNodes {
   readonly #blocks: Block[];
+  /** Copies of entries that part the blocks: what comes after bound `i` is in a later block than `i`. */
+  readonly #bounds: Entry[] = [];
 
   constructor(first: Entry) {
-    this.#blocks = [{ entries: [first], room: null }];
+    this.#blocks = [blockOf([first])];
   }
 
   get isEmpty(): boolean {
@@ -90,30 +91,28 @@ class BlockList implements OrderedNodes {
   }
 
   add(entry: Entry): void {
-    const at = this.#blockOf(entry);
+    const at = placeAmong(this.#bounds, entry);
     const block = this.#blocks[at] as Block;
     const { entries } = block;
-    const place = bisect(entries.length, (index) => compare(entries[index] as Entry, entry) < 0);
-    entries.splice(place, 0, entry);
+    // Nodes that were used one after the other come back so.
+    if (compare(entries.at(-1) as Entry, entry) < 0) entries.push(entry);
+    else entries.splice(placeAmong(entries, entry), 0, entry);
+    entry.block = block;
     block.room = null;
-    if (entries.length > BLOCK_NODES_MAX)
-      this.#blocks.splice(at + 1, 0, { entries: entries.splice(BLOCK_NODES_MAX / 2), room: null });
+    if (entries.length <= BLOCK_NODES_MAX) return;
+    this.#blocks.splice(at + 1, 0, blockOf(entries.splice(BLOCK_NODES_MAX / 2)));
+    this.#bounds.splice(at, 0, { ...(entries.at(-1) as Entry) });
   }
 
-  delete(entry: Entry): void {
-    const at = this.#blockOf(entry);
-    const block = this.#blocks[at] as Block;
-    block.entries.splice(block.entries.indexOf(entry), 1);
-    block.room = null;
-    if (block.entries.length === 0) this.#blocks.splice(at, 1);
-  }
-
-  #blockOf(entry: Entry): number {
-    const blocks = this.#blocks;
-    return bisect(
-      blocks.length - 1,
-      (at) => compare((blocks[at] as Block).entries.at(-1) as Entry, entry) < 0,
-    );
+  delete(entry: Entry, block: Block): void {
+    const { entries } = block;
+    if (entries[0] === entry) entries.shift();
+    else entries.splice(entries.indexOf(entry), 1);
+    entry.block = block.room = null;
+    if (entries.length > 0) return;
+    const at = this.#blocks.indexOf(block);
+    this.#blocks.splice(at, 1);
+    this.#bounds.splice(Math.max(0, at - 1), 1);
   }
 }
 
@@ -124,60 +123,67 @@ export class NodeOrder {
   readonly #classes = new Map<string, BlockList>();
   readonly #entries = new Map<NodeInfo, Entry>();
   /** Sorted in when the order is next asked for: most of what a plan tries is taken back, and then done for good. */
-  readonly #touched = new Set<NodeInfo>();
+  #touched: Entry[] = [];
 
   constructor(nodes: Iterable<NodeInfo>, strategy: PlacementStrategy, classOf: (info: NodeInfo) => string) {
     this.#strategy = strategy;
     this.#classOf = classOf;
-    for (const info of nodes) this.#renew(info);
+    for (const info of nodes) this.touch(info);
   }
 
   /** To be called for a node that is new, or of which anything changed. */
   touch(info: NodeInfo): void {
-    this.#touched.add(info);
+    let entry = this.#entries.get(info);
+    if (entry === undefined) {
+      entry = { info, className: '', first: 0, second: 0, isTouched: false, block: null };
+      this.#entries.set(info, entry);
+    }
+    if (!entry.isTouched) this.#touched.push(entry);
+    entry.isTouched = true;
   }
 
   /** To be called for a node that is gone. */
   forget(info: NodeInfo): void {
-    this.#touched.delete(info);
-    this.#close(info);
+    this.#catchUp();
+    this.#unlist(this.#entries.get(info) as Entry);
+    this.#entries.delete(info);
   }
 
   /** The classes that have nodes, by name. Iterators from before this call must not be used after it. */
   classes(): ReadonlyMap<string, OrderedNodes> {
-    for (const info of this.#touched) this.#renew(info);
-    this.#touched.clear();
+    this.#catchUp();
     return this.#classes;
   }
 
-  #renew(info: NodeInfo): void {
-    if (!info.takesTasks) return this.#close(info);
-    const entry: Entry = {
-      info,
-      className: this.#classOf(info),
-      first: reservationScore(info, this.#strategy),
-      second: loadScore(info, this.#strategy),
-      nanoCpus: info.available.nanoCpus,
-      memoryBytes: info.available.memoryBytes,
-    };
-    const old = this.#entries.get(info);
-    if (old !== undefined && isSame(old, entry)) return;
-    if (old !== undefined) this.#unlist(old);
-    this.#entries.set(info, entry);
-    const list = this.#classes.get(entry.className);
-    if (list === undefined) this.#classes.set(entry.className, new BlockList(entry));
+  #catchUp(): void {
+    for (const entry of this.#touched) this.#renew(entry);
+    this.#touched = [];
+  }
+
+  #renew(entry: Entry): void {
+    const { info, block } = entry;
+    entry.isTouched = false;
+    if (!info.takesTasks) return this.#unlist(entry);
+    const className = this.#classOf(info);
+    const first = reservationScore(info, this.#strategy);
+    const second = loadScore(info, this.#strategy);
+    if (block !== null && entry.first === first && entry.second === second && entry.className === className) {
+      block.room = null;
+      return;
+    }
+    this.#unlist(entry);
+    entry.className = className;
+    entry.first = first;
+    entry.second = second;
+    const list = this.#classes.get(className);
+    if (list === undefined) this.#classes.set(className, new BlockList(entry));
     else list.add(entry);
   }
 
-  #close(info: NodeInfo): void {
-    const entry = this.#entries.get(info);
-    if (entry !== undefined) this.#unlist(entry);
-    this.#entries.delete(info);
-  }
-
   #unlist(entry: Entry): void {
+    if (entry.block === null) return;
     const list = this.#classes.get(entry.className) as BlockList;
-    list.delete(entry);
+    list.delete(entry, entry.block);
     if (list.isEmpty) this.#classes.delete(entry.className);
   }
 }

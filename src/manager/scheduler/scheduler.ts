@@ -167,7 +167,9 @@ function placeGroup(draft: Draft, key: string, tasks: readonly Task[]): void {
       draft.unplaced.push({ key, tasks: tasks.slice(index), pipeline, node: null });
       return;
     }
-    if (assign(draft, task, info, pipeline)) ranking.othersChanged();
+    const changesOthers = assign(draft, task, info, pipeline);
+    if (index === tasks.length - 1) return;
+    if (changesOthers) ranking.othersChanged();
     else ranking.placed(pipeline.accepts(info));
   }
 }

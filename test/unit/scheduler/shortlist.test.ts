@@ -195,13 +195,23 @@ test('of 10,000 nodes, half of them full, a task asks few', () => {
   }
 });
 
-test('room that comes free among full nodes is found', () => {
-  const nodes = Array.from({ length: NODES }, (_, index) => nodeOf(index, 0));
-  const running = { status: { state: 'running' }, service: 'other', spec: makeTaskSpec(needs(4)) } as const;
-  const tasks = nodes.map(({ id }) => makeTask(`t-${id}`, { ...running, node: id }));
-  const store = makeStore({ nodes, tasks, services });
-  const groups = [makeTask('new', { spec: makeTaskSpec(needs(1)) })];
-  assert.deepEqual(place(store, groups, 1, 'few').places, ['none']);
-  applyAll(store, [{ kind: 'delete', table: 'task', id: (tasks[7] as Task).id, expect: null }]);
-  assert.deepEqual(place(store, groups, 1, 'few').places, ['node-7']);
+for (const desiredState of ['running', 'shutdown'] as const)
+  test(`room that a task leaves among full nodes is found (wanted: ${desiredState})`, () => {
+    const nodes = Array.from({ length: NODES }, (_, index) => nodeOf(index, 0));
+    const running = { status: { state: 'running' }, service: 'other', spec: makeTaskSpec(needs(4)) } as const;
+    const tasks = nodes.map(({ id }) => makeTask(`t-${id}`, { ...running, desiredState, node: id }));
+    const store = makeStore({ nodes, tasks, services });
+    const groups = [makeTask('new', { spec: makeTaskSpec(needs(1)) })];
+    assert.deepEqual(place(store, groups, 1, 'few').places, ['none']);
+    applyAll(store, [{ kind: 'delete', table: 'task', id: (tasks[7] as Task).id, expect: null }]);
+    assert.deepEqual(place(store, groups, 1, 'few').places, ['node-7']);
+  });
+
+test('the order holds while all nodes fill up and come free again, so that blocks come and go', () => {
+  const store = makeStore({ nodes: Array.from({ length: NODES }, (_, index) => nodeOf(index, 0)), services });
+  for (const strategy of ['spread', 'binpack', 'least-used', 'spread', 'binpack'] as const) {
+    const spec = makeTaskSpec({ placement: { strategy }, ...needs(1) });
+    const groups = Array.from({ length: 121 }, (_, index) => makeTask('new', { service: `s${index}`, spec }));
+    assert.deepEqual(place(store, groups, 10, 'few').places, place(store, groups, 10, 'all').places);
+  }
 });
