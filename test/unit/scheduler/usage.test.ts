@@ -18,8 +18,9 @@ import {
 /** What can be compared of a node. */
 function contentOf({ nodes }: ClusterUsage): unknown {
   return {
-    nodes: nodes.map(({ failures, available, isTouched: _, ...info }) => ({
+    nodes: nodes.map(({ failures, available, ...info }) => ({
       ...info,
+      isTouched: null,
       available: { ...available, generic: [...available.generic].filter(([, left]) => left !== 0) },
       failures: [...failures]
         .map(([key, tasks]) => [key, tasks.map((task) => task.id).toSorted()])
