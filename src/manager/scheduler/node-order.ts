@@ -3,7 +3,7 @@
  * at the others (ADR 26).
  *
  * Data owned: a copy of what each node is ordered by. Invariant: after `classes()` it is what would be computed from the
- * nodes anew; until the next call it stands still, whatever is placed meanwhile.
+ * nodes anew; until the next call, or `forget`, it stands still, whatever is placed meanwhile.
  */
 import type { ResourceClaim } from '../../model/resource-claims.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
