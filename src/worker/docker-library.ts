@@ -5,8 +5,9 @@
  * memory and time at the start of every daemon. Empty modules stand for them while it is loaded.
  * @see docs/adr/0013-dockerode-in-parts.md
  */
-import { Agent, globalAgent } from 'node:http';
+import { Agent } from 'node:http';
 import { createRequire, registerHooks } from 'node:module';
+import { inspect } from 'node:util';
 import type Dockerode from 'dockerode';
 
 /** Packages that the library loads at once and uses for SSH and builds alone. */
@@ -24,7 +25,9 @@ let library: Library | null = null;
  */
 export function engineClient(options: Dockerode.DockerOptions, use: 'reads' | 'changes'): Dockerode {
   library ??= load();
-  const agent = use === 'changes' ? new Agent({ keepAlive: false }) : globalAgent;
+  if (use === 'reads') return new library(options);
+  // The library prints the options of every request in full depth, wanted or not: that must not walk the agent's sockets.
+  const agent = Object.assign(new Agent({ keepAlive: false }), { [inspect.custom]: () => 'Agent' });
   return new library({ ...options, agent } as Dockerode.DockerOptions);
 }
 

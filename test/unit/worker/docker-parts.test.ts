@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { ManualClock, systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { LogBatch, LogRecord } from '../../../src/model/task-io.ts';
@@ -15,6 +16,7 @@ import { DockerEngine, engineAddress, engineFacts, parseEvent } from '../../../s
 import { engineError, pullError } from '../../../src/worker/docker-errors.ts';
 import { configPath, secretPath, tarArchive } from '../../../src/worker/docker-files.ts';
 import { DockerImages, PULL_SILENCE_MS, pullFailure, withTag } from '../../../src/worker/docker-image.ts';
+import { engineClient } from '../../../src/worker/docker-library.ts';
 import { logBatches, parsePosition, sinceOf } from '../../../src/worker/docker-logs.ts';
 import { FakeEngine } from '../../support/fake-engine.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -363,4 +365,11 @@ test('a copy into the memory of a task is refused: the engine would lose it', ()
   for (const path of ['/scratch', 'scratch/', '/scratch/a/b', '/etc/../scratch/x'])
     assert.throws(() => refuseInMemory(info, path), /\/scratch of the task is in memory/);
   for (const path of ['/scratch2', '/', '/scratch/kept/x']) refuseInMemory(info, path);
+});
+
+test('the library, which prints its agent with every request, has next to nothing to print', () => {
+  for (const use of ['reads', 'changes'] as const) {
+    const { agent } = engineClient({ socketPath: '/none' }, use).modem as { agent?: unknown };
+    assert.match(inspect(agent, { showHidden: true, depth: null }), /^\w+$/);
+  }
 });
