@@ -18,6 +18,8 @@ interface Suite {
   readonly name: string;
   /** Test files that run at a time. */
   readonly concurrency: number;
+  /** A file that looks at what tests leave on the machine, and so runs by itself. */
+  readonly alone?: string;
   /** The longest a test file may take. */
   readonly fileTimeoutMs: number;
 }
@@ -28,7 +30,7 @@ const suites: readonly Suite[] = [
   { name: 'sim', concurrency: 1, fileTimeoutMs: 120_000 },
   { name: 'compliance', concurrency: 1, fileTimeoutMs: 180_000 },
   { name: 'integration', concurrency: 2, fileTimeoutMs: 300_000 },
-  { name: 'e2e', concurrency: 1, fileTimeoutMs: 600_000 },
+  { name: 'e2e', concurrency: 2, alone: 'test/e2e/test-bed.test.ts', fileTimeoutMs: 600_000 },
 ];
 
 interface TestEvent {
@@ -148,7 +150,8 @@ async function main(argv: readonly string[]): Promise<number> {
     found += all.size;
     const here = runnable(suite, all);
     notices.push(...here.notices);
-    if (here.files.length > 0) await runSuite(suite, here.files, values.name, output, totals);
+    for (const files of Map.groupBy(here.files, (path) => path === suite.alone).values())
+      await runSuite(suite, files, values.name, output, totals);
   }
   for (const event of totals.events()) output.write(event);
   await new Promise<void>((resolve) => output.on('end', resolve).end());
