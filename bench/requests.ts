@@ -1,38 +1,56 @@
 /**
- * A thousand services with a request each, at three managers: the same requests of Docker's API to swarmd and to Docker's own
- * Swarm mode, one after the other on this machine. There are no workers and the managers take no tasks, so the clock stops
- * when the tasks of the last service say that they have no node. Services without tasks show what the requests alone cost.
+ * Services with a request each, until all their tasks are assigned: the same requests of Docker's API to three managers of swarmd
+ * and to three of Docker's own Swarm mode, in turns on this machine. On both sides the workers have joined and hung up again, and
+ * their nodes still count as ready: what a thousand machines read is not read on these processors.
  *
- * `node bench/requests.ts [--services 1000] [--runs 3] [--at-once 32]`. Every run has a new cluster. Swarm mode needs root and
- * engines that it can start. Nothing is asserted.
+ * `node bench/requests.ts [--nodes 1000] [--services 1000] [--replicas 10] [--runs 3] [--at-once 32]`. Every run has a new cluster,
+ * which gets that many services twice. Swarm mode needs root and engines that it can start. Nothing is asserted.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Engine } from '../test/e2e/lib/engine.ts';
 import { makeTestBed } from '../test/e2e/lib/hosts.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { canRunEngine } from './lib/bed.ts';
 import { print, printHeading, spreadOf, spreadText } from './lib/figures.ts';
-import { startManagers } from './lib/fleet.ts';
+import { setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 import { EngineCalls, forEachAtOnce } from './lib/raw-engine.ts';
 import { initSwarm } from './lib/swarm-mode.ts';
 
 const { values } = parseArgs({
   options: {
+    nodes: { type: 'string', default: '1000' },
     services: { type: 'string', default: '1000' },
+    replicas: { type: 'string', default: '10' },
     runs: { type: 'string', default: '3' },
     'at-once': { type: 'string', default: '32' },
   },
 });
 const atOnce = Number(values['at-once']);
+const replicas = Number(values.replicas);
+/** Nodes stay ready for three times as long after their workers hung up. */
+const HEARTBEAT_MS = 60_000;
+/** Milliseconds for one step. */
+const STEP_MS_MAX = 150_000;
 
-/** Three managers; the socket is the leader's. */
+/** Three managers with their nodes; the socket is the leader's. */
 interface Managers {
   readonly socketPath: string;
   remove(): void;
 }
 
+interface Swarm {
+  readonly Version: { readonly Index: number };
+  readonly Spec: object;
+  readonly JoinTokens: { readonly Manager: string; readonly Worker: string };
+  readonly TLSInfo: { readonly TrustRoot: string };
+}
+
 async function startSwarmd(): Promise<Managers> {
   const { cluster, leader } = await startManagers();
+  const links = await startWorkers(leader, Number(values.nodes));
+  await setHeartbeat(leader, HEARTBEAT_MS);
+  await Promise.all(links.map((link) => link.stop()));
   return { socketPath: leader.socketPath, remove: () => cluster.remove() };
 }
 
@@ -42,22 +60,40 @@ async function startSwarmMode(): Promise<Managers> {
   await Promise.all(engines.map((engine) => engine.start()));
   const [leader, ...others] = engines as [Engine, ...Engine[]];
   await initSwarm(leader);
-  const swarm = await leader.callJson<{ JoinTokens: { Manager: string } }>({ method: 'GET', path: '/swarm' });
-  const json = {
-    ListenAddr: '0.0.0.0:2377',
-    RemoteAddrs: [leader.host.address],
-    JoinToken: swarm.JoinTokens.Manager,
-  };
+  // Its one subnet has no address for each of a thousand nodes, which the allocator would try again and again.
+  await leader.call({ method: 'DELETE', path: '/networks/ingress' });
+  const swarm = await leader.callJson<Swarm>({ method: 'GET', path: '/swarm' });
+  await leader.call({
+    method: 'POST',
+    path: `/swarm/update?version=${swarm.Version.Index}`,
+    json: { ...swarm.Spec, Dispatcher: { HeartbeatPeriod: HEARTBEAT_MS * 1e6 } },
+  });
+  const address = `${leader.host.address}:2377`;
+  const json = { ListenAddr: '0.0.0.0:2377', RemoteAddrs: [address], JoinToken: swarm.JoinTokens.Manager };
   for (const engine of others) await engine.call({ method: 'POST', path: '/swarm/join', json });
+  const workers = [process.execPath, `${import.meta.dirname}/lib/swarm-mode-workers.ts`];
+  await leader.host.run(
+    [...workers, address, swarm.JoinTokens.Worker, values.nodes, swarm.TLSInfo.TrustRoot],
+    { timeoutMs: STEP_MS_MAX },
+  );
   return { socketPath: leader.socketPath, remove: () => bed.remove() };
 }
 
-/** Seconds from the first request until the last service's tasks have been to the scheduler. */
-async function create(managers: Managers, replicas: number): Promise<number> {
+/** When each assigned task of a list was last written, wall-clock milliseconds. */
+async function assignedAt(calls: EngineCalls, filters: object): Promise<number[]> {
+  const text = await calls.call('GET', `/tasks?filters=${encodeURIComponent(JSON.stringify(filters))}`);
+  const tasks = JSON.parse(text) as { UpdatedAt: string; Status: { State: string } }[];
+  return tasks.flatMap(({ UpdatedAt, Status }) => (Status.State === 'assigned' ? Date.parse(UpdatedAt) : []));
+}
+
+/** Seconds from the first request until all tasks are assigned. `round` counts from 1 in each cluster. */
+async function create(managers: Managers, round: number): Promise<number> {
   const calls = new EngineCalls(managers, atOnce);
-  const names = Array.from({ length: Number(values.services) }, (_, index) => `r${replicas}-${index}`);
+  const names = Array.from({ length: Number(values.services) }, (_, index) => `r${round}-${index}`);
   const template = { ContainerSpec: { Image: 'web:1' }, Placement: { Constraints: ['node.role==worker'] } };
-  const startedMs = performance.now();
+  // The leader is still closing the workers' connections, or clearing up after the list of all tasks.
+  await sleep(3_000);
+  const startedMs = Date.now();
   await forEachAtOnce(names, atOnce, async (name) => {
     await calls.call('POST', '/services/create', {
       Name: name,
@@ -65,30 +101,41 @@ async function create(managers: Managers, replicas: number): Promise<number> {
       Mode: { Replicated: { Replicas: replicas } },
     });
   });
-  const path = `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [names.at(-1)] }))}`;
-  const areExplained = async (): Promise<boolean> => {
-    const tasks = JSON.parse(await calls.call('GET', path)) as { Status: { Err?: string } }[];
-    return tasks.filter(({ Status }) => Status.Err?.startsWith('no suitable node')).length === replicas;
-  };
-  await waitFor('the tasks of the last service', areExplained, { timeoutMs: 180_000, everyMs: 50 });
+  let times: number[] = [];
+  const until = (count: number, filters: object, everyMs: number): Promise<unknown> =>
+    waitFor(
+      `${count} assigned tasks`,
+      async () => (times = await assignedAt(calls, filters)).length === count,
+      {
+        timeoutMs: STEP_MS_MAX,
+        everyMs,
+      },
+    );
+  await until(replicas, { service: [names.at(-1)] }, 50);
+  const lastServiceMs = Date.now();
+  // A list of all tasks holds a leader up: it is asked for late, and says itself when the others were assigned.
+  await sleep(3_000);
+  await until(round * names.length * replicas, {}, 3_000);
   calls.close();
-  return (performance.now() - startedMs) / 1_000;
+  return (times.reduce((a, b) => Math.max(a, b), lastServiceMs) - startedMs) / 1_000;
 }
 
-async function measure(name: string, start: () => Promise<Managers>): Promise<void> {
-  const without: number[] = [];
-  const withTen: number[] = [];
-  for (let run = 0; run < Number(values.runs); run++) {
+printHeading(
+  `requests: ${values.services} x ${replicas} tasks, ${atOnce} requests at once, 3 managers, ${values.nodes} nodes`,
+);
+const systems = [
+  { name: 'swarmd', start: startSwarmd },
+  ...(canRunEngine('Swarm mode is left out') ? [{ name: 'Swarm mode', start: startSwarmMode }] : []),
+].map((system) => ({ ...system, first: [] as number[], second: [] as number[] }));
+for (let run = 0; run < Number(values.runs); run++) {
+  for (const { start, first, second } of systems) {
     const managers = await start();
-    without.push(await create(managers, 0));
-    withTen.push(await create(managers, 10));
+    first.push(await create(managers, 1));
+    second.push(await create(managers, 2));
     managers.remove();
   }
-  print(
-    `${name}: without tasks ${spreadText(spreadOf(without), 's')}; with ten each ${spreadText(spreadOf(withTen), 's')}`,
-  );
 }
-
-printHeading(`requests: ${values.services} services, ${atOnce} requests at once, 3 managers`);
-await measure('swarmd', startSwarmd);
-if (canRunEngine('Swarm mode is left out')) await measure('Swarm mode', startSwarmMode);
+for (const { name, first, second } of systems)
+  print(
+    `${name}: in a new cluster ${spreadText(spreadOf(first), 's')}; once more ${spreadText(spreadOf(second), 's')}`,
+  );
