@@ -19,6 +19,7 @@ const benchmarks: readonly string[] = [
   'pipeline',
   'requests',
   'large-overlay',
+  'endpoints',
   'idle',
   'ingress',
   'network',

@@ -22,7 +22,7 @@ const AFTERMATH_MS = 2_000;
 const { cluster, leader, follower } = await startManagers();
 printHeading(`large overlay: 3 managers, ${nodes.toLocaleString('en')} workers`);
 const deliveries = new Deliveries();
-const links = await startWorkers(leader, nodes, deliveries.take);
+const links = await startWorkers(leader, nodes, { onAssignments: deliveries.take });
 
 /** Prints the time from `change` until workers have so many more tasks. */
 async function measure(

@@ -131,7 +131,7 @@ const referenceOf = (shape: string): string =>
 async function main(): Promise<void> {
   const { cluster, leader } = await startManagers('--log-level', 'debug');
   printHeading(`pipeline: 3 managers, ${nodes.toLocaleString('en')} workers`);
-  const links = await startWorkers(leader, nodes, deliveries.take);
+  const links = await startWorkers(leader, nodes, { onAssignments: deliveries.take });
   // All workers share this machine with the managers: late heartbeats are no news of the product.
   await setHeartbeat(leader, 60_000);
   const shapes = values.shapes.split(',').filter((text) => text !== '');

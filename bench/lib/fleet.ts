@@ -42,16 +42,24 @@ export async function startManagers(
   return { cluster, leader, follower };
 }
 
+/** Who looks on at the workers, and what they make of their tasks. */
+export interface WorkerOptions {
+  readonly onSession?: (nodeId: string) => void;
+  readonly onAssignments?: (message: Assignments, nodeId: string) => void;
+  /** They say at once that a new task runs. */
+  readonly pretends?: boolean;
+}
+
 /** Resolves once so many workers have joined and have their sessions. */
 export async function startWorkers(
   leader: Daemon,
   count: number,
-  onAssignments: (message: Assignments) => void = () => {},
+  options: WorkerOptions = {},
 ): Promise<ManagerLink[]> {
   const { worker } = await leader.call('cluster.tokens', { rotate: null });
   const [host = '', port = ''] = (await addressOf(leader)).split(':');
   const links: ManagerLink[] = [];
-  const start = (): Promise<ManagerLink> => startWorker(worker, host, Number(port), onAssignments);
+  const start = (): Promise<ManagerLink> => startWorker(worker, host, Number(port), options);
   while (links.length < count) {
     const length = Math.min(JOINS_MAX, count - links.length);
     links.push(...(await Promise.all(Array.from({ length }, start))));
@@ -101,14 +109,19 @@ function isUnwanted({ desiredState }: Task): boolean {
   return desiredState === 'shutdown' || desiredState === 'remove';
 }
 
-const endedStatus = (): TaskStatus => ({ state: 'shutdown', at: clock.nowMs(), message: '', error: '' });
+const statusOf = (state: TaskStatus['state']): TaskStatus => ({
+  state,
+  at: clock.nowMs(),
+  message: '',
+  error: '',
+});
 
 /** Joins as a worker and holds a session until the end. */
 async function startWorker(
   token: string,
   host: string,
   port: number,
-  onAssignments: (message: Assignments) => void,
+  { onSession, onAssignments, pretends = false }: WorkerOptions,
 ): Promise<ManagerLink> {
   const parsed = parseJoinToken(token);
   if (!parsed.ok) throw new Error('the join token cannot be read');
@@ -146,7 +159,7 @@ async function startWorker(
     swarmdVersion: '0',
     networkRung: 'host-ports',
   };
-  const ended = new Set<TaskId>();
+  const reports = new Map<TaskId, TaskStatus>();
   return await new Promise((resolve) => {
     const link = new ManagerLink(
       {
@@ -161,18 +174,30 @@ async function startWorker(
         rpcAddress: '',
         description: () => description,
         onMessage: (message) => {
-          if (message.kind === 'welcome') resolve(link);
+          if (message.kind === 'welcome') {
+            resolve(link);
+            onSession?.(answer.nodeId);
+          }
           if ('managers' in message) link.setAddresses(message.managers.map(({ address }) => address));
           if (message.kind !== 'assignments') return Promise.resolve();
-          for (const item of message.put)
-            if (item.kind === 'task' && isUnwanted(item.value)) ended.add(item.id);
-          onAssignments(message);
-          if (ended.size > 0) link.reportSoon();
+          for (const item of message.put) {
+            if (item.kind !== 'task') continue;
+            if (isUnwanted(item.value)) reports.set(item.id, statusOf('shutdown'));
+            else if (
+              pretends &&
+              item.value.desiredState === 'running' &&
+              item.value.status.state === 'assigned'
+            )
+              reports.set(item.id, statusOf('running'));
+          }
+          onAssignments?.(message, answer.nodeId);
+          if (reports.size > 0) link.reportSoon();
           return Promise.resolve();
         },
-        nextReport: () => [...ended].map((taskId) => ({ taskId, status: endedStatus() })),
+        nextReport: () => [...reports].map(([taskId, status]) => ({ taskId, status })),
         onAcknowledged: (updates) => {
-          for (const { taskId } of updates) ended.delete(taskId);
+          for (const { taskId, status } of updates)
+            if (reports.get(taskId) === status) reports.delete(taskId);
         },
         onCutOff: () => {},
       },

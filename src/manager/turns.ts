@@ -17,8 +17,11 @@ const RUNNING_MAX = 128;
 
 /** The queue of one manager. */
 export class Turns {
-  readonly #running = new Set<Claims>();
-  #waiting: Waiting[] = [];
+  /** What the calls under way claim, and how many they are. */
+  readonly #held = new Set<string>();
+  #running = 0;
+  #isAllHeld = false;
+  readonly #waiting: Waiting[] = [];
 
   /** Runs `task` in its turn; settles as it does. */
   async run<T>(claims: Claims, task: () => Promise<T>): Promise<T> {
@@ -29,24 +32,29 @@ export class Turns {
     try {
       return await task();
     } finally {
-      this.#running.delete(claims);
+      this.#running -= 1;
+      if (claims === 'all') this.#isAllHeld = false;
+      else for (const claim of claims) this.#held.delete(claim);
       this.#startNext();
     }
   }
 
   #startNext(): void {
-    let started = 0;
-    for (const { claims, start } of this.#waiting) {
-      if (this.#running.size >= RUNNING_MAX) break;
-      if ([...this.#running].some((other) => collide(claims, other))) break;
-      this.#running.add(claims);
-      started += 1;
-      start();
+    for (
+      let next = this.#waiting[0];
+      next !== undefined && this.#isFree(next.claims);
+      next = this.#waiting[0]
+    ) {
+      this.#waiting.shift();
+      this.#running += 1;
+      if (next.claims === 'all') this.#isAllHeld = true;
+      else for (const claim of next.claims) this.#held.add(claim);
+      next.start();
     }
-    this.#waiting = this.#waiting.slice(started);
   }
-}
 
-function collide(a: Claims, b: Claims): boolean {
-  return a === 'all' || b === 'all' || a.some((claim) => b.includes(claim));
+  #isFree(claims: Claims): boolean {
+    if (claims === 'all') return this.#running === 0;
+    return !this.#isAllHeld && this.#running < RUNNING_MAX && !claims.some((claim) => this.#held.has(claim));
+  }
 }

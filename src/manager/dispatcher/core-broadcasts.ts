@@ -15,6 +15,8 @@ export type Part = Pick<AssignmentMessage, 'put' | 'remove'>;
 const MESSAGE_BYTES_TARGET = 512 * 1024;
 /** What an item without a payload is taken to weigh. */
 const ITEM_BYTES_ESTIMATE = 2_048;
+/** Removals in one message: about as many bytes as a message of endpoints has. */
+const REMOVALS_MAX = 1_024;
 
 function weightOf(item: AssignmentItem): number {
   return item.kind === 'secret' || item.kind === 'config' ? item.value.data.length : ITEM_BYTES_ESTIMATE;
@@ -34,7 +36,11 @@ export function partsOf(put: readonly AssignmentItem[], remove: Part['remove']):
     (chunks.at(-1) as AssignmentItem[]).push(item);
     bytes += weight;
   }
-  return chunks.map((chunk, index) => ({ put: chunk, remove: index === 0 ? remove : [] }));
+  const length = Math.max(chunks.length, Math.ceil(remove.length / REMOVALS_MAX));
+  return Array.from({ length }, (_, index) => ({
+    put: chunks[index] ?? [],
+    remove: remove.slice(index * REMOVALS_MAX, (index + 1) * REMOVALS_MAX),
+  }));
 }
 
 /** The messages of one set: all but the last say that more follow, the last carries the notes. */

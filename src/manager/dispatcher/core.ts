@@ -12,9 +12,9 @@
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
 import { sameData } from '../../base/same-data.ts';
-import { type Contact, withoutWatch } from '../../model/contact.ts';
-import type { NetworkId, NodeId, ServiceId, TaskId } from '../../model/ids.ts';
-import type { ClusterNode, Task } from '../../model/objects.ts';
+import { withoutWatch } from '../../model/contact.ts';
+import type { NetworkId, NodeId, ServiceId } from '../../model/ids.ts';
+import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting, type SessionMessage } from '../../model/wire.ts';
 import type { Change } from '../state/actions.ts';
@@ -30,13 +30,13 @@ import {
   WatchOffers,
 } from './core-beats.ts';
 import { Broadcasts, messages, partsOf } from './core-broadcasts.ts';
+import { hasOwnNews, type OwnKind, type Session, takePending } from './core-session.ts';
 import { excusedAfter, expiryOf, NEW_LEADER_GRACE_PERIODS, patientUntil } from './core-silence.ts';
 import { type LeavingTask, Withdrawals } from './core-withdrawals.ts';
 import {
   assignedNetworkOf,
   commonSet,
   endpointOf,
-  fileChanges,
   isDispatchable,
   ownSet,
   peerOf,
@@ -48,35 +48,6 @@ import {
 } from './items.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
-
-const ownKinds = ['network', 'task'] as const;
-type OwnKind = (typeof ownKinds)[number];
-
-interface Session {
-  readonly id: string;
-  readonly nodeId: NodeId;
-  /** @see SessionRequest.takesPeers */
-  readonly takesPeers: boolean;
-  contact: Contact;
-  isWatched: boolean;
-  /** Managers are few, and a new leader must soon know whether the last one's node is lost: they are heard of often. */
-  isManager: boolean;
-  /** Time since then in which this leader itself did not run, and so could not hear the node. */
-  excusedMs: number;
-  /** The time between heartbeats that the node was told. */
-  heartbeatMs: number;
-  sequence: number;
-  /** Number of the last news to all nodes that it was sent. */
-  told: number;
-  /** Pending differences of its own by id; null value: remove. */
-  readonly pending: Readonly<Record<OwnKind, Map<string, AssignmentItem | null>>>;
-  /** Version of each secret, config and credential the node was sent, by `kind/id`. */
-  files: ReadonlyMap<string, number>;
-  /** Number of the last withdrawal it was sent. */
-  withdrawal: number;
-  /** Tasks of the node that no node routes to any more, to be told. */
-  unrouted: TaskId[];
-}
 
 export interface DispatcherCoreOptions {
   readonly heartbeatMs: number;
@@ -90,6 +61,8 @@ export interface DispatcherCoreOptions {
 /** The dispatcher's state. One for each term of leadership. */
 export class DispatcherCore {
   readonly #sessions = new Map<NodeId, Session>();
+  /** Nodes that the next flush looks at, also where it does not tell all. */
+  readonly #due = new Set<NodeId>();
   /** Nodes without a session since this leader began: when their grace ends. */
   readonly #awaited = new Map<NodeId, number>();
   /** No node expires before. */
@@ -103,7 +76,7 @@ export class DispatcherCore {
   #urgent = 0;
   readonly #offers = new WatchOffers();
 
-  /** Whether the last flush left out something that nodes are told alike. */
+  /** Whether something that nodes are told alike waits for a flush that tells all. */
   isBehind = false;
   /** Whether some node may lack more than new services without tasks, which nobody can reach yet. */
   isUrgent = false;
@@ -283,8 +256,7 @@ export class DispatcherCore {
           this.#taskChanged(view, change.before, change.after);
           break;
         case 'service':
-          this.#broadcasts.put(`service/${change.id}`, change.after && serviceItem(change.after));
-          if (change.before !== null) this.#urge();
+          this.#serviceChanged(change.id, change.before, change.after);
           break;
         case 'node':
           this.#nodeChanged(view, change.before, change.after, networks);
@@ -311,8 +283,8 @@ export class DispatcherCore {
 
   /**
    * The messages that bring every changed node up to date; afterwards nothing is pending for them. Nodes that do not
-   * accept now are left out: their differences go on gathering, at most one an object. Without `tellsAll` nodes hear
-   * only of differences of their own, and of the services of their tasks; `isBehind` says whether there was more.
+   * accept now are left out: their differences go on gathering, at most one an object, until {@link acceptsAgain}. Without
+   * `tellsAll` nodes hear only of differences of their own, and of the services of their tasks; others are not looked at.
    */
   flush(
     view: StateView,
@@ -321,43 +293,45 @@ export class DispatcherCore {
   ): { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] {
     const out: { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] = [];
     this.#release(this.#withdrawals.seal());
-    const { version } = this.#withdrawals;
-    const news = this.#broadcasts.version;
-    let told = news;
-    this.isBehind = this.isUrgent = false;
-    for (const session of this.#sessions.values()) {
-      const hasOwn = session.pending.network.size + session.pending.task.size + session.unrouted.length > 0;
-      const knowsAll = session.withdrawal === version && session.told === news;
-      if (!hasOwn && knowsAll) continue;
-      const isOpen = accepts(session.nodeId);
-      const hears = isOpen && (hasOwn || tellsAll);
-      if (!knowsAll && !(hears && tellsAll)) {
-        this.isBehind ||= !tellsAll;
-        // What a node lacks that cannot be told anyway is no reason to tell the others sooner.
-        this.isUrgent ||= isOpen && (session.withdrawal !== version || session.told < this.#urgent);
+    let told = this.#broadcasts.version;
+    for (const nodeId of tellsAll ? this.#sessions.keys() : this.#due) {
+      const session = this.#sessions.get(nodeId);
+      if (session === undefined || !(hasOwnNews(session) || (tellsAll && !this.#knowsAll(session)))) continue;
+      if (!accepts(nodeId)) {
         told = Math.min(told, session.told);
+        continue;
       }
-      if (!hears) continue;
       let list = this.#difference(view, session, tellsAll);
-      if (!session.takesPeers) list = list.map((message) => withPeersInside(view, session.nodeId, message));
-      out.push({ nodeId: session.nodeId, sessionId: session.id, messages: list });
+      if (!session.takesPeers) list = list.map((message) => withPeersInside(view, nodeId, message));
+      out.push({ nodeId, sessionId: session.id, messages: list });
     }
-    this.#broadcasts.forget(told);
+    this.#due.clear();
+    if (tellsAll) {
+      this.#broadcasts.forget(told);
+      // What a node lacks that cannot be told anyway is no reason to tell the others sooner.
+      this.isBehind = this.isUrgent = false;
+    }
     return out;
+  }
+
+  /** A node that may have been left out takes messages again. True when it lacks something: flush. */
+  acceptsAgain(nodeId: NodeId): boolean {
+    const session = this.#sessions.get(nodeId);
+    if (session === undefined) return false;
+    if (hasOwnNews(session)) this.#due.add(nodeId);
+    if (this.#knowsAll(session)) return hasOwnNews(session);
+    this.isBehind = true;
+    this.isUrgent ||= session.withdrawal !== this.#withdrawals.version || session.told < this.#urgent;
+    return true;
+  }
+
+  #knowsAll({ withdrawal, told }: Session): boolean {
+    return withdrawal === this.#withdrawals.version && told === this.#broadcasts.version;
   }
 
   /** What the node is told now; afterwards nothing of its own is pending. */
   #difference(view: StateView, session: Session, tellsAll: boolean): AssignmentMessage[] {
-    const files = session.pending.task.size > 0 ? sentFiles(view, session.nodeId) : session.files;
-    const { put, remove } = fileChanges(view, session.files, files);
-    session.files = files;
-    for (const kind of ownKinds) {
-      for (const [id, item] of session.pending[kind]) {
-        if (item !== null) put.push(item);
-        else remove.push({ kind, id });
-      }
-      session.pending[kind].clear();
-    }
+    const { put, remove } = takePending(view, session);
     session.sequence += 1;
     const { unrouted } = session;
     session.unrouted = [];
@@ -372,6 +346,15 @@ export class DispatcherCore {
     const notes = session.withdrawal === version ? own : { withdrawal: version, ...own };
     session.withdrawal = version;
     return messages('incremental', session.sequence, parts, notes);
+  }
+
+  #serviceChanged(id: string, before: Service | null, after: Service | null): void {
+    const item = after && serviceItem(after);
+    // Nodes know little of a service: not its number of tasks, nor how far its update is.
+    if (sameData(before && serviceItem(before), item)) return;
+    this.#broadcasts.put(`service/${id}`, item);
+    this.isBehind = true;
+    if (before !== null) this.#urge();
   }
 
   #taskChanged(view: StateView, before: Task | null, after: Task | null): void {
@@ -398,7 +381,7 @@ export class DispatcherCore {
   /** The latest news cannot wait. */
   #urge(): void {
     this.#urgent = this.#broadcasts.version;
-    this.isUrgent = true;
+    this.isBehind = this.isUrgent = true;
   }
 
   #endpointChanged(view: StateView, id: string, task: Task | null): void {
@@ -464,17 +447,21 @@ export class DispatcherCore {
   #withdraw(task: Task): void {
     if (task.nodeId === '' || !isLeaving(task)) return;
     this.#withdrawals.withdraw({ id: task.id, nodeId: task.nodeId });
-    this.isUrgent = true;
+    this.isBehind = this.isUrgent = true;
   }
 
   /** Whether there was anything to tell. */
   #release(tasks: readonly LeavingTask[]): boolean {
-    for (const { id, nodeId } of tasks) this.#sessions.get(nodeId)?.unrouted.push(id);
+    for (const { id, nodeId } of tasks) {
+      this.#sessions.get(nodeId)?.unrouted.push(id);
+      this.#due.add(nodeId);
+    }
     return tasks.length > 0;
   }
 
   #mark(nodeId: NodeId, kind: OwnKind, id: string, item: AssignmentItem | null): void {
     this.#sessions.get(nodeId)?.pending[kind].set(id, item);
+    this.#due.add(nodeId);
   }
 }
 

@@ -13,17 +13,18 @@ const TELL_APART_MS = 0.5;
 const TELL_QUIET_MS = 100;
 
 export class TellPace {
-  #toldMs = 0;
-  #apartMs = 0;
+  #urgentAtMs = 0;
+  #quietAtMs = TELL_QUIET_MS;
 
-  /** So many nodes were told now. */
-  told(nowMs: number, nodes: number): void {
-    this.#toldMs = nowMs;
-    this.#apartMs = nodes > TOLD_AT_ONCE_MAX ? nodes * TELL_APART_MS : 0;
+  /** So many nodes were told now. What could have waited does not hold up what cannot. */
+  told(nowMs: number, nodes: number, wasUrgent: boolean): void {
+    const apartMs = nodes > TOLD_AT_ONCE_MAX ? nodes * TELL_APART_MS : 0;
+    if (wasUrgent) this.#urgentAtMs = nowMs + apartMs;
+    this.#quietAtMs = nowMs + Math.max(TELL_QUIET_MS, 4 * apartMs);
   }
 
   /** When all nodes may be told of changes. */
   nextMs(isUrgent: boolean): number {
-    return this.#toldMs + (isUrgent ? this.#apartMs : Math.max(TELL_QUIET_MS, 4 * this.#apartMs));
+    return isUrgent ? this.#urgentAtMs : this.#quietAtMs;
   }
 }

@@ -8,7 +8,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { randomBase36, type Random } from '../../base/random.ts';
 import { silenceOf } from '../../model/contact.ts';
@@ -20,7 +20,6 @@ import { encodeOnce } from '../../rpc/message-pack.ts';
 import type { RpcConnection, RpcContext, RpcStream, Watch } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
 import type { Action, Change, Proposer } from '../state/actions.ts';
-import { proposeAll } from '../api/propose-all.ts';
 import type { Store } from '../state/store.ts';
 import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './answers.ts';
 import { nextBeat } from './core-beats.ts';
@@ -28,7 +27,9 @@ import { DispatcherCore } from './core.ts';
 import { LateTimer } from './late-timer.ts';
 import { managerPeers, sharingParts } from './items.ts';
 import { TellPace } from './pace.ts';
+import { Reports } from './reports.ts';
 import { ShortBeats } from './short-beats.ts';
+import { Throttle } from './throttle.ts';
 import { parseReports, parseSessionRequest, sessionIdOf, withdrawalOf } from './requests.ts';
 
 export interface DispatcherDependencies {
@@ -62,12 +63,11 @@ interface OpenSession {
 const SESSION_QUEUE_MAX = 10_000;
 /** A worker that takes no message for this long loses its session, milliseconds. */
 const SESSION_STALL_MS = 30_000;
-/** Status updates taken but not yet proposed; over it reports are refused and the worker sends them again. */
-const REPORTS_PENDING_MAX = 10_000;
+/** Messages of many items that are written in one turn of the event loop: some 20 ms of work, where all nodes' take seconds. */
+const LARGE_MESSAGES_A_TURN = 64;
 
-interface PendingReport {
-  readonly actions: readonly Action[];
-  readonly done: (error: SwarmdError | null) => void;
+function isLarge(message: SessionMessage): boolean {
+  return message.kind === 'assignments' && message.put.length + message.remove.length > 32;
 }
 
 /** Worker sessions of one term of leadership. */
@@ -79,11 +79,11 @@ export class DispatcherServer {
   readonly #timer: LateTimer;
   #flushPlanned = false;
   readonly #pace = new TellPace();
+  readonly #largeMessages = new Throttle(LARGE_MESSAGES_A_TURN);
   readonly #shortBeats: ShortBeats;
   /** Set while changes that concern all nodes gather. */
   #tellAll: Timer | null = null;
-  #reports: PendingReport[] = [];
-  #reporting: Promise<void> | null = null;
+  readonly #reports: Reports;
   #peers: readonly ManagerPeer[] = [];
   /** The last change of each node's state under way: they happen one after the other. */
   readonly #nodeChanges = new Map<NodeId, Promise<void>>();
@@ -93,6 +93,7 @@ export class DispatcherServer {
     const { store, clock, beatsASecond, ownNode } = dependencies;
     const [cluster] = store.all('cluster');
     const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
+    this.#reports = new Reports(dependencies.proposer, this.#abort.signal);
     this.#shortBeats = new ShortBeats(clock, (nodeId, nowMs) => this.#core.heard(nodeId, nowMs));
     this.#core = new DispatcherCore(store, {
       heartbeatMs,
@@ -223,6 +224,7 @@ export class DispatcherServer {
     if (cluster !== undefined) this.#send(session, trustOf(cluster));
     for (const message of this.#core.open(store, node, session.id, clock.monotonicMs(), request.takesPeers))
       this.#sendSet(session, message);
+    this.#flushSoon();
     this.#arm();
     log.info('session opened', { node: nodeId, hostname: node.description.hostname });
     return session;
@@ -236,10 +238,11 @@ export class DispatcherServer {
       const message = session.queue.shift();
       if (message === undefined) {
         // Differences that gathered while the worker was busy.
-        this.#flushSoon();
+        if (this.#core.acceptsAgain(session.nodeId)) this.#flushSoon();
         await new Promise<void>((resolve) => (session.wake = resolve));
         continue;
       }
+      if (isLarge(message)) await this.#largeMessages.pass();
       const stall = clock.setTimer(SESSION_STALL_MS, () => this.#endSlow(session));
       try {
         await stream.write(message, signal);
@@ -310,20 +313,7 @@ export class DispatcherServer {
     const { store } = this.#dependencies;
     // What is said of other nodes' tasks would be skipped by every replica: it need not reach the log.
     const actions = parseReports(nodeId, params).filter(({ id }) => store.get('task', id)?.nodeId === nodeId);
-    if (actions.length === 0) return null;
-    const waiting = this.#reports.reduce((sum, report) => sum + report.actions.length, 0);
-    if (waiting > 0 && waiting + actions.length > REPORTS_PENDING_MAX) {
-      throw new SwarmdError(
-        'RESOURCE_EXHAUSTED',
-        'too many status reports are waiting; send them again later',
-      );
-    }
-    await new Promise<void>((resolve, reject) => {
-      this.#reports.push({ actions, done: (error) => (error === null ? resolve() : reject(error)) });
-      this.#reporting ??= this.#proposeReports().finally(() => {
-        this.#reporting = null;
-      });
-    });
+    if (actions.length > 0) await this.#reports.commit(actions);
     return null;
   }
 
@@ -334,29 +324,8 @@ export class DispatcherServer {
     this.#tellAll?.cancel();
     this.#shortBeats.clear();
     for (const nodeId of [...this.#sessions.keys()]) this.#end(nodeId, null);
-    await this.#reporting;
+    await this.#reports.settled;
     await Promise.all(this.#nodeChanges.values());
-  }
-
-  /** While one batch is on its way the next one gathers: load makes batches larger, not slower. Never rejects. */
-  async #proposeReports(): Promise<void> {
-    const { signal } = this.#abort;
-    while (this.#reports.length > 0) {
-      const taken = this.#reports;
-      this.#reports = [];
-      let error: SwarmdError | null = null;
-      try {
-        const actions = taken.flatMap((report) => report.actions);
-        const interruption = await proposeAll(this.#dependencies.proposer, actions, signal);
-        if (interruption !== null) {
-          const { kind } = interruption.result;
-          error = new SwarmdError('UNAVAILABLE', `the status report was not taken (${kind}); send it again`);
-        }
-      } catch (cause) {
-        error = toSwarmdError(cause);
-      }
-      for (const report of taken) report.done(error);
-    }
   }
 
   /** Runs one change of a node's state after those before it. */
@@ -417,14 +386,15 @@ export class DispatcherServer {
     const accepts = (nodeId: NodeId): boolean => this.#sessions.get(nodeId)?.queue.length === 0;
     const { store, clock } = this.#dependencies;
     const nowMs = clock.monotonicMs();
-    const tellsAll = nowMs >= this.#pace.nextMs(this.#core.isUrgent);
+    const { isUrgent } = this.#core;
+    const tellsAll = nowMs >= this.#pace.nextMs(isUrgent);
     const sets = this.#core.flush(store, accepts, tellsAll);
     for (const { nodeId, sessionId, messages } of sets) {
       const session = this.#sessions.get(nodeId);
       if (session === undefined || session.id !== sessionId) continue;
       for (const message of messages) this.#sendSet(session, message);
     }
-    if (tellsAll) this.#pace.told(nowMs, sets.length);
+    if (tellsAll) this.#pace.told(nowMs, sets.length, isUrgent);
     this.#tellAll?.cancel();
     this.#tellAll = this.#core.isBehind
       ? clock.setTimer(this.#pace.nextMs(this.#core.isUrgent) - nowMs, () => this.#flushSoon())
@@ -435,6 +405,7 @@ export class DispatcherServer {
   #sendSet(session: OpenSession, message: AssignmentMessage): void {
     const sent = sharingParts(message);
     if (sent === message && message.put.length > 0) encodeOnce(message.put);
+    if (message.remove.length > 0) encodeOnce(message.remove);
     this.#send(session, sent);
   }
 

@@ -4,56 +4,13 @@ import fc from 'fast-check';
 import { DispatcherCore } from '../../../src/manager/dispatcher/core.ts';
 import { completeSet } from '../../../src/manager/dispatcher/items.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
-import { Store } from '../../../src/manager/state/store.ts';
+import type { Store } from '../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId, SecretId, TaskId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
-import type { AssignmentItem, SessionMessage } from '../../../src/model/wire.ts';
-import { aNetwork, aNode, aService, aTask, aTaskSpec } from '../../support/builders.ts';
-
-type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
-
-/** A worker's view: applies messages as the wire says. */
-class Mirror {
-  items = new Map<string, AssignmentItem>();
-  #sequence = 0;
-
-  take(message: AssignmentMessage): void {
-    if (message.type === 'complete') {
-      this.items = new Map();
-      this.#sequence = 1;
-    } else {
-      assert.ok(
-        message.sequence === this.#sequence + 1 || message.sequence === this.#sequence,
-        'sequence has a gap',
-      );
-      this.#sequence = message.sequence;
-    }
-    for (const { kind, id } of message.remove) this.items.delete(`${kind}/${id}`);
-    for (const item of message.put) this.items.set(`${item.kind}/${item.id}`, item);
-  }
-}
-
-/** What a worker acts on: statuses and versions are not part of an assignment. */
-function normal(items: readonly AssignmentItem[]): unknown {
-  const plain = items.map((item) =>
-    item.kind === 'task' ? { ...item, value: { ...item.value, status: null, meta: null } } : item,
-  );
-  return plain.sort((a, b) => (`${a.kind}/${a.id}` < `${b.kind}/${b.id}` ? -1 : 1));
-}
-
-function clusterOf(...actions: Action[]): Store {
-  const store = new Store();
-  assert.equal(store.apply(1, { at: 1, actions }).result.ok, true);
-  return store;
-}
-
-const created = (object: Task): Action => ({ kind: 'create', table: 'task', object });
-const node = (id: string, over: Parameters<typeof aNode>[1] = {}): Action => ({
-  kind: 'create',
-  table: 'node',
-  object: aNode(id, over),
-});
-const HEARTBEAT = { heartbeatMs: 1_000, nowMs: 0 };
+import type { AssignmentItem } from '../../../src/model/wire.ts';
+import type { AssignmentMessage } from '../../../src/worker/core/assignments.ts';
+import { aNetwork, aService, aTask, aTaskSpec } from '../../support/builders.ts';
+import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../support/dispatcher-fixtures.ts';
 
 describe('dispatcher: sessions', () => {
   it('keeps to the time between heartbeats that a node was told', () => {

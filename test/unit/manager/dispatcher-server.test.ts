@@ -6,6 +6,7 @@ import { DispatcherServer } from '../../../src/manager/dispatcher/server.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { SessionMessage } from '../../../src/model/wire.ts';
+import { encodeValue } from '../../../src/rpc/message-pack.ts';
 import { aCluster, aNode, aTask, aService } from '../../support/builders.ts';
 import {
   aConnection,
@@ -108,6 +109,30 @@ describe('dispatcher server: sessions', () => {
       ['incremental', 2, ['t2', 't3']],
     );
     assert.notEqual(it.server.connectionOf('n1' as NodeId), null);
+  });
+
+  it('tells many nodes of many removals over several turns, and encodes them once', async () => {
+    const it = setUp();
+    const ids = Array.from({ length: 100 }, (_, index) => `w${index}`);
+    it.log.apply(ids.map((id) => ({ kind: 'create', table: 'node', object: aNode(id) })));
+    it.log.apply(ids.map((id) => ({ kind: 'create', table: 'service', object: aService(id) })));
+    const sessions = ids.map((id) => openSession(it, id));
+    const sets = (type: string) =>
+      sessions.flatMap(({ messages }) =>
+        messages.filter((one) => one.kind === 'assignments').filter((one) => one.type === type),
+      );
+    await waitFor('all wholes', () => sets('complete').length === ids.length, patient);
+    it.log.apply(ids.map((id) => ({ kind: 'delete', table: 'service', id, expect: null })));
+    const told = new Set<number>();
+    for (let turn = 0; turn < 5; turn++) {
+      await new Promise((resolve) => setImmediate(resolve));
+      told.add(sets('incremental').length);
+    }
+    assert.deepEqual([...told], [0, 64, 100]);
+    let reads = 0;
+    Object.defineProperty(sets('incremental')[0]?.remove[0], 'id', { get: () => `w${reads++}` });
+    for (const message of sets('incremental')) encodeValue(message);
+    assert.equal(reads, 1);
   });
 
   it('answers heartbeats of the current session only', async () => {
