@@ -4,7 +4,7 @@
  * Invariant: every change carries a key of its own, so that the second call applies only if the first did not.
  */
 import { type Clock, sleep } from '../base/clock.ts';
-import { SwarmdError } from '../base/errors.ts';
+import { type ErrorCode, SwarmdError } from '../base/errors.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
 import type { ApiConnection } from './context.ts';
 
@@ -32,9 +32,14 @@ export function retryChanges(
       try {
         return await api.call(method, keyed, options);
       } catch (error) {
-        if (!isWorthARetry(error) || options.signal.aborted) throw error;
+        if (!hasCode(error, 'OUTCOME_UNKNOWN', 'NO_LEADER') || options.signal.aborted) throw error;
         await sleep(dependencies.clock, RETRY_WAIT_MS, options.signal);
-        return await api.call(method, keyed, options);
+        return await api.call(method, keyed, options).catch((again: unknown) => {
+          // That nobody answers now does not say what became of the first call, nor why.
+          throw hasCode(error, 'OUTCOME_UNKNOWN') && hasCode(again, 'NO_LEADER', 'UNAVAILABLE')
+            ? error
+            : again;
+        });
       }
     },
   };
@@ -44,6 +49,6 @@ function isChange(method: ApiMethod): boolean {
   return CHANGES.has(method.split('.')[1] ?? '');
 }
 
-function isWorthARetry(error: unknown): boolean {
-  return error instanceof SwarmdError && (error.code === 'OUTCOME_UNKNOWN' || error.code === 'NO_LEADER');
+function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  return error instanceof SwarmdError && codes.includes(error.code);
 }

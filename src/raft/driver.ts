@@ -23,7 +23,7 @@ import type { MemberTable } from './members.ts';
 import type { DriverStatus, GroupCall, NotCommitted, RefusedFrames, ToDriver } from './messages.ts';
 import { logNotes } from './notes.ts';
 import { coreConfig, type ResolvedOptions, resolveOptions } from './options.ts';
-import { Proposals } from './proposals.ts';
+import { logFailed, Proposals } from './proposals.ts';
 import { noLeader, Reads } from './reads.ts';
 import {
   addMember,
@@ -484,7 +484,7 @@ export class RaftDriver {
     this.#tickTimer?.cancel();
     this.#sender.stopAll();
     this.#proposals.refuseQueued('stopping', null);
-    this.#proposals.abandon('the raft log failed while the change was in flight');
+    this.#proposals.abandon(logFailed(error));
     this.#failReads(noLeader('read'));
     const fatal = error instanceof Error ? error : toSwarmdError(error);
     this.#conditions.rejectAll(fatal);

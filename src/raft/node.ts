@@ -18,6 +18,7 @@ import type {
   RefusedFrames,
   ToDriver,
 } from './messages.ts';
+import { logFailed } from './proposals.ts';
 import { noLeader } from './reads.ts';
 import type {
   ProposeOutcome,
@@ -44,7 +45,6 @@ interface Read {
 
 const NOTHING = new Uint8Array(0);
 const GAVE_UP = 'the caller gave up';
-const LOG_FAILED = 'the raft log failed while the change was in flight';
 
 /** One member of the consensus group. */
 export class RaftNode {
@@ -354,7 +354,7 @@ export class RaftNode {
 
   #onFatal(error: Error): void {
     if (this.#life === 'ended') return;
-    this.#end(error, LOG_FAILED);
+    this.#end(error, logFailed(error));
     this.#events.onFatal(error);
   }
 

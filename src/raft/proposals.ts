@@ -4,6 +4,7 @@
  * Invariants: every proposal is answered exactly once; one that entered the log is never answered "refused"
  * unless another entry took its place; the queue is bounded in number and bytes.
  */
+import { errorMessage } from '../base/errors.ts';
 import type { NotCommitted } from './messages.ts';
 import type { ProposeOutcome, RefusalReason } from './types.ts';
 
@@ -26,6 +27,11 @@ export const proposalLimits = {
   /** Payload bytes handed to the core at once, all or none. */
   batchBytes: 1024 * 1024,
 } as const;
+
+/** Why the fate of a proposal is unknown after the log failed with `error`. */
+export function logFailed(error: unknown): string {
+  return `the raft log failed while the change was in flight: ${errorMessage(error)}`;
+}
 
 /** The proposals of one driver. */
 export class Proposals {

@@ -98,7 +98,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         'name',
         'role',
       ]);
-      const rows = nodes
+      const listed = nodes
         .filter(
           (node) =>
             matchesFilter(filters, 'id', (value) => node.id.startsWith(value)) &&
@@ -108,12 +108,28 @@ function registerList(parent: SwarmdCommand, run: Run): void {
             matchesLabels(filters, 'label', node.description.engineLabels) &&
             matchesLabels(filters, 'node.label', node.spec.labels),
         )
-        .sort((a, b) => naturalCompare(a.description.hostname, b.description.hostname))
-        .map((node) => nodeRow(node, info.nodeId));
+        .sort((a, b) => naturalCompare(a.description.hostname, b.description.hostname));
+      const rows = listed.map((node) => nodeRow(node, info.nodeId));
       printList(outside, rows, nodeColumns, options);
+      if (options.format === undefined && options.quiet !== true) printWarnings(outside, listed);
       return 0;
     });
   });
+}
+
+/** Warnings under a list of nodes; the rest is counted. */
+const WARNINGS_MAX = 5;
+
+/** What a node that is down said last may be over. */
+function printWarnings(outside: Outside, nodes: readonly NodeView[]): void {
+  const lines = nodes
+    .filter(({ status }) => status.state !== 'down')
+    .flatMap(({ description: { hostname, warnings = [] } }) =>
+      warnings.map((text) => `${hostname}: ${text}`),
+    );
+  for (const line of lines.slice(0, WARNINGS_MAX)) printError(outside, `Warning: ${line}`);
+  if (lines.length > WARNINGS_MAX)
+    printError(outside, `and ${lines.length - WARNINGS_MAX} more; see "swarmd node inspect --pretty NODE"`);
 }
 
 function registerInspect(parent: SwarmdCommand, run: Run): void {

@@ -287,6 +287,13 @@ describe('node commands', () => {
     const { description } = cli.api.addNode('beta');
     cli.api.addNode('gamma', { description: { ...description, hostname: 'gamma', warnings: ['no engine'] } });
     assert.match((await cli.run('node', 'inspect', '--pretty', 'gamma')).stdout, /\nWarning: +no engine\n$/);
+    assert.equal((await cli.run('node', 'ls')).stderr, 'Warning: gamma: no engine\n');
+    for (const flag of ['--quiet', '--format=json', '--filter=name=beta'])
+      assert.equal((await cli.run('node', 'ls', flag)).stderr, '');
+    cli.api.addNode('omega', {
+      description: { ...description, hostname: 'omega', warnings: 'abcdef'.split('') },
+    });
+    assert.match((await cli.run('node', 'ls')).stderr, /omega: d\nand 2 more; see .*\n$/);
   });
 
   it('change labels and availability', async () => {

@@ -56,6 +56,13 @@ it('once only, and not after other failures', async () => {
   assert.equal(other.calls.length, 1);
 });
 
+it('an unknown outcome stays one unless the second call is answered', async () => {
+  for (const code of ['UNAVAILABLE', 'NO_LEADER'] as const)
+    await assert.rejects(setUp('OUTCOME_UNKNOWN', code).remove(), { code: 'OUTCOME_UNKNOWN' });
+  await assert.rejects(setUp('OUTCOME_UNKNOWN', 'NOT_FOUND').remove(), { code: 'NOT_FOUND' });
+  await assert.rejects(setUp('NO_LEADER', 'UNAVAILABLE').remove(), { code: 'UNAVAILABLE' });
+});
+
 it('reading and keys of the caller are left alone; every change has its own key', async () => {
   const { calls, retrying, signal } = setUp();
   await retrying.call('service.list', { stack: null }, { signal });

@@ -183,6 +183,7 @@ describe('a single member', () => {
     cluster.beforeStep = () => Promise.reject(full);
     const outcome = await propose(cluster, 1, 'x');
     assert.equal(outcome.kind, 'unknown');
+    assert.match(outcome.reason, /in flight: \w+/, 'the caller hears the cause');
     assert.equal(cluster.get(1).fatal, full);
     assert.equal((await propose(cluster, 1, 'y')).kind, 'refused');
     cluster.beforeStep = () => {};
