@@ -2,11 +2,13 @@
  * PURE: the smallest set of actions with the effect of a list of changes.
  *
  * Invariants: at most one action an object; a task that existed before is patched field by field, so that a
- * worker's report that lands in between is neither overwritten nor a reason to refuse a wish.
+ * worker's report that lands in between is neither overwritten nor a reason to refuse a wish; a name is given up
+ * before another object takes it.
  */
 import type { Meta, Task } from '../../model/objects.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
 import type { Action, Change, TaskPatch } from './actions.ts';
+import { nameOf } from './tables.ts';
 
 const patchable = [
   'desiredState',
@@ -44,7 +46,7 @@ export function netActions(changes: readonly Change[], patches: readonly PatchAc
   const left = new Map<string, PatchAction | null>();
   for (const action of patches) left.set(action.id, action);
   const actions: Action[] = [];
-  for (const { table, id, before, after } of changes) {
+  for (const { table, id, before, after } of handOversFirst(changes)) {
     if (after === null) actions.push({ kind: 'delete', table, id, expect: null });
     else if (table === 'task') {
       const patch = left.get(id)?.patch;
@@ -58,6 +60,32 @@ export function netActions(changes: readonly Change[], patches: readonly PatchAc
   }
   for (const action of left.values()) if (action !== null) actions.push(action);
   return actions;
+}
+
+/**
+ * The changes, led by those that give up a name which another takes. An object that has a new name then is deleted and made
+ * again: no order of updates lets two swap their names.
+ */
+function handOversFirst(changes: readonly Change[]): readonly Change[] {
+  const taken = new Set<string>();
+  for (const { table, before, after } of changes) {
+    const name = nameOf(table, after);
+    if (name !== null && name !== nameOf(table, before)) taken.add(`${table}/${name}`);
+  }
+  if (taken.size === 0) return changes;
+  const first: Change[] = [];
+  const rest: Change[] = [];
+  for (const change of changes) {
+    const { table, before, after } = change;
+    const name = nameOf(table, before);
+    if (name === null || !taken.has(`${table}/${name}`)) rest.push(change);
+    else if (nameOf(table, after) === null) first.push(change);
+    else {
+      first.push({ ...change, after: null } as Change);
+      rest.push({ ...change, before: null } as Change);
+    }
+  }
+  return [...first, ...rest];
 }
 
 function patchTask(before: Task, after: Task): Action | null {

@@ -139,6 +139,35 @@ describe('store: tentative plans', () => {
     );
     assert.equal(store.get('service', 's2'), undefined);
   });
+
+  const named = (id: string, name: string, pendingDelete = false) =>
+    aService(id, { spec: aServiceSpec(name), pendingDelete });
+  const update = (object: ReturnType<typeof aService>, expect: number): Action => ({
+    kind: 'update',
+    table: 'service',
+    object,
+    expect,
+  });
+
+  it('gives a name up before it is taken, though the taker was touched first', () => {
+    const store = storeWith(create(named('s1', 'x')));
+    const actions = store.tentatively(1, (apply) => {
+      apply([create(named('s2', 'x', true))]);
+      apply([update(named('s1', 'x', true), 1), update(named('s2', 'x'), 2)]);
+    });
+    assert.equal(store.apply(2, { at: 1, actions }).result.ok, true);
+    assert.equal(store.byName('service', 'x')?.id, 's2');
+    assert.equal(store.get('service', 's1')?.pendingDelete, true);
+  });
+
+  it('lets two objects swap their names', () => {
+    const store = storeWith(create(named('s1', 'x')), create(named('s2', 'y')));
+    const actions = store.tentatively(1, (apply) => {
+      apply([update(named('s1', 'z'), 1), update(named('s2', 'x'), 1), update(named('s1', 'y'), 2)]);
+    });
+    assert.equal(store.apply(2, { at: 1, actions }).result.ok, true);
+    assert.deepEqual([store.byName('service', 'x')?.id, store.byName('service', 'y')?.id], ['s2', 's1']);
+  });
 });
 
 /** Random batches over a few ids: creations, stale updates, deletions, patches and reports. */
