@@ -50,7 +50,7 @@ export interface Outside {
   readonly version: string;
   /** Folder of the package: package.json, examples. */
   readonly packageRoot: string;
-  /** Aborts at SIGINT or SIGTERM. */
+  /** Aborts at SIGINT, SIGTERM or SIGUSR2; the details of its reason name the `signal`. */
   readonly interrupt: AbortSignal;
   connect(host: string): ApiConnection;
   /** GET of Docker's API, answered by the engine of the daemon at `host`. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { isOpen, OPEN_METRICS } from '../node/open-metrics.ts';
-import type { NodeOptions, RunningNode, StartMode } from '../node/types.ts';
+import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../node/types.ts';
 import { fullName, type SwarmdCommand } from './command.ts';
 import type { ApiConnection, BackgroundDaemon, Outside } from './context.ts';
 import { moveOf, nodeOptionsOf } from './daemon-flags.ts';
@@ -21,6 +21,9 @@ const LOG_LINES_SHOWN = 15;
 
 /** Set in the environment of a daemon in the background. */
 export const BACKGROUND = 'SWARMD_BACKGROUND';
+
+/** Ends a daemon that will be started again at once. */
+export const RESTART_SIGNAL = 'SIGUSR2';
 
 /** Tells about a daemon that has started. */
 type Announce = (
@@ -119,11 +122,13 @@ function again(options: NodeOptions): string {
 export async function untilEnded(
   outside: Outside,
   node: RunningNode,
-  stopOptions: { readonly stopTasks?: boolean } = {},
+  stopOptions: StopOptions = {},
 ): Promise<number> {
   const stop = (): void => {
+    const { reason } = outside.interrupt;
+    const restarts = reason instanceof SwarmdError && reason.details['signal'] === RESTART_SIGNAL;
     // What stop meets is told by `ended`.
-    node.stop(stopOptions).catch(() => {});
+    node.stop(restarts ? { ...stopOptions, restarts } : stopOptions).catch(() => {});
   };
   if (outside.interrupt.aborted) stop();
   else outside.interrupt.addEventListener('abort', stop, { once: true });

@@ -14,21 +14,23 @@ import { folderError } from '../node/folder-error.ts';
 import { makeFolder } from '../node/make-folder.ts';
 import type { BackgroundDaemon, Outside, Terminal, Typing } from './context.ts';
 import { retryChanges } from './retry.ts';
-import { BACKGROUND } from './daemon-run.ts';
+import { BACKGROUND, RESTART_SIGNAL } from './daemon-run.ts';
 
 const packageRoot = fileURLToPath(new URL('../..', import.meta.url));
 
 /** The process's own surroundings. `close` takes the signal handlers away. */
 export function realOutside(): { readonly outside: Outside; close(): void } {
   const interrupt = new AbortController();
-  const onSignal = (): void => {
-    // A second signal is for the impatient: the default handler ends the process.
-    process.off('SIGINT', onSignal);
-    process.off('SIGTERM', onSignal);
-    interrupt.abort(new SwarmdError('CANCELLED', 'interrupted'));
+  const signals = ['SIGINT', 'SIGTERM', RESTART_SIGNAL] as const;
+  const close = (): void => {
+    for (const signal of signals) process.off(signal, onSignal);
   };
-  process.on('SIGINT', onSignal);
-  process.on('SIGTERM', onSignal);
+  const onSignal = (signal: NodeJS.Signals): void => {
+    // A second signal is for the impatient: the default handler ends the process.
+    close();
+    interrupt.abort(new SwarmdError('CANCELLED', 'interrupted', { details: { signal } }));
+  };
+  for (const signal of signals) process.on(signal, onSignal);
   ignoreClosedPipe();
   const { version } = JSON.parse(readFileSync(`${packageRoot}/package.json`, 'utf8')) as { version: string };
   const outside: Outside = {
@@ -57,13 +59,7 @@ export function realOutside(): { readonly outside: Outside; close(): void } {
     isPortFree,
     isPortOpen,
   };
-  return {
-    outside,
-    close: () => {
-      process.off('SIGINT', onSignal);
-      process.off('SIGTERM', onSignal);
-    },
-  };
+  return { outside, close };
 }
 
 /** `swarmd … | head` closes our output early; that is no failure. */

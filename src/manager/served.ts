@@ -96,6 +96,7 @@ export function servedToNodes(own: Serving): RpcHandlers {
         return own.call(method, inner, context.signal);
       },
       'dispatcher.heartbeat': async (params, context) => dispatcherFor(context).heartbeat(params, context),
+      'dispatcher.restart': (params, context) => dispatcherFor(context).restart(params, context),
       'dispatcher.status': (params, context) => dispatcherFor(context).status(params, context),
     },
     streams: {

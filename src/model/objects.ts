@@ -101,6 +101,7 @@ export interface NodeDescription {
   readonly certificateAuthority?: string;
 }
 
+/** `unknown`: it never had a session. `disconnected`: its daemon restarts; it keeps its tasks and is given no new ones. */
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected';
 
 export interface NodeStatus {
@@ -377,3 +378,8 @@ export const tableNames = [
 
 /** Label that groups the objects of a stack. */
 export const STACK_LABEL = 'com.docker.stack.namespace';
+
+/** Whether tasks may be running on the node, with a daemon that is there or about to be. */
+export function isUp({ status }: Pick<ClusterNode, 'status'>): boolean {
+  return status.state === 'ready' || status.state === 'disconnected';
+}

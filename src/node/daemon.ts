@@ -27,7 +27,7 @@ import { Member } from './member.ts';
 import { MetricsListener } from './metrics-listener.ts';
 import { becomeMember } from './membership.ts';
 import { Scrapes } from './scrapes.ts';
-import type { NodeOptions, RunningNode, StartMode } from './types.ts';
+import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
 import { version } from './version.ts';
 
 const clock = systemClock();
@@ -152,8 +152,8 @@ class Daemon implements RunningNode {
     }
   }
 
-  stop(options: { readonly stopTasks?: boolean } = {}): Promise<void> {
-    this.#stopping ??= this.#stop(options.stopTasks === true).finally(() => this.#end(this.#exitCode));
+  stop(options: StopOptions = {}): Promise<void> {
+    this.#stopping ??= this.#stop(options).finally(() => this.#end(this.#exitCode));
     return this.#stopping;
   }
 
@@ -367,7 +367,7 @@ class Daemon implements RunningNode {
 
   async #leaveAndStop(member: Member): Promise<void> {
     await member.leave();
-    await this.#stop(false);
+    await this.#stop({});
     // A folder that is left for good is left empty.
     await rm(join(this.#options.dataDir, 'daemon.json'), { force: true });
   }
@@ -379,14 +379,14 @@ class Daemon implements RunningNode {
     void this.stop();
   }
 
-  async #stop(stopTasks: boolean): Promise<void> {
+  async #stop(options: StopOptions): Promise<void> {
     const steps: [string, () => Promise<unknown> | undefined][] = [
       // The log may fail while the listeners are being made, which would then keep the process for ever.
       ['start', () => this.#starting?.catch(() => {})],
       ['api', () => this.#api?.stop()],
       ['http', () => this.#http?.close()],
       ['change of the cluster', () => this.#change],
-      ['member', () => this.#member?.stop(stopTasks)],
+      ['member', () => this.#member?.stop(options)],
       ['metrics', () => this.#metrics?.stop()],
       ['lock', () => this.#lock.release()],
     ];

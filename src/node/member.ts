@@ -38,7 +38,7 @@ import type { Membership } from './membership.ts';
 import { ENDPOINT_METHOD } from './peer-links.ts';
 import { rootDigest } from '../pki/join-token.ts';
 import { authorityOf, CertificateRenewal } from './renewal.ts';
-import type { NodeOptions } from './types.ts';
+import type { NodeOptions, StopOptions } from './types.ts';
 import { WorkerSide } from './worker-side.ts';
 
 /** Handlers that are filled in while the node is put together. */
@@ -192,9 +192,9 @@ export class Member {
     this.#log.info('node is up', { node: this.nodeId, role: this.role, address: this.advertised });
   }
 
-  /** Ends the member; tasks keep running unless `stopTasks`. */
-  stop(stopTasks = false): Promise<void> {
-    this.#stopping ??= this.#stop(stopTasks);
+  /** Ends the member; tasks keep running unless the options say otherwise. */
+  stop(options: StopOptions = {}): Promise<void> {
+    this.#stopping ??= this.#stop(options);
     return this.#stopping;
   }
 
@@ -469,15 +469,15 @@ export class Member {
   async #leaveAndStop(): Promise<void> {
     await this.#worker?.leave();
     this.#worker = null;
-    await this.#stop(false);
+    await this.#stop({});
     await forgetIdentity(this.#options.dataDir);
   }
 
-  async #stop(stopTasks: boolean): Promise<void> {
+  async #stop(options: StopOptions): Promise<void> {
     const steps: [string, () => Promise<void> | undefined][] = [
       ['renewal', () => this.#renewal.stop()],
       ['role change', () => this.#roleChange],
-      ['worker', () => this.#worker?.stop(stopTasks)],
+      ['worker', () => this.#worker?.stop(options)],
       ['manager', () => this.#manager?.stop()],
       ['connections', () => this.#pool.closeAll()],
       ['server', () => this.#server?.close()],

@@ -96,6 +96,13 @@ export interface RunningNode {
   readonly advertised: string;
   /** Resolves when the daemon has ended, with its exit code. */
   readonly ended: Promise<number>;
-  /** Ends the daemon in order; tasks keep running unless `stopTasks` (they come back at the next start). */
-  stop(options?: { readonly stopTasks?: boolean }): Promise<void>;
+  /** Ends the daemon in order; tasks keep running unless the options say otherwise. */
+  stop(options?: StopOptions): Promise<void>;
+}
+
+export interface StopOptions {
+  /** Tasks end with the daemon, and come back at its next start. */
+  readonly stopTasks?: boolean;
+  /** The daemon will be back at once: its tasks are not to be replaced elsewhere (ADR 27). */
+  readonly restarts?: boolean;
 }

@@ -37,7 +37,7 @@ import { readListeners, TaskSockets } from '../worker/task-sockets.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { nodeDescriber } from './describe.ts';
 import type { Identity } from './identity.ts';
-import type { NodeOptions } from './types.ts';
+import type { NodeOptions, StopOptions } from './types.ts';
 
 export interface WorkerSideDependencies {
   readonly clock: Clock;
@@ -235,9 +235,9 @@ export class WorkerSide {
   }
 
   /** Ends the worker; tasks keep running unless `stopTasks`. */
-  async stop(stopTasks: boolean): Promise<void> {
+  async stop({ stopTasks = false, restarts = false }: StopOptions): Promise<void> {
     if (stopTasks) await this.#stopTasks();
-    else await this.#agent.stop();
+    else await this.#agent.stop(restarts);
     await this.#close();
   }
 

@@ -183,11 +183,11 @@ export class Agent {
     this.#link.start();
   }
 
-  /** Ends the worker; tasks stay up. */
-  async stop(): Promise<void> {
+  /** Ends the worker; tasks stay up. Where it `restarts`, the leader is asked to leave them here meanwhile. */
+  async stop(restarts = false): Promise<void> {
     if (this.#abort.signal.aborted) return;
     const { clock } = this.#dependencies;
-    await this.#link?.stop();
+    await (restarts ? this.#link?.stopForRestart() : this.#link?.stop());
     const deadline = new AbortController();
     const timer = clock.setTimer(STOP_OPERATIONS_MS, () => deadline.abort());
     this.#abort.abort(new SwarmdError('CANCELLED', 'the worker is stopping'));

@@ -66,6 +66,8 @@ export const SILENCE_MS = 300;
 export const REPORT_TIMEOUT_MS = 10_000;
 /** The same at the start of a worker, which does not know how long it was away. */
 export const FIRST_CONTACT_MS = 10_000;
+/** Time for finding the leader before a restart, and again for its answer. */
+export const RESTART_NOTICE_MS = 3_000;
 /** A manager that sends on to another is followed at most this often in a row. */
 const REDIRECTS_MAX = 3;
 /** Failures in a row that are part of a normal change of leader, and not worth a warning. */
@@ -104,6 +106,25 @@ export class ManagerLink {
     this.#abort.abort(new SwarmdError('CANCELLED', 'the worker is stopping'));
     this.#cutOff?.cancel();
     await this.#running;
+  }
+
+  /** Tells the leader that this daemon will be back, and stops. Never rejects: a leader that is not told waits as for any node. */
+  async stopForRestart(): Promise<void> {
+    const { clock, log } = this.#dependencies;
+    const untilMs = clock.monotonicMs() + RESTART_NOTICE_MS;
+    try {
+      // The node that restarted before this one may have been the leader.
+      while (!this.connected && clock.monotonicMs() < untilMs)
+        await sleep(clock, RECONNECT_BASE_MS, this.#abort.signal);
+      if (this.#session?.id === undefined)
+        throw new SwarmdError('NO_LEADER', 'there is no session with a leader');
+      await this.#session.announceRestart();
+    } catch (error) {
+      log.warn('the leader may not know of this restart, and replace the tasks of this node', {
+        error: errorMessage(error),
+      });
+    }
+    await this.stop();
   }
 
   /** Whether a manager answered within the time of a heartbeat and a little more. */
@@ -359,6 +380,13 @@ class Session {
       this.#report = null;
       void this.#sendReports();
     });
+  }
+
+  async announceRestart(): Promise<void> {
+    // A heartbeat would be refused from now on, and end the session before the answer.
+    this.close();
+    const options = { signal: this.#signal, timeoutMs: RESTART_NOTICE_MS };
+    await this.#connection.call('dispatcher.restart', { sessionId: this.id }, options);
   }
 
   close(): void {

@@ -117,6 +117,7 @@ export const faultKinds = [
   'crash-loop',
   'crash-all',
   'crash-worker',
+  'restart-worker',
   'pause',
   'partition',
   'asymmetric',
@@ -170,7 +171,7 @@ const themes: readonly (readonly FaultKind[])[] = [
   ['force-new-cluster', 'add-manager', 'promote-worker', 'isolate', 'crash-manager', 'wipe-disk'],
   ['lag-follower', 'replay-snapshots', 'crash-in-write', 'promote-worker', 'demote-manager'],
   ['crash-worker', 'reboot-worker', 'replace-worker', 'task-dies', 'task-vanishes', 'task-unhealthy'],
-  ['runtime-hangs', 'runtime-outage', 'crash-worker', 'break-connections', 'transfer'],
+  ['runtime-hangs', 'runtime-outage', 'crash-worker', 'restart-worker', 'break-connections', 'transfer'],
 ];
 
 /** One theme, or from one kind of fault to half of all. */

@@ -149,6 +149,9 @@ export class Faults {
       case 'crash-worker':
         worker?.crash();
         return;
+      case 'restart-worker':
+        worker?.stopForRestart();
+        return;
       case 'reboot-worker':
         worker?.reboot();
         return;

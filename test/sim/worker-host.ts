@@ -209,6 +209,14 @@ export class WorkerHost {
     dropConnections(this.#world.network, process);
   }
 
+  /** The agent says that it will be back, and ends; whether it is, is another draw. */
+  stopForRestart(): void {
+    const { agent } = this;
+    void agent?.stop(true).then(() => {
+      if (this.agent === agent) this.crash();
+    });
+  }
+
   /** The machine restarts: agent and tasks end. */
   reboot(): void {
     this.crash();

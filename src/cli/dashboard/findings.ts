@@ -108,7 +108,15 @@ export function nodeFindings(node: NodeView): Finding[] {
     why,
     help: '',
   }));
-  if (status.state !== 'ready') {
+  if (status.state === 'disconnected') {
+    found.push({
+      tone: 'notice',
+      subjects,
+      what: 'restarts: it keeps its tasks and takes no new ones',
+      why: '',
+      help: '',
+    });
+  } else if (status.state !== 'ready') {
     found.push({
       tone: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
       subjects,

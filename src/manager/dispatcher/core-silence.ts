@@ -13,6 +13,9 @@ export interface Silence {
 /** Grace of a new leader for nodes it has not heard from yet, in heartbeat periods. */
 export const NEW_LEADER_GRACE_PERIODS = 5;
 
+/** How long a node keeps its tasks after it said that its daemon restarts, in heartbeat periods. */
+export const RESTART_PERIODS_MAX = 30;
+
 /** When the node counts as gone, should nothing be heard of it. */
 export function expiryOf({ contact, excusedMs, heartbeatMs }: Silence): number {
   return heardUntil(contact) + excusedMs + heartbeatMs * HEARTBEATS_MISSED_MAX;

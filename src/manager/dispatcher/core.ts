@@ -8,7 +8,7 @@
  * 3. Applying a session's messages in order gives exactly `completeSet` of the state they were made from.
  * 4. A node of which nothing was heard for `heartbeatMs * HEARTBEATS_MISSED_MAX` is expired, once. While a watch stands
  *    its heartbeats may be further apart (core-beats.ts); the loss of one expires nobody before a heartbeat was asked for.
- *    While a crowd of nodes arrives, none expires (core-silence.ts).
+ *    While a crowd of nodes arrives, none expires (core-silence.ts). One that restarts has `RESTART_PERIODS_MAX`.
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
 import { sameData } from '../../base/same-data.ts';
@@ -31,7 +31,13 @@ import {
 } from './core-beats.ts';
 import { Broadcasts, messages, partsOf } from './core-broadcasts.ts';
 import { hasOwnNews, type OwnKind, type Session, takePending } from './core-session.ts';
-import { excusedAfter, expiryOf, NEW_LEADER_GRACE_PERIODS, patientUntil } from './core-silence.ts';
+import {
+  excusedAfter,
+  expiryOf,
+  NEW_LEADER_GRACE_PERIODS,
+  patientUntil,
+  RESTART_PERIODS_MAX,
+} from './core-silence.ts';
 import { type LeavingTask, Withdrawals } from './core-withdrawals.ts';
 import {
   assignedNetworkOf,
@@ -63,7 +69,7 @@ export class DispatcherCore {
   readonly #sessions = new Map<NodeId, Session>();
   /** Nodes that the next flush looks at, also where it does not tell all. */
   readonly #due = new Set<NodeId>();
-  /** Nodes without a session since this leader began: when their grace ends. */
+  /** Nodes without a session since this leader began, or since their restart: when their grace ends. */
   readonly #awaited = new Map<NodeId, number>();
   /** No node expires before. */
   #patientUntilMs = 0;
@@ -87,10 +93,11 @@ export class DispatcherCore {
     this.#beatsASecond = options.beatsASecond;
     this.#ownNode = options.ownNode;
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
-    for (const { id, spec } of nodes) {
+    for (const { id, spec, status } of nodes) {
       // One whose watch the last leader's machine still answers looks for another only with its next heartbeat.
       const apart = spec.role === 'manager' ? 1 : this.#beatPeriods(nodes.length);
-      const periods = NEW_LEADER_GRACE_PERIODS + apart - 1;
+      const periods =
+        status.state === 'disconnected' ? RESTART_PERIODS_MAX : NEW_LEADER_GRACE_PERIODS + apart - 1;
       this.#awaited.set(id, options.nowMs + options.heartbeatMs * periods);
       this.#withdrawals.join(id);
     }
@@ -207,6 +214,12 @@ export class DispatcherCore {
   /** Whether this is the node's current session. */
   isCurrent(nodeId: NodeId, sessionId: string): boolean {
     return this.#sessions.get(nodeId)?.id === sessionId;
+  }
+
+  /** The node's session ends with its daemon, which is waited for. Its routes stay as they are, so withdrawals wait for it, too. */
+  restarts(nodeId: NodeId, nowMs: number): void {
+    this.#sessions.delete(nodeId);
+    this.#awaited.set(nodeId, nowMs + this.#heartbeatMs * RESTART_PERIODS_MAX);
   }
 
   /** Ids of nodes whose time is over. Their sessions end; each is returned once. */

@@ -4,7 +4,7 @@
  * Data owned: the dispatcher core of this term, one stream a session, status reports waiting to be proposed.
  * Invariants: only the leader serves sessions; a status report is answered only once it is committed; when
  * leadership ends every session ends, and workers find the new leader; what a node's state is set to follows its
- * sessions in order, so that a late "down" never outlasts a return; a slow worker costs bounded memory.
+ * sessions in order; a slow worker costs bounded memory.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -14,18 +14,19 @@ import { randomBase36, type Random } from '../../base/random.ts';
 import { silenceOf } from '../../model/contact.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
-import type { Cluster, ClusterNode } from '../../model/objects.ts';
+import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
 import type { HeartbeatAnswer, ManagerPeer, SessionMessage, SessionRequest } from '../../model/wire.ts';
 import { encodeOnce } from '../../rpc/message-pack.ts';
 import type { RpcConnection, RpcContext, RpcStream, Watch } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
-import type { Action, Change, Proposer } from '../state/actions.ts';
+import type { Change, Proposer } from '../state/actions.ts';
 import type { Store } from '../state/store.ts';
 import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './answers.ts';
 import { nextBeat } from './core-beats.ts';
 import { DispatcherCore } from './core.ts';
 import { LateTimer } from './late-timer.ts';
 import { managerPeers, sharingParts } from './items.ts';
+import { NodeWrites } from './node-writes.ts';
 import { TellPace } from './pace.ts';
 import { Reports } from './reports.ts';
 import { ShortBeats } from './short-beats.ts';
@@ -85,8 +86,7 @@ export class DispatcherServer {
   #tellAll: Timer | null = null;
   readonly #reports: Reports;
   #peers: readonly ManagerPeer[] = [];
-  /** The last change of each node's state under way: they happen one after the other. */
-  readonly #nodeChanges = new Map<NodeId, Promise<void>>();
+  readonly #nodes: NodeWrites;
 
   constructor(dependencies: DispatcherDependencies) {
     this.#dependencies = dependencies;
@@ -94,6 +94,7 @@ export class DispatcherServer {
     const [cluster] = store.all('cluster');
     const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
     this.#reports = new Reports(dependencies.proposer, this.#abort.signal);
+    this.#nodes = new NodeWrites(store, dependencies.proposer);
     this.#shortBeats = new ShortBeats(clock, (nodeId, nowMs) => this.#core.heard(nodeId, nowMs));
     this.#core = new DispatcherCore(store, {
       heartbeatMs,
@@ -169,7 +170,7 @@ export class DispatcherServer {
   async session(params: unknown, stream: RpcStream, context: RpcContext): Promise<void> {
     const nodeId = requirePeer(context);
     const request = parseSessionRequest(params);
-    const session = await this.#serially(nodeId, () => this.#open(nodeId, request, context));
+    const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
     const leave = (): void => session.over.abort();
     // A worker that leaves the stream (or the connection) gives up the session at once; the node's state
@@ -317,6 +318,19 @@ export class DispatcherServer {
     return null;
   }
 
+  /** The node's daemon ends and will be back: it keeps its tasks meanwhile. Resolves once any leader will know that. */
+  async restart(params: unknown, context: RpcContext): Promise<null> {
+    const nodeId = requirePeer(context);
+    const { clock, log } = this.#dependencies;
+    await this.#nodes.serially(nodeId, async () => {
+      if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
+      this.#core.restarts(nodeId, clock.monotonicMs());
+      log.info('node restarts', { node: nodeId });
+      await this.#setState(nodeId, 'disconnected', 'its daemon restarts');
+    });
+    return null;
+  }
+
   /** Ends every session. */
   async stop(): Promise<void> {
     this.#abort.abort(notLeading());
@@ -325,28 +339,13 @@ export class DispatcherServer {
     this.#shortBeats.clear();
     for (const nodeId of [...this.#sessions.keys()]) this.#end(nodeId, null);
     await this.#reports.settled;
-    await Promise.all(this.#nodeChanges.values());
-  }
-
-  /** Runs one change of a node's state after those before it. */
-  async #serially<T>(nodeId: NodeId, run: () => Promise<T>): Promise<T> {
-    const result = (this.#nodeChanges.get(nodeId) ?? Promise.resolve()).then(run);
-    const settled = result.then(
-      () => {},
-      () => {},
-    );
-    this.#nodeChanges.set(nodeId, settled);
-    try {
-      return await result;
-    } finally {
-      if (this.#nodeChanges.get(nodeId) === settled) this.#nodeChanges.delete(nodeId);
-    }
+    await this.#nodes.settled();
   }
 
   /** Writes what the node says of itself, and that it is ready. */
   async #register(nodeId: NodeId, request: SessionRequest, context: RpcContext): Promise<void> {
     const address = request.address === '' ? hostOf(context.connection.remoteAddress) : request.address;
-    await this.#updateNode(
+    await this.#nodes.update(
       nodeId,
       (node) => {
         const status = statusOf(node, 'ready', '', address, this.#dependencies.clock.nowMs());
@@ -360,25 +359,13 @@ export class DispatcherServer {
     );
   }
 
-  async #updateNode(
-    nodeId: NodeId,
-    change: (node: ClusterNode) => ClusterNode | null,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { store, proposer } = this.#dependencies;
-    for (let attempt = 0; attempt < 20; attempt++) {
-      const node = store.get('node', nodeId);
-      if (node === undefined) throw removed(nodeId);
-      const next = change(node);
-      if (next === null) return;
-      const action: Action = { kind: 'update', table: 'node', object: next, expect: node.meta.version };
-      const result = await proposer.propose([action], signal);
-      if (result.kind === 'applied') return;
-      if (result.kind !== 'refused') {
-        throw new SwarmdError('UNAVAILABLE', `the node's state cannot be written now (${result.kind})`);
-      }
-    }
-    throw new SwarmdError('UNAVAILABLE', `the state of node ${nodeId} changes too fast to be written`);
+  #setState(nodeId: NodeId, state: NodeState, message: string): Promise<void> {
+    const change = (node: ClusterNode): ClusterNode | null => {
+      if (node.status.state === state) return null;
+      const nowMs = this.#dependencies.clock.nowMs();
+      return { ...node, status: statusOf(node, state, message, node.status.address, nowMs) };
+    };
+    return this.#nodes.update(nodeId, change, this.#abort.signal);
   }
 
   #flush(): void {
@@ -442,7 +429,7 @@ export class DispatcherServer {
     for (const nodeId of this.#core.expire(clock.monotonicMs())) {
       this.#end(nodeId, null);
       log.warn('node is down: heartbeats missed', { node: nodeId });
-      void this.#serially(nodeId, () => this.#markDown(nodeId));
+      void this.#nodes.serially(nodeId, () => this.#markDown(nodeId));
       this.#flushSoon();
     }
     this.#arm();
@@ -451,15 +438,16 @@ export class DispatcherServer {
   /** Never rejects: a node that cannot be marked now expires again. */
   async #markDown(nodeId: NodeId): Promise<void> {
     const { clock, log, store } = this.#dependencies;
+    const node = store.get('node', nodeId);
     // It came back while this waited for its turn, or is none any more.
-    if (this.#sessions.has(nodeId) || store.get('node', nodeId) === undefined) return;
-    const down = (node: ClusterNode): ClusterNode | null => {
-      if (node.status.state === 'down') return null;
-      const { address } = node.status;
-      return { ...node, status: statusOf(node, 'down', 'heartbeat failure', address, clock.nowMs()) };
-    };
+    if (this.#sessions.has(nodeId) || node === undefined) return;
     try {
-      await this.#updateNode(nodeId, down, this.#abort.signal);
+      const isLate = node.status.state === 'disconnected';
+      await this.#setState(
+        nodeId,
+        'down',
+        isLate ? 'its daemon is not back from a restart' : 'heartbeat failure',
+      );
     } catch (error) {
       if (this.#abort.signal.aborted) return;
       log.warn('node could not be marked down', { node: nodeId, error: errorMessage(error) });

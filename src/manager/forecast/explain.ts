@@ -226,6 +226,8 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
 }
 
 function unavailable(node: ClusterNode): Detail {
+  if (node.status.state === 'disconnected')
+    return { reason: 'restarts', help: 'wait until its daemon is back' };
   if (node.status.state !== 'ready')
     return { reason: `is ${node.status.state}`, help: 'bring the node back, or remove it' };
   return {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { seededRandom } from '../../../src/base/random.ts';
+import { RESTART_PERIODS_MAX } from '../../../src/manager/dispatcher/core-silence.ts';
 import { DispatcherServer } from '../../../src/manager/dispatcher/server.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
@@ -602,5 +603,70 @@ describe('dispatcher server: nodes that go and return', () => {
     await settle();
     assert.equal(stateOf(it.log), 'ready');
     assert.equal(it.server.heartbeat({ sessionId }, second.context).heartbeatMs, HEARTBEAT_MS);
+  });
+});
+
+describe('dispatcher server: a daemon that restarts', () => {
+  async function restarted(it: ReturnType<typeof setUp>): Promise<void> {
+    const session = openSession(it);
+    await it.server.restart({ sessionId: await session.welcome() }, session.context);
+    session.leave.abort();
+    await session.ended;
+  }
+
+  async function pass({ clock }: ReturnType<typeof setUp>, periods: number): Promise<void> {
+    for (let period = 0; period < periods; period++) {
+      clock.advance(HEARTBEAT_MS);
+      await settle();
+    }
+  }
+
+  it('is waited for, and taken for lost with that reason where it stays away', async () => {
+    const it = setUp();
+    await restarted(it);
+    await pass(it, RESTART_PERIODS_MAX - 1);
+    assert.equal(stateOf(it.log), 'disconnected');
+    await pass(it, 1);
+    assert.equal(stateOf(it.log), 'down');
+    assert.match(it.log.store.get('node', 'n1')?.status.message ?? '', /not back from a restart/);
+  });
+
+  it('is a node like any other once it is back', async () => {
+    const it = setUp();
+    await restarted(it);
+    await pass(it, 10);
+    await openSession(it).welcome();
+    assert.equal(stateOf(it.log), 'ready');
+    await pass(it, 4);
+    assert.equal(stateOf(it.log), 'down');
+  });
+
+  it('is waited for by the next leader, too', async () => {
+    const first = setUp();
+    await restarted(first);
+    const next = setUp();
+    const { status } = first.log.store.get('node', 'n1') ?? assert.fail();
+    next.log.apply([{ kind: 'create', table: 'node', object: aNode('n2', { status }) }]);
+    const { store } = next.log;
+    const log = recordingLogger([]);
+    open.push(
+      new DispatcherServer({ store, proposer: next.log, clock: next.clock, random: seededRandom(2), log }),
+    );
+    await pass(next, RESTART_PERIODS_MAX - 1);
+    assert.deepEqual([stateOf(next.log, 'n1'), stateOf(next.log, 'n2')], ['down', 'disconnected']);
+    await pass(next, 1);
+    assert.equal(stateOf(next.log, 'n2'), 'down');
+  });
+
+  it('cannot bring a node back that was taken for lost, nor speak for a later session', async () => {
+    const it = setUp();
+    const old = openSession(it);
+    const notice = { sessionId: await old.welcome() };
+    await pass(it, 4);
+    await assert.rejects(it.server.restart(notice, old.context), { code: 'FAILED_PRECONDITION' });
+    assert.equal(stateOf(it.log), 'down');
+    await openSession(it).welcome();
+    await assert.rejects(it.server.restart(notice, old.context), { code: 'FAILED_PRECONDITION' });
+    assert.equal(stateOf(it.log), 'ready');
   });
 });
