@@ -52,8 +52,8 @@ const SHORTHANDS: Readonly<Record<string, string>> = {
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
-/** Days in which every date comes: a 29 February after at most 8 years. */
-const DAYS_MAX = 8 * 366;
+/** Days in which every date comes on every day of the week: a 29 February after at most 40 years. */
+const DAYS_MAX = 40 * 366;
 /** Clocks are set by less than this. */
 const CHANGE_MAX_MS = 3 * 60 * MINUTE_MS;
 

@@ -158,6 +158,12 @@ test('the next time is the same from every moment before it, and the last time l
   );
 });
 
+test('a date that must fall on a day of the week may be decades away', () => {
+  const leapSunday = cron('0 0 29 2 */7');
+  assert.equal(nextTime(leapSunday, 'UTC', Date.UTC(2026, 0, 1)), Date.UTC(2032, 1, 29));
+  assert.equal(nextTime(leapSunday, 'UTC', Date.UTC(2088, 2, 1)), Date.UTC(2128, 1, 29));
+});
+
 test('in UTC every minute that matches is a time, and no other', () => {
   const numbers = (text: string, first: number, last: number): Set<number> => {
     const all = Array.from({ length: last - first + 1 }, (_, index) => first + index);
