@@ -35,7 +35,7 @@ const runs = Number(values.runs);
 /** Time in which what follows from a change is over, milliseconds. */
 const AFTERMATH_MS = 3_000;
 
-const { cluster, leader, follower } = await startManagers();
+const { cluster, leader, followers } = await startManagers();
 printHeading(`endpoints: 3 managers, ${nodes.toLocaleString('en')} workers`);
 /** How many endpoints each worker was told of in its session. */
 const known = new Map<string, number>();
@@ -60,7 +60,7 @@ async function measure(
   times: number,
   change: (run: number) => Promise<unknown>,
 ): Promise<void> {
-  const usedMs = (): number[] => [leader, follower].map(({ pid }) => processorSeconds(pid) * 1_000);
+  const usedMs = (): number[] => [leader, followers[0]].map(({ pid }) => processorSeconds(pid) * 1_000);
   const rows: number[][] = [];
   for (let run = 0; run < times; run++) {
     const before = usedMs();

@@ -19,7 +19,7 @@ const nodes = Number(values.nodes);
 /** Time in which the other nodes are told of a change, milliseconds. */
 const AFTERMATH_MS = 2_000;
 
-const { cluster, leader, follower } = await startManagers();
+const { cluster, leader, followers } = await startManagers();
 printHeading(`large overlay: 3 managers, ${nodes.toLocaleString('en')} workers`);
 const deliveries = new Deliveries();
 const links = await startWorkers(leader, nodes, { onAssignments: deliveries.take });
@@ -72,7 +72,7 @@ const down = (await leader.call('node.list', {})).filter(({ status }) => status.
 print(`nodes that are down: ${down.length}, of ${nodes - links.length} that were stopped`);
 
 const countTasks = async (): Promise<number> =>
-  (await follower.call('task.list', { service: null, node: null, stack: null })).length;
+  (await followers[0].call('task.list', { service: null, node: null, stack: null })).length;
 const tasks = await countTasks();
 const killedMs = performance.now();
 process.kill(leader.pid, 'SIGKILL');

@@ -14,7 +14,7 @@ import { connectApi } from '../src/http/client.ts';
 import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { aServiceSpec } from '../test/support/builders.ts';
-import { Deliveries, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
+import { Deliveries, type Managers, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 import {
   mebibytes,
   memoryOf,
@@ -86,17 +86,31 @@ const ways = {
   },
 } satisfies Record<string, (leader: Daemon, specs: readonly ServiceSpec[]) => Promise<unknown>>;
 
-/** Seconds from the first request until the last task is assigned, and the leader's. The services stay. */
-async function assigned(leader: Daemon, shape: string, way: keyof typeof ways): Promise<[number, number]> {
+/** Seconds from the first request until the last task is assigned; of a processor for the leader, the followers, the client. */
+type Times = readonly [all: number, leader: number, followers: number, client: number];
+
+/** Makes the services, which stay. */
+async function assigned(
+  { leader, followers }: Managers,
+  shape: string,
+  way: keyof typeof ways,
+): Promise<Times> {
   const [services = 1, replicas = 1] = shape.split('x').map(Number);
   const specs = Array.from({ length: services }, (_, index) =>
     aServiceSpec(`a${made++}-${index}`, { mode: { kind: 'replicated', replicas } }),
   );
   // The leader is still closing the workers' connections, or clearing up after the list of the last run's tasks.
   await new Promise((resolve) => setTimeout(resolve, 2_000));
-  const before = processorSeconds(leader.pid);
+  const used = (daemons: readonly Daemon[]): number =>
+    daemons.reduce((sum, { pid }) => sum + processorSeconds(pid), 0);
+  const before = {
+    leader: used([leader]),
+    followers: used(followers),
+    client: processorSeconds(process.pid),
+  };
   const startedMs = Date.now();
   await ways[way](leader, specs);
+  const client = processorSeconds(process.pid) - before.client;
   // The log is asked, not the leader: a list of all tasks would hold it up for seconds.
   const plans = (): RegExpExecArray[] =>
     [...leader.log().matchAll(/^(\S+) DEBUG plan applied actions=(\d+)/gm)].filter(
@@ -106,7 +120,7 @@ async function assigned(leader: Daemon, shape: string, way: keyof typeof ways): 
     if (Date.now() > startedMs + STEP_MS_MAX) throw new Error(`not all tasks of ${shape} are planned`);
     await new Promise((resolve) => setTimeout(resolve, 2_000));
   } while (plans().reduce((sum, [, , actions]) => sum + Number(actions), 0) < services * replicas);
-  const processor = processorSeconds(leader.pid) - before;
+  const managers = [used([leader]) - before.leader, used(followers) - before.followers] as const;
   const tasks = await leader.call('task.list', {
     service: specs.at(-1)?.name ?? '',
     node: null,
@@ -114,22 +128,24 @@ async function assigned(leader: Daemon, shape: string, way: keyof typeof ways): 
   });
   if (tasks.filter(({ status }) => status.state === 'assigned').length !== replicas)
     throw new Error(`not all tasks of ${shape} are assigned`);
-  return [(Date.parse(plans().at(-1)?.[1] ?? '') - startedMs) / 1_000, processor];
+  return [(Date.parse(plans().at(-1)?.[1] ?? '') - startedMs) / 1_000, ...managers, client];
 }
 
-async function measureAssigned(leader: Daemon, shape: string, way: keyof typeof ways): Promise<void> {
-  const runs: [number, number][] = [];
-  for (let run = 0; run < Number(values.runs); run++) runs.push(await assigned(leader, shape, way));
-  const column = (index: 0 | 1): string => spreadText(spreadOf(runs.map((run) => run[index])), 's');
+async function measureAssigned(managers: Managers, shape: string, way: keyof typeof ways): Promise<void> {
+  const runs: Times[] = [];
+  for (let run = 0; run < Number(values.runs); run++) runs.push(await assigned(managers, shape, way));
+  const column = (index: 0 | 1 | 2 | 3): string => spreadText(spreadOf(runs.map((run) => run[index])), 's');
   const name = shape.startsWith('1x') ? shape : `${shape} ${way}`;
-  print(`${name}: ${column(0)}; leader ${column(1)}${referenceOf(shape)}`);
+  print(`${name}: ${column(0)}${referenceOf(shape)}`);
+  print(`  leader ${column(1)}; followers ${column(2)}; client ${column(3)}`);
 }
 
 const referenceOf = (shape: string): string =>
   nodes === 1_000 && shape in swarmkit ? `; swarmkit ${swarmkit[shape]} s` : '';
 
 async function main(): Promise<void> {
-  const { cluster, leader } = await startManagers('--log-level', 'debug');
+  const managers = await startManagers('--log-level', 'debug');
+  const { cluster, leader } = managers;
   printHeading(`pipeline: 3 managers, ${nodes.toLocaleString('en')} workers`);
   const links = await startWorkers(leader, nodes, { onAssignments: deliveries.take });
   // All workers share this machine with the managers: late heartbeats are no news of the product.
@@ -141,10 +157,10 @@ async function main(): Promise<void> {
   );
   for (const shape of shapes) for (const _ of runs) await measure(leader, shape);
   await Promise.all(links.map((link) => link.stop()));
-  print('until all were assigned; processor time of the leader');
+  print('until all were assigned; processor time');
   for (const shape of shapes) {
-    await measureAssigned(leader, shape, 'one by one');
-    if (!shape.startsWith('1x')) await measureAssigned(leader, shape, 'together');
+    await measureAssigned(managers, shape, 'one by one');
+    if (!shape.startsWith('1x')) await measureAssigned(managers, shape, 'together');
   }
   print();
   cluster.remove();

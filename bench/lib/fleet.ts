@@ -30,16 +30,22 @@ const DELIVERY_MS_MAX = 120_000;
 const clock = systemClock();
 const forever = new AbortController();
 
+export interface Managers {
+  readonly cluster: LocalCluster;
+  readonly leader: Daemon;
+  readonly followers: readonly [Daemon, Daemon];
+}
+
 /** Three managers that take no tasks. `flags` are the leader's. */
-export async function startManagers(
-  ...flags: string[]
-): Promise<{ cluster: LocalCluster; leader: Daemon; follower: Daemon }> {
+export async function startManagers(...flags: string[]): Promise<Managers> {
   const cluster = new LocalCluster();
   const leader = await cluster.init('m1', ...flags);
-  const follower = await cluster.join('m2', leader, 'manager');
-  await cluster.join('m3', leader, 'manager');
+  const followers = [
+    await cluster.join('m2', leader, 'manager'),
+    await cluster.join('m3', leader, 'manager'),
+  ] as const;
   for (const { id } of await leader.call('node.list', {})) await drain(leader, id);
-  return { cluster, leader, follower };
+  return { cluster, leader, followers };
 }
 
 /** Who looks on at the workers, and what they make of their tasks. */
