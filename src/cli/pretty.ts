@@ -39,7 +39,8 @@ function updateLines(title: string, config: UpdateConfig): Lines {
   ];
 }
 
-const podText = ({ name, container }: PodContainer): string => `${name} (${container.image})`;
+const podText = ({ name, container, sidecar }: PodContainer): string =>
+  `${name} (${container.image}${sidecar === true ? ', sidecar' : ''})`;
 
 /** A service for people. */
 export function prettyService(service: ScaledView, nowMs: number): string {

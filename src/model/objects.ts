@@ -91,6 +91,8 @@ export interface NodeDescription {
   };
   /** Whether its swarmd knows init containers and sidecars. */
   readonly runsPods?: true;
+  /** Whether it knows init containers that stay as sidecars. */
+  readonly runsEarlySidecars?: true;
   /** Public key of the node's WireGuard, base64. Absent: it cannot encrypt. */
   readonly wireguardKey?: string;
   /** What does not work on the node now, in words: a published port that is taken, a network that cannot be made. */

@@ -17,6 +17,11 @@ export function podContainers({ initContainers = [], sidecars = [] }: TaskSpec):
   return [...initContainers, ...sidecars];
 }
 
+/** The init containers that stay as sidecars. The first of them holds the task's network. */
+export function earlySidecars({ initContainers = [] }: TaskSpec): readonly PodContainer[] {
+  return initContainers.filter(({ sidecar }) => sidecar === true);
+}
+
 /** Every container of the task, the main one first. */
 export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
   return [spec.container, ...podContainers(spec).map(({ container }) => container)];
@@ -47,8 +52,13 @@ export function sharedMount(own: Mount, main: ContainerSpec): Mount | undefined 
   return main.mounts.find(({ target }) => withoutSlash(target) === barePath(own));
 }
 
-/** Longest time from the first stop signal until all of the task is killed, milliseconds: the others stop after the main one. */
+/**
+ * Longest time from the first stop signal until all of the task is killed, milliseconds: the others stop after the main one, and
+ * early sidecars after them, one by one.
+ */
 export function stopTimeMs(spec: TaskSpec): number {
-  const others = podContainers(spec).map(({ container }) => container.stopGraceMs);
-  return spec.container.stopGraceMs + Math.max(0, ...others);
+  const graceOf = ({ container }: Pick<PodContainer, 'container'>): number => container.stopGraceMs;
+  const together = podContainers(spec).filter(({ sidecar }) => sidecar !== true);
+  const inTurnMs = earlySidecars(spec).reduce((sum, one) => sum + graceOf(one), 0);
+  return graceOf(spec) + Math.max(0, ...together.map(graceOf)) + inTurnMs;
 }

@@ -350,6 +350,7 @@ const podContainer = object<PodContainer>({
   name: required(text),
   container: required(container),
   limits: optional(resourceAmount),
+  sidecar: optional(boolean),
 });
 
 const task = object<TaskSpec>({

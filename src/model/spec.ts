@@ -278,13 +278,15 @@ export interface PodContainer {
   readonly container: ContainerSpec;
   /** Of this container alone. What is reserved, the task reserves for all of them. */
   readonly limits?: ResourceAmount;
+  /** Of an init container: it stays as a sidecar, and what follows it starts once it is up. */
+  readonly sidecar?: boolean;
 }
 
 /** Everything that makes a task; two tasks of equal TaskSpec are interchangeable. */
 export interface TaskSpec {
   readonly runtime: RuntimeKind;
   readonly container: ContainerSpec;
-  /** Run one after the other before `container`, on the task's networks; each must succeed. */
+  /** Run one after the other before `container`, on the task's networks; each must succeed, or be up where it stays. */
   readonly initContainers?: readonly PodContainer[];
   /** Run beside `container` in its network namespace, for as long as it does; one that ends fails the task. */
   readonly sidecars?: readonly PodContainer[];

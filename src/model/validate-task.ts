@@ -59,7 +59,7 @@ const OF_MAIN = ['hostname', 'hosts', 'dns', 'probes'] as const;
 function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
   const names = new Set<string>();
   for (const list of podLists) {
-    for (const [index, { name, container, limits = {} }] of (spec[list] ?? []).entries()) {
+    for (const [index, { name, container, limits = {}, sidecar = false }] of (spec[list] ?? []).entries()) {
       const at = `${path}.${list}[${index}]`;
       if (spec.runtime !== 'docker') problems.push(`${at}: only containers form pods; use runtime docker`);
       if (names.size === POD_CONTAINERS_MAX)
@@ -79,9 +79,13 @@ function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
         (own) => sharedMount(own, spec.container)?.type === 'tmpfs',
       ))
         problems.push(`${at}.container.mounts: the tmpfs at ${target} cannot be shared; make it a volume`);
-      if (list === 'initContainers' && container.healthCheck !== undefined)
+      if (list === 'initContainers' && !sidecar && container.healthCheck !== undefined)
         problems.push(
-          `${at}.container.healthCheck: an init container is judged by its exit code; leave it out`,
+          `${at}.container.healthCheck: an init container is judged by its exit code; leave it out, or make it a sidecar`,
+        );
+      if (list === 'sidecars' && sidecar)
+        problems.push(
+          `${at}.sidecar: to start it before the main container, list it among the init containers`,
         );
     }
   }

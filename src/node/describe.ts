@@ -61,6 +61,7 @@ export function nodeDescriber(
       plugins: [],
       swarmdVersion: version,
       runsPods: true,
+      runsEarlySidecars: true,
       // While its engine is away a node has no task networks, whatever the kernel could do.
       networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : rung.rung,
       serviceRung: serviceRung(rung),

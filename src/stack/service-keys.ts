@@ -129,7 +129,7 @@ const OF_TASK = [
 /** Of an init container or a sidecar. */
 export const podContainerKeys: KeyTable = {
   ...serviceKeys,
-  known: serviceKeys.known.filter((key) => key !== 'deploy' && !OF_TASK.includes(key)),
+  known: [...serviceKeys.known.filter((key) => key !== 'deploy' && !OF_TASK.includes(key)), 'sidecar'],
   refused: {
     ...Object.fromEntries(OF_TASK.map((key) => [key, 'it belongs to the whole task; set it on the service'])),
     deploy: 'it belongs to the service; limit this container with `cpus`, `mem_limit` and `pids_limit`',

@@ -1,7 +1,7 @@
 /** `x-init-containers` and `x-sidecars` of a service: mappings from names to what a service says of its container. */
 import type { PodContainer, TaskSpec } from '../model/spec.ts';
 import type { Declared, LoadContext } from './load-context.ts';
-import { checkKeys, compact, mapping, optional } from './reader.ts';
+import { bool, checkKeys, compact, mapping, optional } from './reader.ts';
 import { readContainer } from './service-container.ts';
 import { deploySection, readResources } from './service-deploy.ts';
 import { readEngineSettings } from './service-engine.ts';
@@ -25,7 +25,9 @@ export function readPod(
         ...readContainer(own, at, 'docker', context, declared),
         ...readEngineSettings(own, deploy, at, context, declared),
       };
-      return { name, container, ...compact({ limits: readResources(own, deploy, at, context).limits }) };
+      const { limits } = readResources(own, deploy, at, context);
+      const sidecar = optional(own, at, 'sidecar', bool) === true ? true : undefined;
+      return { name, container, ...compact({ limits, sidecar }) };
     });
     return list.length === 0 ? undefined : list;
   };

@@ -2,7 +2,7 @@
  * Runs pods on a runtime that knows single containers; tasks that are no pods pass through (ADR 22).
  *
  * Data owned: which containers belong to which pod, learned again from whichever of them is seen.
- * Invariants: the main container is made first and removed last, for it holds the network and the shared volumes; ids of the
+ * Invariants: the holder of the network and the shared volumes is made first, and stopped and removed last; ids of the
  * other containers are never told as those of tasks.
  */
 import { type Clock, sleep } from '../base/clock.ts';
@@ -10,7 +10,17 @@ import { SwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
-import { dueToStart, memberId, memberNames, type MemberStates, memberTitle, podState } from './core/pod.ts';
+import {
+  dueToStart,
+  hasOwnNetwork,
+  holderOf,
+  memberId,
+  memberNames,
+  type MemberStates,
+  memberTitle,
+  podState,
+  sidecarsOf,
+} from './core/pod.ts';
 import type {
   Needs,
   PodShape,
@@ -39,26 +49,29 @@ export class PodRuntime implements Runtime {
   }
 
   readonly prepare: Containers['prepare'] = (...args) => this.#containers.prepare(...args);
-  readonly join: Containers['join'] = (...args) => this.#containers.join(...args);
-  readonly addressOf: Containers['addressOf'] = (...args) => this.#containers.addressOf(...args);
+  readonly join: Containers['join'] = (taskId, ...rest) =>
+    this.#containers.join(this.#holder(taskId), ...rest);
+  readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
+    this.#containers.addressOf(this.#holder(taskId), ...rest);
   readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);
   readonly close: Containers['close'] = () => this.#containers.close();
 
   /** Makes one container; those of a pod come in the order of `splitPod`. */
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
-    if (setup.pod !== undefined) this.#learn(setup.pod.shape);
-    if (setup.pod === undefined || setup.pod.name === '')
-      return await this.#containers.create(task, setup, signal);
-    const { shape, name } = setup.pod;
-    const main = await this.#containers.inspect(shape.taskId, signal);
-    if (main?.pod === undefined)
-      throw new SwarmdError(
-        'CONFLICT',
-        `the main container of task ${shape.taskId} was removed while the others were made`,
-      );
-    const networking = shape.init.includes(name) ? setup.networking : namespaceOf(main);
-    const joined = { ...setup, networking, sharedVolumes: main.pod.volumes };
-    await onMember(shape, name, () => this.#containers.create(task, joined, signal));
+    if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
+    const { shape, name, sharedPaths = [] } = setup.pod;
+    this.#learn(shape);
+    if (name === holderOf(shape))
+      return await onMember(shape, name, () => this.#containers.create(task, setup, signal));
+    const holder = await this.#made(shape, holderOf(shape), signal);
+    const networking = hasOwnNetwork(shape, name) ? setup.networking : namespaceOf(holder);
+    const sharedVolumes =
+      name === ''
+        ? new Map([...holder.pod.volumes].filter(([path]) => sharedPaths.includes(path)))
+        : (await this.#made(shape, '', signal)).pod.volumes;
+    await onMember(shape, name, () =>
+      this.#containers.create(task, { ...setup, networking, sharedVolumes }, signal),
+    );
   }
 
   /** Starts what is due. The state says when it is to be called again. */
@@ -69,8 +82,8 @@ export class PodRuntime implements Runtime {
       try {
         await onMember(shape, name, (id) => this.#containers.start(id, signal));
       } catch (error) {
-        // A main container that is done at once leaves no namespace to join: its end is the task's.
-        if (shape.sidecars.includes(name) && (await this.#hasEnded(taskId, signal))) return;
+        // A holder that is done at once leaves no namespace to join: its end is the task's.
+        if (!hasOwnNetwork(shape, name) && (await this.#hasEnded(this.#holder(taskId), signal))) return;
         throw error;
       }
     }
@@ -79,11 +92,17 @@ export class PodRuntime implements Runtime {
   async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
     // It may need its sidecars to the last.
     await this.#containers.stop(taskId, signal);
-    await Promise.all(this.#others(taskId).map((id) => this.#containers.stop(id, signal)));
+    const shape = this.#shapes.get(taskId);
+    if (shape === undefined) return;
+    const { early = [] } = shape;
+    const stop = (name: string): Promise<void> => this.#containers.stop(memberId(shape, name), signal);
+    await Promise.all([...shape.init, ...shape.sidecars].filter((name) => !early.includes(name)).map(stop));
+    for (const name of early.toReversed()) await stop(name);
   }
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const ids = [...this.#others(taskId), taskId];
+    const holder = this.#holder(taskId);
+    const ids = [...[...this.#others(taskId), taskId].filter((id) => id !== holder), holder];
     for (const id of ids) await this.#containers.remove(id, signal);
     for (const id of ids) this.#shapes.delete(id);
   }
@@ -130,7 +149,10 @@ export class PodRuntime implements Runtime {
   /** Of the main container and the sidecars together. */
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
     const shape = this.#shapes.get(taskId);
-    const ids = [taskId, ...(shape?.sidecars.map((name) => memberId(shape, name)) ?? [])];
+    const ids = [
+      taskId,
+      ...(shape === undefined ? [] : sidecarsOf(shape).map((name) => memberId(shape, name))),
+    ];
     const [main = null, ...others] = await Promise.all(ids.map((id) => this.#containers.stats(id, signal)));
     return main && others.filter((stats) => stats !== null).reduce(together, main);
   }
@@ -149,6 +171,25 @@ export class PodRuntime implements Runtime {
   #others(taskId: TaskId): TaskId[] {
     const shape = this.#shapes.get(taskId);
     return shape === undefined ? [] : [...shape.init, ...shape.sidecars].map((name) => memberId(shape, name));
+  }
+
+  #holder(taskId: TaskId): TaskId {
+    const shape = this.#shapes.get(taskId);
+    return shape === undefined ? taskId : memberId(shape, holderOf(shape));
+  }
+
+  /** A container that was made before another one, which builds on it. */
+  async #made(
+    shape: PodShape,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<Required<Pick<RuntimeTaskState, 'container' | 'pod'>>> {
+    const state = await this.#containers.inspect(memberId(shape, name), signal);
+    if (state?.pod !== undefined) return { container: state.container, pod: state.pod };
+    throw new SwarmdError(
+      'CONFLICT',
+      `a container of task ${shape.taskId} was removed while the others were made`,
+    );
   }
 
   #named(taskId: TaskId, name: string | undefined): TaskId {
@@ -175,7 +216,7 @@ export class PodRuntime implements Runtime {
   }
 }
 
-function namespaceOf({ container }: RuntimeTaskState): TaskNetworking {
+function namespaceOf({ container }: Pick<RuntimeTaskState, 'container'>): TaskNetworking {
   const attachment = { engineNetwork: `container:${container.containerId}`, address: '', aliases: [] };
   return { attachments: [attachment], dnsServers: [], publishOnNode: false };
 }

@@ -24,12 +24,16 @@ export interface PodShape {
   readonly taskId: TaskId;
   readonly init: readonly string[];
   readonly sidecars: readonly string[];
+  /** Those of `init` that stay as sidecars; absent: none. */
+  readonly early?: readonly string[];
 }
 
 /** Which container of which pod. The main one has the name ''. */
 export interface PodPlace {
   readonly shape: PodShape;
   readonly name: string;
+  /** Of a main container that is not made first: paths of the volumes that it has in common with the one that is. */
+  readonly sharedPaths?: readonly string[];
 }
 
 /** What a runtime knows of one task it holds something for. */

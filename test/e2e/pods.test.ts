@@ -42,6 +42,10 @@ function taskOf(service: string, holds: (status: Task['status']) => boolean): Pr
   return waitFor(`a task of ${service}`, look, { timeoutMs: 40_000 });
 }
 
+async function errorOf(service: string): Promise<string> {
+  return (await taskOf(service, ({ state }) => state === 'failed')).status.error;
+}
+
 async function containers(query = ''): Promise<string[]> {
   const found = await one.engine.callJson<{ Names: string[] }[]>({
     method: 'GET',
@@ -112,13 +116,86 @@ test('a job completes though its sidecar would run on; a failure names its conta
     broken: runs('sleep 1000', { ...ONCE, 'x-sidecars': { proxy: runs('', { command: ['/nothing'] }) } }),
   });
   for (const name of ['p_job', 'p_brief']) await taskOf(name, ({ state }) => state === 'complete');
-  const errorOf = async (name: string): Promise<string> =>
-    (await taskOf(name, ({ state }) => state === 'failed')).status.error;
   assert.equal(await errorOf('p_early'), 'task: non-zero exit (7): init container migrate failed');
   assert.equal(await one.daemon.run('service', 'logs', 'p_early'), '');
   assert.match(await errorOf('p_broken'), /^sidecar proxy: .*\/nothing/);
   await waitFor('nothing of them to run', async () =>
     (await containers()).every((name) => /p_(db|web)/.test(name)),
+  );
+});
+
+test('an early sidecar is up before init containers and the main one, holds the network, and stops last', async () => {
+  const { daemon, bed, host } = one;
+  const volumes = ['/www'];
+  const stays = (name: string, script: string): object =>
+    runs(`trap 'echo ${name} ends >> /www/index.html; cat /www/index.html; exit' TERM; ${script} & wait`, {
+      volumes,
+      stop_signal: 'TERM',
+    });
+  await deploy({
+    shop: {
+      ...stays(
+        'main',
+        'wget -qO- 127.0.0.1:81 >> /www/index.html; hostname >> /www/index.html; httpd -f -h /www',
+      ),
+      hostname: 'shop',
+      ports: ['8081:80', { target: 80, published: 8082, mode: 'host' }],
+      'x-probes': { readiness: { tcp: 80, interval: '300ms' } },
+      'x-init-containers': {
+        render: runs('echo rendered > /www/index.html', { volumes }),
+        proxy: {
+          ...stays(
+            'proxy',
+            'until test -e /go; do sleep 0.1; done; mkdir /p; echo proxied > /p/index.html; httpd -f -p 127.0.0.1:81 -h /p',
+          ),
+          sidecar: true,
+          healthcheck: { test: 'wget -qO- 127.0.0.1:81', interval: '300ms', retries: 200 },
+        },
+        migrate: runs('wget -qO- 127.0.0.1:81 db >> /www/index.html', { volumes }),
+      },
+    },
+  });
+  const { id } = await taskOf('p_shop', ({ message }) => message.endsWith('waiting for sidecar proxy'));
+  await daemon.kill();
+  await daemon.start('daemon');
+  await waitFor('a way in', () =>
+    daemon.run('exec', '-d', '-c', 'proxy', id, 'touch', '/go').then(() => true),
+  );
+  assert.equal((await taskOf('p_shop', ({ state }) => state === 'running')).id, id);
+  for (const port of [8081, 8082]) {
+    const { body } = await waitFor(`port ${port}`, () => bed.client.fetch(`http://${host.address}:${port}/`));
+    assert.equal(body, 'rendered\nproxied\nrows\nproxied\nshop\n');
+  }
+
+  await daemon.run('service', 'update', '-d', '--force', 'p_shop');
+  await taskOf('p_shop', ({ state }) => state === 'shutdown');
+  assert.match(
+    await daemon.run('service', 'logs', '--raw', '-c', 'proxy', 'p_shop'),
+    /main ends\nproxy ends/,
+  );
+});
+
+test('an early sidecar ends with its job, or with the init container that failed; its own failure is named', async () => {
+  const proxy = runs('sleep 1000', { sidecar: true });
+  const pod = (init: object): object => runs('true', { ...ONCE, 'x-init-containers': init });
+  const sick = { ...proxy, healthcheck: { test: 'false', interval: '300ms', retries: 1 } };
+  await deploy({
+    done: pod({ proxy }),
+    late: pod({ proxy, migrate: runs('exit 7') }),
+    sick: pod({ proxy: sick }),
+    crashed: runs('sleep 1000', {
+      ...ONCE,
+      'x-init-containers': { proxy: runs('exit 5', { sidecar: true }) },
+    }),
+    gone: pod({ proxy: { ...sick, command: ['true'], healthcheck: { test: 'true', interval: '1h' } } }),
+  });
+  await taskOf('p_done', ({ state }) => state === 'complete');
+  assert.equal(await errorOf('p_late'), 'task: non-zero exit (7): init container migrate failed');
+  assert.match(await errorOf('p_sick'), /: sidecar proxy is unhealthy$/);
+  assert.match(await errorOf('p_crashed'), /: sidecar proxy (failed|ended with exit code 5)$/);
+  assert.equal(await errorOf('p_gone'), 'task: sidecar proxy ended before the main container began');
+  await waitFor('nothing of them to run', async () =>
+    (await containers()).every((name) => /p_(db|web|shop)/.test(name)),
   );
 });
 

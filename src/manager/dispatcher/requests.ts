@@ -107,6 +107,7 @@ function parseDescription(description: Fields, resources: Fields): NodeDescripti
     networkRung: description['networkRung'] === 'overlay' ? 'overlay' : 'host-ports',
     ...(typeof wireguardKey === 'string' ? { wireguardKey: textOf(wireguardKey) } : {}),
     ...(description['runsPods'] === true ? { runsPods: true } : {}),
+    ...(description['runsEarlySidecars'] === true ? { runsEarlySidecars: true } : {}),
     ...parseServiceRung(fieldsOf(description['serviceRung'])),
     ...(description['certificateAuthority'] === undefined
       ? {}

@@ -170,7 +170,10 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
     case 'ready':
       return unavailable(info.node);
     case 'pods':
-      return { reason: 'has a swarmd without init containers and sidecars', help: 'upgrade swarmd there' };
+      return {
+        reason: 'has a swarmd that is too old for these init containers and sidecars',
+        help: 'upgrade swarmd there',
+      };
     case 'runtime':
       return {
         reason: `has no ${task.spec.runtime} runtime`,

@@ -8,7 +8,7 @@ import { type Constraint, constraintsHold, parseConstraints } from '../../model/
 import { engineNeeds, unmetNeed } from '../../model/engine-needs.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/platform.ts';
-import { containersOf, isPod } from '../../model/pod.ts';
+import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/resource-claims.ts';
 import { prepareTerms, type PreparedTerm, type Surroundings } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
@@ -42,10 +42,14 @@ const runtimeFilter: Filter = {
   explain: (count, task) => `runtime ${task.spec.runtime} is not available ${onNodes(count)}`,
 };
 
-/** A worker from before pods would run the main container alone, and say nothing. */
+/** A worker from before pods would run the main container alone, or wait for a sidecar to end, and say nothing. */
 const podFilter: Filter = {
   name: 'pods',
-  prepare: (task) => (isPod(task.spec) ? (info) => info.node.description.runsPods === true : null),
+  prepare: ({ spec }) => {
+    if (!isPod(spec)) return null;
+    const ability = earlySidecars(spec).length > 0 ? 'runsEarlySidecars' : 'runsPods';
+    return (info) => info.node.description[ability] === true;
+  },
   explain: (count) => `swarmd is too old for init containers and sidecars ${onNodes(count)}`,
 };
 

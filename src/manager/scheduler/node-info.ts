@@ -59,7 +59,8 @@ function isOpen(node: ClusterNode): boolean {
 
 /** All that is read of a node by the filters that judge a whole class, by spread keys and by topologies. */
 function classNameOf({ spec, description }: ClusterNode): string {
-  const { engineLabels, platform, runtimes, runsPods, engineVersion, plugins } = description;
+  const { engineLabels, platform, runtimes, runsPods, runsEarlySidecars, engineVersion, plugins } =
+    description;
   return JSON.stringify([
     spec.role,
     spec.labels,
@@ -67,6 +68,7 @@ function classNameOf({ spec, description }: ClusterNode): string {
     platform,
     runtimes,
     runsPods,
+    runsEarlySidecars,
     engineVersion,
     plugins,
   ]);

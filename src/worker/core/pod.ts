@@ -7,8 +7,8 @@
 import { hash } from 'node:crypto';
 import { ID_LENGTH, type TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
-import { isPod, sharedMount } from '../../model/pod.ts';
-import type { ContainerSpec, PodContainer } from '../../model/spec.ts';
+import { barePath, earlySidecars, isPod, sharedMount } from '../../model/pod.ts';
+import type { ContainerSpec, PodContainer, TaskSpec } from '../../model/spec.ts';
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 
@@ -22,9 +22,25 @@ export function memberNames({ init, sidecars }: PodShape): string[] {
   return [...init, ...sidecars, ''];
 }
 
+/** The container that is made first, and whose network namespace the others join: the first early sidecar, else the main one. */
+export function holderOf({ early = [] }: PodShape): string {
+  return early[0] ?? '';
+}
+
+/** Whether the container has the task's address itself: init containers before the holder take it in turn. */
+export function hasOwnNetwork(shape: PodShape, name: string): boolean {
+  const order = [...shape.init, '', ...shape.sidecars];
+  return order.indexOf(name) <= order.indexOf(holderOf(shape));
+}
+
+/** Names of the containers that run beside the main one. */
+export function sidecarsOf({ early = [], sidecars }: PodShape): string[] {
+  return [...early, ...sidecars];
+}
+
 /** `sidecar proxy`, `init container migrate`. */
-export function memberTitle({ init }: PodShape, name: string): string {
-  return `${init.includes(name) ? 'init container' : 'sidecar'} ${name}`;
+export function memberTitle(shape: PodShape, name: string): string {
+  return `${sidecarsOf(shape).includes(name) ? 'sidecar' : 'init container'} ${name}`;
 }
 
 /** The shape in the label of the container `id`. Null where it is no part of it: images and users write labels, too. */
@@ -38,37 +54,59 @@ export function parseShape(label: string | undefined, id: TaskId): PodShape | nu
   }
 }
 
-/** The task as tasks of one container each, the main one first; itself where it is no pod. */
-export function splitPod(task: Task): readonly { readonly task: Task; readonly pod?: PodPlace }[] {
+/** A container of a task, as a task of its own. */
+export interface PodMember {
+  readonly task: Task;
+  readonly pod?: PodPlace;
+}
+
+/** The task as tasks of one container each, the holder first, then the main one; itself where it is no pod. */
+export function splitPod(task: Task): readonly PodMember[] {
   if (!isPod(task.spec)) return [{ task }];
   const { initContainers = [], sidecars = [], ...spec } = task.spec;
   const namesOf = (list: readonly PodContainer[]): string[] => list.map(({ name }) => name);
-  const shape = { taskId: task.id, init: namesOf(initContainers), sidecars: namesOf(sidecars) };
-  const { hostname, hosts, dns } = spec.container;
-  // Sidecars have these by the namespace that they join.
+  const early = earlySidecars(task.spec);
+  const shape: PodShape = {
+    taskId: task.id,
+    init: namesOf(initContainers),
+    sidecars: namesOf(sidecars),
+    ...(early.length === 0 ? {} : { early: namesOf(early) }),
+  };
+  const { hostname, hosts, dns, ...main } = spec.container;
+  // The others have these by the namespace that they join.
   const names = {
     ...(hostname === undefined ? {} : { hostname }),
     ...(hosts === undefined ? {} : { hosts }),
     ...(dns === undefined ? {} : { dns }),
   };
-  const inits = initContainers.map((one) => ({ ...one, container: { ...one.container, ...names } }));
-  const others = [...inits, ...sidecars].map(({ name, container, limits = {} }) => ({
+  const member = (pod: PodPlace, container: ContainerSpec, resources: TaskSpec['resources']): PodMember => ({
     task: {
       ...task,
-      id: memberId(shape, name),
-      endpointPorts: [],
-      spec: { ...spec, container: withSharedMounts(container, spec.container), resources: { limits } },
+      id: memberId(shape, pod.name),
+      endpointPorts: pod.name === holderOf(shape) ? task.endpointPorts : [],
+      spec: {
+        ...spec,
+        container: hasOwnNetwork(shape, pod.name) ? { ...container, ...names } : container,
+        resources,
+      },
     },
-    pod: { shape, name },
-  }));
-  return [{ task: { ...task, spec }, pod: { shape, name: '' } }, ...others];
+    pod,
+  });
+  const other = ({ name, container, limits = {} }: PodContainer): PodMember =>
+    member({ shape, name }, withSharedMounts(container, main, name === holderOf(shape)), { limits });
+  const [holder] = early;
+  const others = [...initContainers, ...sidecars].filter((one) => one !== holder).map(other);
+  if (holder === undefined) return [member({ shape, name: '' }, main, spec.resources), ...others];
+  const sharedPaths = holder.container.mounts.flatMap((mount) => barePath(mount) ?? []);
+  return [other(holder), member({ shape, name: '', sharedPaths }, main, spec.resources), ...others];
 }
 
-/** Anonymous volumes stay as they are: only the engine knows their names. */
-function withSharedMounts(container: ContainerSpec, main: ContainerSpec): ContainerSpec {
+/** Only the engine knows the name of an anonymous volume: the holder makes it as the main container asks, the others are given it. */
+function withSharedMounts(container: ContainerSpec, main: ContainerSpec, isHolder: boolean): ContainerSpec {
   const mounts = container.mounts.map((own) => {
     const shared = sharedMount(own, main);
-    return shared?.source ? { ...shared, readOnly: shared.readOnly || own.readOnly } : own;
+    if (shared?.source) return { ...shared, readOnly: shared.readOnly || own.readOnly };
+    return shared !== undefined && isHolder ? { ...shared, readOnly: own.readOnly } : own;
   });
   return { ...container, mounts };
 }
@@ -85,11 +123,18 @@ function hasSucceeded(state: RuntimeTaskState | undefined): boolean {
   return state?.phase === 'exited' && state.container.exitCode === 0 && state.error === '';
 }
 
+/** Whether what follows the init container may start: it has succeeded, or is up where it stays. */
+function isPassed(shape: PodShape, states: MemberStates, name: string): boolean {
+  const state = states.get(name);
+  if (!sidecarsOf(shape).includes(name)) return hasSucceeded(state);
+  return state?.phase === 'running' && (state.health ?? 'healthy') === 'healthy';
+}
+
 /** The containers to start now, in order: the next init container, or the main one and the sidecars. */
 export function dueToStart(shape: PodShape, states: MemberStates): string[] {
   const phase = states.get('')?.phase;
   if (phase === undefined || phase === 'exited') return [];
-  const init = phase === 'created' ? shape.init.find((name) => !hasSucceeded(states.get(name))) : undefined;
+  const init = phase === 'created' ? shape.init.find((name) => !isPassed(shape, states, name)) : undefined;
   const next = init === undefined ? ['', ...shape.sidecars] : [init];
   return next.filter((name) => states.get(name)?.phase === 'created');
 }
@@ -97,28 +142,73 @@ export function dueToStart(shape: PodShape, states: MemberStates): string[] {
 /** The state of the task; null where nothing is left of it. */
 export function podState(shape: PodShape, states: MemberStates): RuntimeTaskState | null {
   if (states.size === 0) return null;
-  const main = states.get('') ?? {
-    taskId: shape.taskId,
+  const main = mainOf(shape, states);
+  if (main.phase === 'running') return withSidecars(shape, states, main);
+  const isUp = [...states.values()].some(({ phase }) => phase === 'running');
+  if (main.phase === 'exited')
+    return isUp ? { ...main, phase: 'running', needs: 'stop' } : ended(shape, states, main);
+  const failure = failureBeforeMain(shape, states);
+  if (isUp)
+    return {
+      ...main,
+      phase: 'running',
+      ...(failure === null ? nextBeforeMain(shape, states) : { needs: 'stop' }),
+    };
+  return failure ?? (isWhole(shape, states) ? main : { ...main, needs: 'create' });
+}
+
+/** The main container, with the ports and networks that the holder has for it. */
+function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
+  const { taskId } = shape;
+  const main = states.get('');
+  const holder = states.get(holderOf(shape));
+  if (main !== undefined) {
+    const { networks: _, ...own } = main;
+    const { ports = [], networks } = holder ?? {};
+    return { ...own, ports, ...(networks === undefined ? {} : { networks }) };
+  }
+  // The worker ended between making the one and the other.
+  if (holder?.phase === 'created' && states.size === 1) return { ...holder, taskId };
+  const container = { containerId: '', pid: 0, exitCode: 137 };
+  return {
+    taskId,
     phase: 'exited',
-    container: { containerId: '', pid: 0, exitCode: 137 },
+    container,
     ports: [],
     error: 'its main container was removed by somebody else',
   };
-  if (main.phase === 'running') return withSidecars(shape, states, main);
-  const [running] = [...states].find(([, { phase }]) => phase === 'running') ?? [];
-  if (main.phase === 'exited')
-    return running === undefined ? ended(shape, states, main) : { ...main, phase: 'running', needs: 'stop' };
-  if (running !== undefined) return { ...main, phase: 'running', waitsFor: memberTitle(shape, running) };
-  for (const name of shape.init) {
-    const state = states.get(name);
-    if (state?.phase === 'exited' && !hasSucceeded(state)) return failedBy(shape, name, state);
-  }
-  return memberNames(shape).every((name) => states.has(name)) ? main : { ...main, needs: 'create' };
+}
+
+function isWhole(shape: PodShape, states: MemberStates): boolean {
+  return memberNames(shape).every((name) => states.has(name));
+}
+
+/** The init container that failed, or the early sidecar that ended, first: the others were stopped for that. */
+function failureBeforeMain(shape: PodShape, states: MemberStates): RuntimeTaskState | null {
+  const [first] = [...states]
+    .filter(
+      ([name, { phase }]) =>
+        phase === 'exited' && shape.init.includes(name) && !isPassed(shape, states, name),
+    )
+    .toSorted(([, a], [, b]) => (a.finishedAtMs ?? 0) - (b.finishedAtMs ?? 0));
+  return first === undefined ? null : failedBy(shape, ...first);
+}
+
+/** What a pod is at whose main container has not started, while another one runs and none has failed. */
+function nextBeforeMain(shape: PodShape, states: MemberStates): Partial<RuntimeTaskState> {
+  const sick = sidecarsOf(shape).find((name) => states.get(name)?.health === 'unhealthy');
+  if (sick !== undefined) return { health: 'unhealthy', reason: `sidecar ${sick} is unhealthy` };
+  const awaited = memberNames(shape).find(
+    (name) =>
+      states.get(name)?.phase === 'running' && !(shape.init.includes(name) && isPassed(shape, states, name)),
+  );
+  if (awaited !== undefined) return { waitsFor: memberTitle(shape, awaited) };
+  return { needs: isWhole(shape, states) ? 'start' : 'create' };
 }
 
 /** A main container that ends well after a sidecar failed was stopped for that, perhaps by the worker before this one. */
 function ended(shape: PodShape, states: MemberStates, main: RuntimeTaskState): RuntimeTaskState {
-  for (const name of hasSucceeded(main) ? shape.sidecars : []) {
+  for (const name of hasSucceeded(main) ? sidecarsOf(shape) : []) {
     const state = states.get(name);
     if (state?.finishedAtMs === undefined || hasSucceeded(state)) continue;
     if (state.finishedAtMs < (main.finishedAtMs ?? 0)) return failedBy(shape, name, state);
@@ -127,12 +217,13 @@ function ended(shape: PodShape, states: MemberStates, main: RuntimeTaskState): R
 }
 
 function failedBy(shape: PodShape, name: string, state: RuntimeTaskState): RuntimeTaskState {
-  return { ...state, taskId: shape.taskId, error: `${memberTitle(shape, name)} failed${causeOf(state)}` };
+  const how = hasSucceeded(state) ? 'ended before the main container began' : `failed${causeOf(state)}`;
+  return { ...state, taskId: shape.taskId, error: `${memberTitle(shape, name)} ${how}` };
 }
 
 /** Init containers do not count any more: ended containers may have been pruned. */
 function withSidecars(shape: PodShape, states: MemberStates, main: RuntimeTaskState): RuntimeTaskState {
-  for (const name of shape.sidecars) {
+  for (const name of sidecarsOf(shape)) {
     const fault = faultOf(states.get(name));
     if (fault !== null) return { ...main, health: 'unhealthy', reason: `sidecar ${name} ${fault}` };
   }

@@ -165,7 +165,7 @@ function exited(local: LocalTask, observed: Observation, context: StepContext): 
   const reason = observed.error === '' ? '' : `: ${observed.error}`;
   return withStatus(local, context, 'failed', {
     message: 'failed',
-    error: `task: non-zero exit (${code})${reason}`,
+    error: code === 0 ? `task${reason}` : `task: non-zero exit (${code})${reason}`,
   });
 }
 

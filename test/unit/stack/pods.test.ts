@@ -36,6 +36,37 @@ test('containers keep the order of the file, have limits of their own, and stop 
   assert.equal(stopTimeMs(task), 40_000);
 });
 
+test('the first early sidecar is made first, and has the ports and names that later containers get through it', () => {
+  const spec = taskOf(
+    file(
+      'hostname: shop',
+      'x-init-containers:',
+      '  render: {image: a}',
+      '  mesh: {image: b, sidecar: true, stop_grace_period: 1s}',
+      '  sql: {image: b, sidecar: true, stop_grace_period: 2s, healthcheck: {test: x}}',
+      '  migrate: {image: a}',
+    ),
+  );
+  const endpointPorts = [
+    { protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'host' },
+  ] as const;
+  assert.deepEqual(
+    splitPod(makeTask('t', { spec, endpointPorts })).map(({ task, pod }) => [
+      pod?.name,
+      task.spec.container.hostname,
+      task.endpointPorts.length,
+    ]),
+    [
+      ['mesh', 'shop', 1],
+      ['', undefined, 0],
+      ['render', 'shop', 0],
+      ['sql', undefined, 0],
+      ['migrate', undefined, 0],
+    ],
+  );
+  assert.equal(stopTimeMs(spec), 23_000);
+});
+
 test('a later file changes a sidecar as it would a service', () => {
   const { sidecars } = taskOf(
     file('x-sidecars: {log: {image: c, command: [a], volumes: ["/old:/in"]}}'),
@@ -73,6 +104,8 @@ test('a mistake is told with its line and its container', () => {
       /another container of the task is called 'a'/,
     ],
     [['x-init-containers: {a: {image: a, healthcheck: {test: x}}}'], /a.healthcheck: .* exit code/],
+    [['x-sidecars: {a: {image: a, sidecar: true}}'], /x-sidecars.a: .* list it among the init containers/],
+    [['x-init-containers: {a: {image: a, sidecar: maybe}}'], /a.sidecar must be/],
     [['runtime: process', 'command: x', 'x-sidecars: {a: {image: a}}'], /only containers form pods/],
     [[`x-sidecars: {${many}}`], /16 init containers and sidecars at most/],
   ];
@@ -81,21 +114,29 @@ test('a mistake is told with its line and its container', () => {
   assert.match(load(file('x-sidecar: {}')).warnings[0]?.message ?? '', /did you mean x-sidecars/);
 });
 
-test('a pod waits for a node whose swarmd knows pods', () => {
-  const spec = taskOf(file('x-sidecars: {log: {image: c}}'));
-  const store = makeStore({
-    nodes: [makeNode('a')],
-    services: [makeService('svc')],
-    tasks: [makeTask('t', { spec })],
+const abilities = [
+  ['x-sidecars: {log: {image: c}}', {}, { runsPods: true }],
+  [
+    'x-init-containers: {log: {image: c, sidecar: true}}',
+    { runsPods: true },
+    { runsPods: true, runsEarlySidecars: true },
+  ],
+] as const;
+
+for (const [line, older, newer] of abilities)
+  test(`a pod waits for a node whose swarmd knows ${line}`, () => {
+    const spec = taskOf(file(line));
+    const store = makeStore({
+      nodes: [makeNode('a', { description: older })],
+      services: [makeService('svc')],
+      tasks: [makeTask('t', { spec })],
+    });
+    applyAll(store, planScheduling(store, planContext()).actions);
+    assert.match(
+      store.get('task', 't')?.status.error ?? '',
+      /swarmd is too old for init containers and sidecars on 1 node/,
+    );
+    applyAll(store, [{ kind: 'create', table: 'node', object: makeNode('b', { description: newer }) }]);
+    applyAll(store, planScheduling(store, planContext()).actions);
+    assert.equal(store.get('task', 't')?.nodeId, 'b');
   });
-  applyAll(store, planScheduling(store, planContext()).actions);
-  assert.match(
-    store.get('task', 't')?.status.error ?? '',
-    /swarmd is too old for init containers and sidecars on 1 node/,
-  );
-  applyAll(store, [
-    { kind: 'create', table: 'node', object: makeNode('b', { description: { runsPods: true } }) },
-  ]);
-  applyAll(store, planScheduling(store, planContext()).actions);
-  assert.equal(store.get('task', 't')?.nodeId, 'b');
-});

@@ -95,3 +95,67 @@ test('a pod that has ended did so well unless a sidecar failed first', () => {
   });
   assert.deepEqual(errors, ['sidecar proxy failed', '']);
 });
+
+/** `first` stays as a sidecar. */
+const early = { ...shape, early: ['first'] };
+
+test('with an early sidecar too, a pod runs exactly while a container does, and never waits for nothing', () => {
+  let all: Word[][] = [[]];
+  for (const name of NAMES) {
+    const possible: readonly Word[] = name === 'first' ? [...WORDS, 'starting', 'unhealthy'] : WORDS;
+    all = all.flatMap((words) => possible.map((word) => words.concat(word)));
+  }
+  for (const words of all) {
+    const [first, second, main, proxy] = words;
+    const states = statesOf(...words);
+    const state = podState(early, states);
+    const due = dueToStart(early, states);
+    const what = words.join();
+    const runs = [...states.values()].some(({ phase }) => phase === 'running');
+    assert.equal(state?.phase === 'running', runs, what);
+    if (due.includes('second')) assert.equal(first, 'running', what);
+    if (due.includes('')) assert.deepEqual([first, second], ['running', 'done'], what);
+    if (state?.needs === 'start') assert.notDeepEqual(due, [], what);
+    const isUp = state?.phase === 'running' && isSettled(state) && state.health !== 'unhealthy';
+    if (isUp)
+      assert.deepEqual(
+        [main, proxy, states.get('first')?.phase !== 'exited'],
+        ['running', 'running', true],
+        what,
+      );
+  }
+});
+
+test('an early sidecar is waited for, and its end or that of an init container after it ends the pod', () => {
+  const cases: [Word[], Partial<RuntimeTaskState>][] = [
+    [['created', 'gone', 'gone', 'gone'], { phase: 'created', needs: 'create' }],
+    [['starting', 'created', 'created', 'created'], { waitsFor: 'sidecar first' }],
+    [
+      ['unhealthy', 'created', 'created', 'created'],
+      { health: 'unhealthy', reason: 'sidecar first is unhealthy' },
+    ],
+    [['running', 'created', 'created', 'created'], { needs: 'start' }],
+    [['running', 'running', 'created', 'created'], { waitsFor: 'init container second' }],
+    [['running', 'failed', 'created', 'created'], { needs: 'stop' }],
+    [['failed', 'running', 'created', 'created'], { needs: 'stop' }],
+    [['running', 'gone', 'created', 'created'], { needs: 'create' }],
+    [
+      ['done', 'created', 'created', 'created'],
+      { error: 'sidecar first ended before the main container began' },
+    ],
+    [['failed', 'done', 'running', 'running'], { reason: 'sidecar first ended with exit code 3' }],
+    [['running', 'done', 'done', 'done'], { needs: 'stop' }],
+  ];
+  for (const [words, expected] of cases)
+    assert.partialDeepStrictEqual(podState(early, statesOf(...words)), expected, words.join());
+});
+
+test('of an early sidecar and an init container that both ended badly, the first to end is at fault', () => {
+  const errors = [1, 3].map((sidecarMs) => {
+    const states = new Map(statesOf('failed', 'failed', 'created', 'created'));
+    for (const [name, state] of states)
+      states.set(name, { ...state, finishedAtMs: name === 'first' ? sidecarMs : 2 });
+    return podState(early, states)?.error;
+  });
+  assert.deepEqual(errors, ['sidecar first failed', 'init container second failed']);
+});
