@@ -22,6 +22,7 @@ import { byCreation, isGlobal, isJob, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
+import { replacedTasks } from '../scheduler/replaced.ts';
 import { strategyOf } from '../scheduler/scheduler.ts';
 import { clusterUsage, holdsPlace, type ClusterUsage } from '../scheduler/usage.ts';
 import type { StateView } from '../state/view.ts';
@@ -90,11 +91,17 @@ function explainNodes(view: StateView, task: Task, without: Task | null, nowMs: 
   return usage.attempt(() => {
     const place = without === null ? undefined : usage.get(without.nodeId);
     if (without !== null && place !== undefined && holdsPlace(without)) usage.displace(place, without);
-    return judgeNodes(view, usage, task, nowMs);
+    return judgeNodes(view, usage, task, replacedTasks(view, task.serviceId, without?.id), nowMs);
   });
 }
 
-function judgeNodes(view: StateView, usage: ClusterUsage, task: Task, nowMs: number): NodeExplanation[] {
+function judgeNodes(
+  view: StateView,
+  usage: ClusterUsage,
+  task: Task,
+  replaced: ReadonlyMap<string, number>,
+  nowMs: number,
+): NodeExplanation[] {
   const { nodes } = usage;
   const pipeline = preparePipeline(task, usage);
   const { placement } = task.spec;
@@ -111,6 +118,7 @@ function judgeNodes(view: StateView, usage: ClusterUsage, task: Task, nowMs: num
     nowMs,
     accepts: (info) => pipeline.accepts(info),
     unmet: pipeline.unmet,
+    replaced,
   });
   for (let best = ranking.best(); best !== null; best = ranking.best()) {
     ranks.set(best, ranks.size + 1);

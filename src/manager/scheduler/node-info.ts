@@ -95,9 +95,9 @@ export function reservationScore({ node, available }: NodeInfo, strategy: Placem
   return (cpu + memory) / (strategy === 'binpack' ? -2 : 2);
 }
 
-/** How a strategy likes the number of the node's tasks, lower better. */
-export function loadScore({ activeTasks }: NodeInfo, strategy: PlacementStrategy): number {
-  return strategy === 'binpack' ? -activeTasks : activeTasks;
+/** How a strategy likes the number of the node's tasks, but for `replaced` of them; lower better. */
+export function loadScore({ activeTasks }: NodeInfo, strategy: PlacementStrategy, replaced = 0): number {
+  return strategy === 'binpack' ? replaced - activeTasks : activeTasks - replaced;
 }
 
 /** A node without tasks. */

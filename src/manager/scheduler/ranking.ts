@@ -33,6 +33,8 @@ export interface RankedGroup {
   readonly accepts: (info: NodeInfo) => boolean;
   /** How many wishes (preferred constraints and affinities) the node does not meet; null: there are none. */
   readonly unmet: ((info: NodeInfo) => number) | null;
+  /** Tasks of the service that do not count, by node id (replaced.ts); absent: all do. */
+  readonly replaced?: ReadonlyMap<string, number>;
 }
 
 /** Where the next task of a group goes. */
@@ -85,12 +87,19 @@ function compareBranches(a: Branch, b: Branch): number {
   return a.tasks - b.tasks || compare(a.best as Candidate, b.best as Candidate);
 }
 
+function replacedOn(info: NodeInfo, { replaced }: RankedGroup): number {
+  return replaced === undefined || replaced.size === 0 ? 0 : (replaced.get(info.node.id) ?? 0);
+}
+
 /** Brings what the node is compared by up to date. */
-function measure(candidate: Candidate, { serviceId, strategy, unmet }: RankedGroup): Candidate {
+function measure(candidate: Candidate, group: RankedGroup): Candidate {
+  const { serviceId, strategy, unmet } = group;
   const { info } = candidate;
+  const replaced = replacedOn(info, group);
   if (unmet !== null) candidate.unmet = unmet(info);
-  candidate.first = strategy === 'spread' ? tasksOf(info, serviceId) : reservationScore(info, strategy);
-  candidate.second = loadScore(info, strategy);
+  candidate.first =
+    strategy === 'spread' ? tasksOf(info, serviceId) - replaced : reservationScore(info, strategy);
+  candidate.second = loadScore(info, strategy, replaced);
   return candidate;
 }
 
@@ -146,7 +155,7 @@ function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: Ranked
   if (key === undefined) {
     const candidates: Candidate[] = [];
     for (const info of nodes) {
-      tasks += tasksOf(info, group.serviceId);
+      tasks += tasksOf(info, group.serviceId) - replacedOn(info, group);
       if (group.accepts(info)) candidates.push(candidateOf(info, group));
     }
     heapify(candidates, compare);

@@ -23,6 +23,7 @@ import { waitingTasks } from '../state/waiting-tasks.ts';
 import { preparePipeline, type Pipeline } from './filters.ts';
 import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
 import type { Ranking } from './ranking.ts';
+import { replacedTasks } from './replaced.ts';
 import { rankFor } from './shortlist.ts';
 import { clusterUsage, type ClusterUsage } from './usage.ts';
 
@@ -191,6 +192,7 @@ function rank(draft: Draft, version: string, tasks: readonly Task[], pipeline: P
     nowMs,
     accepts: (info: NodeInfo) => pipeline.accepts(info),
     unmet: pipeline.unmet,
+    replaced: replacedTasks(view, serviceId),
   };
   return rankFor(usage, tasks, pipeline, group);
 }

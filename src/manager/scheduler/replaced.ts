@@ -1,0 +1,33 @@
+/**
+ * PURE: tasks that a start-first update will stop once their successors are up.
+ *
+ * They hold what they have on their nodes, so filters count them. The order of nodes does not: it is about where the service is
+ * after the update, and would otherwise keep each new task away from the very node that is about to have none.
+ */
+import { tally } from '../../base/tally.ts';
+import type { ServiceId, TaskId } from '../../model/ids.ts';
+import type { StateView } from '../state/view.ts';
+import { isWanted } from './node-info.ts';
+import { holdsPlace } from './usage.ts';
+
+/** How many such tasks of the service each node has, by node id. `without`: a task that is not counted anyway. */
+export function replacedTasks(
+  view: StateView,
+  serviceId: ServiceId,
+  without?: TaskId,
+): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  const service = view.get('service', serviceId);
+  const status = service?.updateStatus;
+  if (service?.spec.mode.kind !== 'replicated' || status === undefined || status.completedAt !== undefined)
+    return counts;
+  const wanted = [...view.tasksOfService(serviceId)].filter(isWanted);
+  const renewed = new Set(
+    wanted.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
+  );
+  for (const task of wanted) {
+    const isOld = task.specVersion !== service.specVersion && renewed.has(task.slot);
+    if (isOld && holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);
+  }
+  return counts;
+}
