@@ -5,32 +5,21 @@
  * Invariants: at most one session at a time; whatever ends a session leads to another attempt after a jittered,
  * growing wait, until `stop`; reports are sent only within a session and leave the outbox only when acknowledged.
  */
-import { type Clock, sleep, type Timer } from '../base/clock.ts';
-import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
+import { sleep, type Timer } from '../base/clock.ts';
+import { errorMessage, SwarmdError } from '../base/errors.ts';
 import { type Random, randomBelow } from '../base/random.ts';
-import { type Contact, heardUntil, silenceOf, withoutWatch } from '../model/contact.ts';
+import { type Contact, heardUntil } from '../model/contact.ts';
 import { CUT_OFF_HEARTBEATS } from '../model/defaults.ts';
 import type { NodeDescription } from '../model/objects.ts';
-import type {
-  HeartbeatAnswer,
-  HeartbeatRequest,
-  SessionMessage,
-  SessionRequest,
-  StatusReport,
-} from '../model/wire.ts';
-import type { RpcConnection, RpcHandlers, RpcStream, Watch } from '../rpc/types.ts';
+import type { SessionMessage, SessionRequest } from '../model/wire.ts';
+import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
 import { parseSessionMessage } from './session-message.ts';
-import { SessionWatch } from './session-watch.ts';
+import { REPORT_DELAY_MS, RESTART_NOTICE_MS, Session, type SessionDependencies } from './session.ts';
 
-export interface ManagerLinkDependencies {
+export interface ManagerLinkDependencies extends SessionDependencies {
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
-  /** Opens a watch to the manager at `address`; left out, heartbeats do without. */
-  openWatch?(address: string, token: string, signal: AbortSignal): Promise<Watch>;
   readonly handlers: RpcHandlers;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly log: Logger;
   /** Address the node is reached at; empty: as the manager sees it. */
   readonly nodeAddress: string;
   /** host:port of the node's own RPC server. */
@@ -41,9 +30,6 @@ export interface ManagerLinkDependencies {
    * connections as the message says; it never rejects.
    */
   onMessage(message: SessionMessage): Promise<void>;
-  /** The next statuses to report; empty: nothing to say. */
-  nextReport(): StatusReport['updates'];
-  onAcknowledged(updates: StatusReport['updates']): void;
   /** No leader was heard of for {@link CUT_OFF_HEARTBEATS} periods; told once until one is. */
   onCutOff(): void;
 }
@@ -53,21 +39,8 @@ export const RECONNECT_BASE_MS = 100;
 /** Longest wait before the same manager is tried again: within the time that a new leader waits for its nodes. */
 export const RECONNECT_CAP_MS = 2_000;
 export const CONNECT_TIMEOUT_MS = 3_000;
-/** Time for the first message of a session. */
-export const WELCOME_TIMEOUT_MS = 5_000;
-/** Statuses gather this long before they are reported. */
-export const REPORT_DELAY_MS = 100;
-/** Wait after a report that was not taken. */
-export const REPORT_RETRY_MS = 500;
-/** Confirmations of withdrawn routes gather this long before a heartbeat takes them along. */
-export const CONFIRM_DELAY_MS = 20;
-/** A manager that is this much late with its answer to a heartbeat counts as not heard. */
-export const SILENCE_MS = 300;
-export const REPORT_TIMEOUT_MS = 10_000;
-/** The same at the start of a worker, which does not know how long it was away. */
+/** Time without a leader after which a worker counts as cut off at its start, when it does not know how long it was away. */
 export const FIRST_CONTACT_MS = 10_000;
-/** Time for finding the leader before a restart, and again for its answer. */
-export const RESTART_NOTICE_MS = 3_000;
 /** A manager that sends on to another is followed at most this often in a row. */
 const REDIRECTS_MAX = 3;
 /** Failures in a row that are part of a normal change of leader, and not worth a warning. */
@@ -289,229 +262,4 @@ function leaderOf(error: unknown): string | null {
   if (!(error instanceof SwarmdError) || error.code !== 'FAILED_PRECONDITION') return null;
   const leader = error.details['leaderAddress'];
   return typeof leader === 'string' && leader !== '' ? leader : null;
-}
-
-/** Heartbeats and reports of one open session. */
-class Session {
-  readonly stream: RpcStream;
-  id: string | undefined;
-  readonly #connection: RpcConnection;
-  readonly #dependencies: ManagerLinkDependencies;
-  readonly #signal: AbortSignal;
-  readonly #onHeard: (contact: Contact, heartbeatMs: number) => void;
-  readonly #watch: SessionWatch;
-  /** Since when the leader must have heard of this node: it did when it was asked what it answered, or later. */
-  #contact: Contact;
-  #beat: Timer | null = null;
-  #report: Timer | null = null;
-  #watchdog: Timer | null;
-  #reporting = false;
-  #closed = false;
-  /** When the manager answered last. */
-  #heardMs = 0;
-  /** The newest withdrawal this node follows, and the last one the manager has heard of. */
-  #withdrawal = 0;
-  #confirmed = 0;
-  #heartbeatMs = 0;
-  /** Time from the last heartbeat to the next. */
-  #beatMs = 0;
-  /** Heartbeats that may go over the watch until the leader hears a whole one again. */
-  #shortBeats = 0;
-  /** The watch was lost, and no heartbeat was answered since. */
-  #isDoubted = false;
-  /** Why the session was ended from this side, if it was. */
-  failure: Error | null = null;
-
-  constructor(
-    connection: RpcConnection,
-    stream: RpcStream,
-    dependencies: ManagerLinkDependencies,
-    signal: AbortSignal,
-    onHeard: (contact: Contact, heartbeatMs: number) => void,
-  ) {
-    const { clock, log, openWatch } = dependencies;
-    this.#onHeard = onHeard;
-    this.#contact = { heardMs: clock.monotonicMs(), restMs: 0 };
-    this.#watch = new SessionWatch({
-      open: (token, abort) =>
-        openWatch?.(connection.remoteAddress, token, abort) ??
-        Promise.reject(new Error('there are none here')),
-      clock,
-      log,
-      onLost: (silentMs) => this.#watchLost(silentMs),
-    });
-    this.#connection = connection;
-    this.stream = stream;
-    this.#dependencies = dependencies;
-    this.#signal = signal;
-    this.#watchdog = dependencies.clock.setTimer(WELCOME_TIMEOUT_MS, () =>
-      this.#fail(new SwarmdError('TIMEOUT', 'the manager did not begin the session in time')),
-    );
-  }
-
-  welcome(id: string, heartbeatMs: number): void {
-    this.#watchdog?.cancel();
-    this.#watchdog = null;
-    this.id = id;
-    this.#heartbeatMs = this.#beatMs = heartbeatMs;
-    this.#onHeard(this.#contact, heartbeatMs);
-    this.#heardMs = this.#dependencies.clock.monotonicMs();
-    this.#scheduleBeat(heartbeatMs);
-    this.reportIn(0);
-  }
-
-  get isHeard(): boolean {
-    const silentMs = this.#dependencies.clock.monotonicMs() - this.#heardMs;
-    return this.id !== undefined && silentMs <= this.#beatMs + SILENCE_MS;
-  }
-
-  /** This node's routes follow that withdrawal: the next heartbeat is brought forward to say so. */
-  confirm(withdrawal: number): void {
-    this.#withdrawal = Math.max(this.#withdrawal, withdrawal);
-    if (this.#withdrawal !== this.#confirmed) this.#watch.stopBeat();
-    if (this.#beat === null || this.#withdrawal === this.#confirmed) return;
-    this.#beat.cancel();
-    this.#scheduleBeat(Math.min(CONFIRM_DELAY_MS, this.#heartbeatMs));
-  }
-
-  reportIn(delayMs: number): void {
-    if (this.#closed || this.id === undefined || this.#report !== null || this.#reporting) return;
-    this.#report = this.#dependencies.clock.setTimer(delayMs, () => {
-      this.#report = null;
-      void this.#sendReports();
-    });
-  }
-
-  async announceRestart(): Promise<void> {
-    // A heartbeat would be refused from now on, and end the session before the answer.
-    this.close();
-    const options = { signal: this.#signal, timeoutMs: RESTART_NOTICE_MS };
-    await this.#connection.call('dispatcher.restart', { sessionId: this.id }, options);
-  }
-
-  close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    if (this.#watch.stands) this.#withoutWatch(0);
-    this.#watch.close();
-    this.#beat?.cancel();
-    this.#report?.cancel();
-    this.#watchdog?.cancel();
-  }
-
-  #fail(error: unknown): void {
-    if (this.#closed) return;
-    this.failure ??= toSwarmdError(error);
-    this.stream.destroy();
-  }
-
-  #withoutWatch(silentMs: number): void {
-    this.#contact = withoutWatch(this.#contact, this.#dependencies.clock.monotonicMs() - silentMs);
-    this.#beatMs = Math.min(this.#beatMs, this.#heartbeatMs);
-    this.#onHeard(this.#contact, this.#heartbeatMs);
-  }
-
-  /** The leader may take this node for lost now, and this node the leader: a heartbeat shows whether they are. */
-  #watchLost(silentMs: number): void {
-    this.#withoutWatch(silentMs);
-    this.#connection.allowSilence(0);
-    this.#isDoubted = true;
-    if (this.#beat === null) return;
-    this.#beat.cancel();
-    this.#scheduleBeat(0);
-  }
-
-  #scheduleBeat(delayMs: number): void {
-    if (this.#closed) return;
-    this.#beat = this.#dependencies.clock.setTimer(delayMs, () => {
-      this.#beat = null;
-      void this.#sendBeat();
-    });
-  }
-
-  /** Asks the leader over the watch instead, which costs it a tenth; false: a whole heartbeat is needed. */
-  async #beatShortly(): Promise<boolean> {
-    if (this.#shortBeats === 0) return false;
-    const askedMs = this.#dependencies.clock.monotonicMs();
-    // The leader looks for questions once a period.
-    const isAnswered = await this.#watch.beat(1.5 * this.#heartbeatMs);
-    if (this.#closed) return true;
-    if (this.#withdrawal !== this.#confirmed) return false;
-    this.#isDoubted ||= !isAnswered;
-    if (this.#isDoubted) return false;
-    this.#shortBeats--;
-    this.#answered(askedMs, this.#beatMs);
-    this.#scheduleBeat(Math.max(1, askedMs + this.#beatMs - this.#heardMs));
-    return true;
-  }
-
-  /** The leader answered what it was asked at `askedMs`, and need not be asked again for `delayMs`. */
-  #answered(askedMs: number, delayMs: number): void {
-    this.#beatMs = delayMs;
-    this.#contact = { heardMs: askedMs, restMs: Math.max(0, delayMs - this.#heartbeatMs) };
-    this.#onHeard(this.#contact, this.#heartbeatMs);
-    this.#heardMs = this.#dependencies.clock.monotonicMs();
-  }
-
-  async #sendBeat(): Promise<void> {
-    if (await this.#beatShortly()) return;
-    try {
-      const periods = this.#isDoubted ? 1 : 2;
-      const options = { signal: this.#signal, timeoutMs: Math.max(1_000, periods * this.#heartbeatMs) };
-      const withdrawal = this.#withdrawal;
-      const request: HeartbeatRequest = { sessionId: this.id ?? '', withdrawal };
-      const askedMs = this.#dependencies.clock.monotonicMs();
-      const answer = await this.#connection.call('dispatcher.heartbeat', request, options);
-      const {
-        heartbeatMs = this.#heartbeatMs,
-        nextMs = heartbeatMs,
-        watch,
-        shortBeats = 0,
-      } = readAnswer(answer);
-      this.#heartbeatMs = heartbeatMs;
-      this.#isDoubted = false;
-      const delayMs = this.#watch.stands ? nextMs : Math.min(nextMs, heartbeatMs);
-      this.#shortBeats = this.#watch.stands ? shortBeats : 0;
-      this.#connection.allowSilence(Math.max(0, silenceOf(delayMs, this.#shortBeats, heartbeatMs)));
-      this.#answered(askedMs, delayMs);
-      this.#confirmed = withdrawal;
-      this.#scheduleBeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);
-      if (watch !== undefined) this.#watch.ask(watch);
-    } catch (error) {
-      this.#fail(error);
-    }
-  }
-
-  async #sendReports(): Promise<void> {
-    const { nextReport, onAcknowledged, log } = this.#dependencies;
-    this.#reporting = true;
-    let retry = false;
-    try {
-      for (let updates = nextReport(); updates.length > 0 && !this.#closed; updates = nextReport()) {
-        const report = { sessionId: this.id, updates };
-        const options = { signal: this.#signal, timeoutMs: REPORT_TIMEOUT_MS };
-        await this.#connection.call('dispatcher.status', report, options);
-        onAcknowledged(updates);
-      }
-    } catch (error) {
-      retry = true;
-      if (error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION') this.#fail(error);
-      else if (!this.#closed) log.debug('status report not taken yet', { error: errorMessage(error) });
-    } finally {
-      this.#reporting = false;
-    }
-    if (retry) this.reportIn(REPORT_RETRY_MS);
-  }
-}
-
-/** What the leader wants of heartbeats now, as far as it says so. */
-function readAnswer(answer: unknown): Partial<HeartbeatAnswer> {
-  const { heartbeatMs, nextMs, watch, shortBeats } = (answer ?? {}) as Readonly<Record<string, unknown>>;
-  const isPositive = (value: unknown): value is number => typeof value === 'number' && value > 0;
-  return {
-    ...(isPositive(heartbeatMs) ? { heartbeatMs } : {}),
-    ...(isPositive(nextMs) ? { nextMs } : {}),
-    ...(typeof watch === 'string' ? { watch } : {}),
-    ...(isPositive(shortBeats) ? { shortBeats: Math.floor(shortBeats) } : {}),
-  };
 }

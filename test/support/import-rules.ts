@@ -74,6 +74,12 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**'],
     pure: true,
   },
+  // A start-first update asks the scheduler whether the old task keeps the new one out.
+  {
+    files: ['manager/update/slot-step.ts'],
+    mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**', 'manager/scheduler/**'],
+    pure: true,
+  },
   // The chain of all planners, run by the control loop and on a tentative copy.
   { files: ['manager/forecast/**'], mayImport: [...LEAVES, ...PURE_MANAGER], pure: true },
   { files: ['manager/state/**'], mayImport: LEAVES, pure: true },

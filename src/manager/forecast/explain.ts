@@ -103,7 +103,7 @@ function judgeNodes(
   nowMs: number,
 ): NodeExplanation[] {
   const { nodes } = usage;
-  const pipeline = preparePipeline(task, usage);
+  const pipeline = preparePipeline(task, usage, replaced);
   const { placement } = task.spec;
   const keys = placement.preferences.map((preference) => preference.spread);
   const branches = branchCounts(nodes, keys, task);

@@ -42,8 +42,15 @@ function isMeant(term: AffinityTerm, name: string, labels: Readonly<Record<strin
   return value.length === 0 || labels[key] === value.join('=');
 }
 
-/** The task's own terms, and the required anti-affinities of others against it. */
-export function prepareTerms(task: Task, around: Surroundings): readonly PreparedTerm[] {
+/**
+ * The task's own terms, and the required anti-affinities of others against it.
+ * @param replaced tasks of its service that wishes do not count, by node id (replaced.ts).
+ */
+export function prepareTerms(
+  task: Task,
+  around: Surroundings,
+  replaced?: ReadonlyMap<string, number>,
+): readonly PreparedTerm[] {
   const own = task.spec.placement.affinities ?? [];
   if (own.length === 0 && around.repellers.size === 0) return [];
   const { name, labels } = task.serviceAnnotations;
@@ -52,7 +59,13 @@ export function prepareTerms(task: Task, around: Surroundings): readonly Prepare
     for (const { id, spec } of around.services) if (isMeant(term, spec.name, spec.labels)) ids.add(id);
     const isOwn = isMeant(term, name, labels);
     if (isOwn) ids.add(task.serviceId);
-    return prepareTerm(term, ids, isOwn ? task.serviceId : null, around);
+    return prepareTerm(
+      term,
+      ids,
+      isOwn ? task.serviceId : null,
+      around,
+      term.required ? undefined : replaced,
+    );
   });
   for (const { id, spec } of around.repellers.values()) {
     if (id === task.serviceId) continue;
@@ -69,11 +82,14 @@ function prepareTerm(
   ids: ReadonlySet<ServiceId>,
   own: ServiceId | null,
   around: Surroundings,
+  replaced?: ReadonlyMap<string, number>,
 ): PreparedTerm {
   const { topology } = term;
   const placeOf = (info: NodeInfo): string =>
     topology === undefined ? info.node.id : spreadValue(topology, info.node);
-  const taken = [...ids].flatMap((id) => [...around.nodesOf(id)].filter((info) => tasksOf(info, id) > 0));
+  const hasTasks = (info: NodeInfo, id: ServiceId): boolean =>
+    tasksOf(info, id) > (id === own ? (replaced?.get(info.node.id) ?? 0) : 0);
+  const taken = [...ids].flatMap((id) => [...around.nodesOf(id)].filter((info) => hasTasks(info, id)));
   const places = new Set(taken.map(placeOf));
   return {
     term,

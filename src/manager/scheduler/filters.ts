@@ -209,9 +209,13 @@ export interface Pipeline {
   refusals(info: NodeInfo): readonly Filter[];
 }
 
-/** Prepares the filters for a task (or for a group of tasks of the same spec). */
-export function preparePipeline(task: Task, around: Surroundings): Pipeline {
-  const terms = prepareTerms(task, around);
+/** Prepares the filters for a task (or for a group of tasks of the same spec). `replaced`: see {@link prepareTerms}. */
+export function preparePipeline(
+  task: Task,
+  around: Surroundings,
+  replaced?: ReadonlyMap<string, number>,
+): Pipeline {
+  const terms = prepareTerms(task, around, replaced);
   const own = terms.filter((term) => term.isOwn);
   const active: ActiveFilter[] = [];
   for (const filter of filters) {

@@ -158,8 +158,10 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
 }
 
 function placeGroup(draft: Draft, key: string, tasks: readonly Task[]): void {
-  const pipeline = preparePipeline(tasks[0] as Task, draft.usage);
-  const ranking = rank(draft, versionKey(tasks[0] as Task), tasks, pipeline);
+  const first = tasks[0] as Task;
+  const replaced = replacedTasks(draft.view, first.serviceId);
+  const pipeline = preparePipeline(first, draft.usage, replaced);
+  const ranking = rank(draft, tasks, pipeline, replaced);
   for (const [index, task] of tasks.entries()) {
     // The filters see where such a volume is in the next turn.
     if (draft.volumes.size > 0 && slotVolumes(task).some((name) => draft.volumes.has(name))) return;
@@ -181,18 +183,24 @@ export function strategyOf(view: StateView, placement: Placement): PlacementStra
   return placement.strategy ?? cluster?.spec.placementStrategy ?? 'spread';
 }
 
-function rank(draft: Draft, version: string, tasks: readonly Task[], pipeline: Pipeline): Ranking {
+function rank(
+  draft: Draft,
+  tasks: readonly Task[],
+  pipeline: Pipeline,
+  replaced: ReadonlyMap<string, number>,
+): Ranking {
   const { view, usage, nowMs } = draft;
-  const { serviceId, spec } = tasks[0] as Task;
+  const first = tasks[0] as Task;
+  const { serviceId, spec } = first;
   const group = {
     serviceId,
-    version,
+    version: versionKey(first),
     keys: spec.placement.preferences.map((preference) => preference.spread),
     strategy: strategyOf(view, spec.placement),
     nowMs,
     accepts: (info: NodeInfo) => pipeline.accepts(info),
     unmet: pipeline.unmet,
-    replaced: replacedTasks(view, serviceId),
+    replaced,
   };
   return rankFor(usage, tasks, pipeline, group);
 }

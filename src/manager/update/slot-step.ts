@@ -5,13 +5,12 @@
  * start-first stops the old ones only once a new one is up, unless it cannot be placed beside them.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
-import { claimFits, offeredResources, resourceClaim, takeClaim } from '../../model/resource-claims.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
-import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { isTerminalState } from '../../model/task-state.ts';
 import { createTask, raiseDesired, type Draft } from '../orchestrator/draft.ts';
-import { isLost, placementCheck } from '../orchestrator/node-fit.ts';
-import { byCreation, isStopped, isUp, type Slot } from '../orchestrator/slots.ts';
+import { byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';
+import { standsInTheWay } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Makes the new task of a slot that has none yet. */
@@ -78,42 +77,11 @@ export function clearSlot(
   if (keep === undefined || old === undefined) return;
   if (isUp(keep) || order === 'stop-first' || isTerminalState(old.status.state)) {
     raiseDesired(draft, old, 'shutdown');
-  } else if (order === 'start-first' && standsInTheWay(view, service, keep, old)) {
+  } else if (order === 'start-first' && standsInTheWay(view, old, keep)) {
     raiseDesired(draft, old, 'shutdown');
     draft.notes.push({
       message: 'start-first task cannot be placed beside the old one; stopping the old one first',
       fields: { service: service.spec.name, task: keep.id, oldTask: old.id, reason: keep.status.error },
     });
   }
-}
-
-/**
- * Whether the scheduler refused the new task and stopping the old one may make room: the old one's node would take
- * it, and what they contend for is a host port, a place under the limit of replicas per node, or reservations.
- */
-function standsInTheWay(view: StateView, service: Service, task: Task, old: Task): boolean {
-  if (task.status.state !== 'pending' || task.status.error === '') return false;
-  if (old.nodeId === '' || isStopped(old)) return false;
-  const node = view.get('node', old.nodeId);
-  if (node === undefined || isLost(node) || node.status.state !== 'ready') return false;
-  if (node.spec.availability !== 'active' || !node.description.runtimes.includes(task.spec.runtime))
-    return false;
-  const { placement } = task.spec;
-  if (!placementCheck(placement)(node)) return false;
-
-  const left = offeredResources(node);
-  const all = offeredResources(node);
-  for (const other of view.tasksOfNode(node.id)) {
-    const rank = taskStateRank[other.status.state];
-    if (rank < taskStateRank.assigned || rank > taskStateRank.running) continue;
-    takeClaim(all, resourceClaim(other));
-    if (other.id !== old.id) takeClaim(left, resourceClaim(other));
-  }
-  const claim = resourceClaim(task);
-  if (!claimFits(left, claim)) return false;
-  if (!claimFits(all, claim)) return true;
-  const hostPorts = service.spec.endpoint.ports.some(
-    (port) => port.publishMode === 'host' && port.publishedPort !== 0,
-  );
-  return hostPorts || placement.maxReplicasPerNode > 0;
 }

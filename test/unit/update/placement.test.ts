@@ -1,0 +1,105 @@
+/** What updates and scaling do to the places of a service: they must neither be blocked by its placement nor skew it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { defaultUpdateConfig } from '../../../src/model/defaults.ts';
+import type { ServiceSpec } from '../../../src/model/spec.ts';
+import { FakeCluster, withImage } from '../../support/fake-cluster.ts';
+import { makeTaskSpec } from '../../support/planner-fixtures.ts';
+
+const ZONE = 'node.labels.zone';
+const apart = { kind: 'anti-affinity', service: 'svc' } as const;
+const placed = (placement: Partial<ServiceSpec['task']['placement']>) => ({
+  task: makeTaskSpec({ placement }),
+});
+const hostPort = { protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'host' } as const;
+
+const anyCluster = fc.record({
+  /** The zone of each node. */
+  zones: fc.array(fc.constantFrom('a', 'b', 'c'), { minLength: 1, maxLength: 20, size: 'max' }),
+  replicas: fc.integer({ min: 1, max: 9 }),
+  parallelism: fc.nat(3),
+  order: fc.constantFrom('start-first', 'stop-first'),
+});
+type Shape = typeof anyCluster extends fc.Arbitrary<infer T> ? T : never;
+
+function clusterOf({ zones, replicas, parallelism, order }: Shape, spec: Partial<ServiceSpec>): FakeCluster {
+  const cluster = new FakeCluster({ nodes: 0 });
+  for (const [index, zone] of zones.entries()) cluster.addNode(`n${index}`, { spec: { labels: { zone } } });
+  const update = { ...defaultUpdateConfig, parallelism, order };
+  cluster.create({ mode: { kind: 'replicated', replicas }, update, rollback: update, ...spec });
+  cluster.settle();
+  return cluster;
+}
+
+/** Numbers of tasks by zone or node, the lowest first. */
+function counts(cluster: FakeCluster, byZone: boolean): number[] {
+  const places = Map.groupBy(cluster.up(), ({ nodeId }) =>
+    byZone ? cluster.node(nodeId).spec.labels['zone'] : nodeId,
+  );
+  return [...places.values()].map(({ length }) => length).sort((a, b) => a - b);
+}
+
+for (const [name, spec, measure] of [
+  ['over nodes', {}, (cluster) => counts(cluster, false)],
+  ['over zones', placed({ preferences: [{ spread: ZONE }] }), (cluster) => counts(cluster, true)],
+  [
+    'by the wish to keep out of its own zones',
+    placed({ affinities: [{ ...apart, topology: ZONE, required: false }] }),
+    (cluster) => counts(cluster, true).length,
+  ],
+] satisfies [string, Partial<ServiceSpec>, (cluster: FakeCluster) => unknown][]) {
+  test(`a service that is spread ${name} is so again after an update, and after its rollback`, () => {
+    fc.assert(
+      fc.property(anyCluster, (shape) => {
+        const cluster = clusterOf(shape, spec);
+        const before = measure(cluster);
+        cluster.updateImage('next');
+        cluster.advance(60_000);
+        assert.deepEqual(measure(cluster), before);
+        cluster.rollback();
+        cluster.advance(60_000);
+        assert.deepEqual(measure(cluster), before);
+      }),
+    );
+  });
+}
+
+const limits: Readonly<Record<string, Partial<ServiceSpec>>> = {
+  'a host port': { endpoint: { mode: 'vip', ports: [hostPort] } },
+  'a limit a node': placed({ maxReplicasPerNode: 2 }),
+  reservations: { task: makeTaskSpec({ resources: { reservations: { nanoCpus: 2e9 } } }) },
+  'one task a node': placed({ affinities: [{ ...apart, required: true }] }),
+  'one task a zone': placed({ affinities: [{ ...apart, topology: ZONE, required: true }] }),
+};
+
+for (const [name, spec] of Object.entries(limits)) {
+  test(`a service with ${name} is updated also where it has no room to spare, no wider than asked`, () => {
+    fc.assert(
+      fc.property(anyCluster, (shape) => {
+        const cluster = clusterOf({ ...shape, zones: shape.zones.slice(0, 4) }, spec);
+        const fitting = cluster.up().length;
+        cluster.scale(fitting);
+        cluster.settle();
+        cluster.afterApply = () => assert.ok(cluster.up().length >= fitting - (shape.parallelism || fitting));
+        cluster.updateImage('next');
+        cluster.advance(60_000);
+        assert.equal(cluster.service().updateStatus?.state, 'completed');
+        assert.equal(cluster.up().filter((task) => task.spec.container.image === 'next').length, fitting);
+      }),
+    );
+  });
+}
+
+test('start-first keeps the old task where it is another service that keeps the new one out', () => {
+  const cluster = clusterOf({ zones: ['a'], replicas: 1, parallelism: 1, order: 'start-first' }, {});
+  const endpoint = { mode: 'vip', ports: [hostPort] } as const;
+  cluster.create({ endpoint }, 'other');
+  cluster.settle();
+  cluster.update((spec) => ({ ...withImage(spec, 'next'), endpoint }));
+  cluster.advance(60_000);
+  assert.deepEqual(
+    cluster.up().map((task) => task.spec.container.image),
+    ['app'],
+  );
+});
