@@ -23,8 +23,8 @@ import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
-import { strategyOf } from '../scheduler/scheduler.ts';
 import { clusterUsage, holdsPlace, type ClusterUsage } from '../scheduler/usage.ts';
+import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Explains a service: its live tasks, or those of a job's last run, and how every node stands to one more task of it. */

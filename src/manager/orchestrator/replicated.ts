@@ -8,8 +8,10 @@ import type { Service, Task } from '../../model/objects.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './draft.ts';
+import { handingOver, handOver } from './drain.ts';
 import { superviseSlot } from './restart.ts';
-import { isOccupied, keepOrder, slotsOf } from './slots.ts';
+import { keepOrder } from './scale-down.ts';
+import { isOccupied, slotsOf } from './slots.ts';
 import { newTask, taskLike } from './task-factory.ts';
 
 /** Tasks made, or asked to go, for one service in one turn at most: the leader has heartbeats to answer meanwhile. */
@@ -38,8 +40,12 @@ export function removeAllTasks(draft: Draft, view: StateView, service: Service):
 function planService(draft: Draft, view: StateView, service: Service, replicas: number): void {
   const slots = slotsOf(view, service);
   const occupied = slots.filter(isOccupied);
-  const kept = occupied.length > replicas ? keepOrder(occupied).slice(0, replicas) : occupied;
-  for (const slot of kept) superviseSlot(draft, view, service, slot.active);
+  const kept = occupied.length > replicas ? keepOrder(view, service, occupied).slice(0, replicas) : occupied;
+  for (const { active } of kept) {
+    const leaving = handingOver(view, service, active);
+    if (leaving === undefined) superviseSlot(draft, view, service, active);
+    else handOver(draft, view, service, active, leaving);
+  }
 
   const used = new Set(kept.map((slot) => slot.number));
   const reached = Math.min(replicas, used.size + TURN_TASKS_MAX);

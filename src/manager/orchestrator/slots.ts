@@ -1,5 +1,5 @@
 /**
- * PURE: the tasks of a service by slot (replicated) or node (global), and the order of scaling down.
+ * PURE: the tasks of a service by slot (replicated) or node (global).
  *
  * Invariants: a task with desired state REMOVE belongs to no slot; tasks of a slot are oldest first; a slot is
  * occupied while a task is wanted there, or its last one ended for good.
@@ -111,33 +111,4 @@ export function slotsOf(view: StateView, service: Service): Slot[] {
 
 export function isOccupied(slot: Slot): boolean {
   return slot.active.length > 0 || slot.finished !== null;
-}
-
-/** The task that stands for the slot in the order of scaling down: one that runs, else the newest. */
-function standIn(slot: Slot): Task | undefined {
-  return slot.active.find((task) => task.status.state === 'running') ?? slot.active.at(-1);
-}
-
-/**
- * Occupied slots, the ones to keep first: so that the most crowded nodes lose first, of those the slots that do
- * not run, of those the highest. What has no node yet, and what has ended, goes before everything else.
- */
-export function keepOrder(slots: readonly Slot[]): Slot[] {
-  const ranked = slots.map((slot) => {
-    const task = standIn(slot);
-    return { slot, nodeId: task?.nodeId ?? '', running: task?.status.state === 'running', copy: 0 };
-  });
-  ranked.sort((a, b) => Number(b.running) - Number(a.running) || a.slot.number - b.slot.number);
-  const copies = new Map<string, number>();
-  for (const entry of ranked) {
-    if (entry.nodeId === '') {
-      entry.copy = Number.POSITIVE_INFINITY;
-      continue;
-    }
-    entry.copy = (copies.get(entry.nodeId) ?? 0) + 1;
-    copies.set(entry.nodeId, entry.copy);
-  }
-  // A stable sort: within one copy number the order above holds. Infinities are equal, so no subtraction.
-  ranked.sort((a, b) => (a.copy === b.copy ? 0 : a.copy < b.copy ? -1 : 1));
-  return ranked.map((entry) => entry.slot);
 }

@@ -1,8 +1,8 @@
 /**
- * PURE: tasks that a start-first update will stop once their successors are up.
+ * PURE: tasks that a start-first update, or a drain, will stop once their successors are up.
  *
  * They hold what they have on their nodes, so filters count them. The order of nodes does not: it is about where the service is
- * after the update, and would otherwise keep each new task away from the very node that is about to have none.
+ * afterwards, and would otherwise keep each new task away from the very node that is about to have none.
  */
 import { tally } from '../../base/tally.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
@@ -20,16 +20,17 @@ export function replacedTasks(
 ): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   const service = view.get('service', serviceId);
-  const status = service?.updateStatus;
-  if (service?.spec.mode.kind !== 'replicated' || status === undefined || status.completedAt !== undefined)
-    return counts;
+  if (service?.spec.mode.kind !== 'replicated') return counts;
+  const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
+  if (!isUpdating && service.spec.update.order !== 'start-first') return counts;
   const wanted = [...view.tasksOfService(serviceId)].filter(isWanted);
   const renewed = new Set(
     wanted.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
   );
   for (const task of wanted) {
     const isOld = task.specVersion !== service.specVersion && renewed.has(task.slot);
-    if (isOld && holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);
+    const isDrained = view.get('node', task.nodeId)?.spec.availability === 'drain';
+    if ((isOld || isDrained) && holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);
   }
   return counts;
 }

@@ -8,7 +8,6 @@
 import type { NodeId, VolumeId } from '../../model/ids.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
 import { slotVolumes } from '../../model/slot-volumes.ts';
-import type { Placement, PlacementStrategy } from '../../model/spec.ts';
 import type { Action } from '../state/actions.ts';
 import {
   type Arrivals,
@@ -17,6 +16,7 @@ import {
   type Plan,
   type PlanContext,
   type PlanNote,
+  strategyOf,
 } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
@@ -175,12 +175,6 @@ function placeGroup(draft: Draft, key: string, tasks: readonly Task[]): void {
     if (changesOthers) ranking.othersChanged();
     else ranking.placed(pipeline.accepts(info));
   }
-}
-
-/** The strategy of the service, else the cluster's. */
-export function strategyOf(view: StateView, placement: Placement): PlacementStrategy {
-  const [cluster] = view.all('cluster');
-  return placement.strategy ?? cluster?.spec.placementStrategy ?? 'spread';
 }
 
 function rank(

@@ -2,6 +2,7 @@
 import type { Random } from '../../base/random.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
+import type { Placement, PlacementStrategy } from '../../model/spec.ts';
 import type { Action } from './actions.ts';
 import type { StateView } from './view.ts';
 
@@ -74,3 +75,9 @@ export function earlier(a: number | null, b: number | null): number | null {
 
 /** By node id, the networks of the tasks that a plan places there. */
 export type Arrivals = ReadonlyMap<string, ReadonlySet<string>>;
+
+/** The strategy of the service, else the cluster's. */
+export function strategyOf(view: StateView, placement: Placement): PlacementStrategy {
+  const [cluster] = view.all('cluster');
+  return placement.strategy ?? cluster?.spec.placementStrategy ?? 'spread';
+}

@@ -8,6 +8,7 @@ import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { createTask, raiseDesired, type Draft } from '../orchestrator/draft.ts';
+import { handingOver } from '../orchestrator/drain.ts';
 import { byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';
 import { standsInTheWay } from '../scheduler/replaced.ts';
@@ -63,6 +64,8 @@ export function clearSlot(
   isDirty: (task: Task) => boolean,
   order: UpdateConfig['order'] | null,
 ): void {
+  // The orchestrator ends what a drain began.
+  if (handingOver(view, service, slot.active) !== undefined) return;
   // The rebalancer ends the moves it began: the old task goes once the new one is up.
   if (
     order === null &&

@@ -103,3 +103,30 @@ test('start-first keeps the old task where it is another service that keeps the 
     ['app'],
   );
 });
+
+test('scaled down, a service that is spread over zones is as even there as if it had been made that small', () => {
+  fc.assert(
+    fc.property(anyCluster, fc.integer({ min: 1, max: 20 }), (shape, more) => {
+      const spec = placed({ preferences: [{ spread: ZONE }] });
+      const cluster = clusterOf({ ...shape, replicas: shape.replicas + more }, spec);
+      cluster.scale(shape.replicas);
+      cluster.settle();
+      assert.deepEqual(counts(cluster, true), counts(clusterOf(shape, spec), true));
+    }),
+  );
+});
+
+test('scaled down, a service that is packed leaves its emptiest nodes', () => {
+  const task = makeTaskSpec({
+    placement: { strategy: 'binpack' },
+    resources: { reservations: { nanoCpus: 1e9 } },
+  });
+  const cluster = clusterOf(
+    { zones: ['a', 'a', 'a'], replicas: 10, parallelism: 1, order: 'stop-first' },
+    { task },
+  );
+  assert.deepEqual(counts(cluster, false), [2, 4, 4]);
+  cluster.scale(5);
+  cluster.settle();
+  assert.deepEqual(counts(cluster, false), [1, 4]);
+});

@@ -1,0 +1,63 @@
+/**
+ * PURE: which slots a replicated service gives up.
+ *
+ * Invariants: what has no node yet, and what has ended, goes first; what stays is as the scheduler would have spread it: over the
+ * branches of each preference, then over nodes, or on the fullest nodes where the service is packed.
+ */
+import { spreadValue } from '../../model/constraint.ts';
+import type { ClusterNode, Service } from '../../model/objects.ts';
+import { strategyOf } from '../state/planner.ts';
+import type { StateView } from '../state/view.ts';
+import { isActive, type Slot } from './slots.ts';
+
+/** A slot, by the task that stands for it: one that runs, else the newest. */
+interface Entry {
+  readonly slot: Slot;
+  readonly node: ClusterNode | undefined;
+  readonly isRunning: boolean;
+}
+type Placed = Entry & { readonly node: ClusterNode };
+
+/** Among equals slots that run are kept, and of those the lowest. */
+function byWorth(a: Entry, b: Entry): number {
+  return Number(b.isRunning) - Number(a.isRunning) || a.slot.number - b.slot.number;
+}
+
+/** Occupied slots, the ones to keep first. */
+export function keepOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
+  const entries = slots.map((slot): Entry => {
+    const task = slot.active.find(({ status }) => status.state === 'running') ?? slot.active.at(-1);
+    return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };
+  });
+  entries.sort(byWorth);
+  const { placement } = service.spec.task;
+  const isPacked = strategyOf(view, placement) === 'binpack';
+  const order = (placed: readonly Placed[], [key, ...inner]: readonly string[]): readonly Placed[] => {
+    const groups = Map.groupBy(placed, ({ node }) => (key === undefined ? node.id : spreadValue(key, node)));
+    if (key !== undefined) return inTurns([...groups.values()].map((group) => order(group, inner)));
+    return isPacked ? fullestFirst(view, groups) : inTurns([...groups.values()]);
+  };
+  const placed = entries.filter((entry): entry is Placed => entry.node !== undefined);
+  const keys = placement.preferences.map(({ spread }) => spread);
+  return [...order(placed, keys), ...entries.filter(({ node }) => node === undefined)].map(
+    ({ slot }) => slot,
+  );
+}
+
+/** The first of every group, then the second of every group, and so on: the most crowded lose first. */
+function inTurns(groups: readonly (readonly Placed[])[]): Placed[] {
+  const turns = groups.flatMap((group) => group.map((entry, turn) => ({ entry, turn })));
+  return turns.sort((a, b) => a.turn - b.turn || byWorth(a.entry, b.entry)).map(({ entry }) => entry);
+}
+
+/** Node by node, by their tasks of all services; what does not run comes last. */
+function fullestFirst(view: StateView, byNode: ReadonlyMap<string, readonly Placed[]>): Placed[] {
+  const nodes = [...byNode].map(([id, entries]) => ({
+    entries,
+    load: [...view.tasksOfNode(id as ClusterNode['id'])].filter(isActive).length,
+  }));
+  return nodes
+    .sort((a, b) => b.load - a.load)
+    .flatMap(({ entries }) => entries)
+    .sort((a, b) => Number(b.isRunning) - Number(a.isRunning));
+}
