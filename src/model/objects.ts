@@ -382,6 +382,6 @@ export const tableNames = [
 export const STACK_LABEL = 'com.docker.stack.namespace';
 
 /** Whether tasks may be running on the node, with a daemon that is there or about to be. */
-export function isUp({ status }: Pick<ClusterNode, 'status'>): boolean {
+export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {
   return status.state === 'ready' || status.state === 'disconnected';
 }

@@ -1,6 +1,6 @@
 /** `/nodes`. */
 import type { NodeView } from '../../model/api.ts';
-import { isUp } from '../../model/objects.ts';
+import { isNodeUp } from '../../model/objects.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import { DockerError, managerError } from './errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from './filters.ts';
@@ -85,7 +85,7 @@ export async function removeNode(
       `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
     );
   }
-  if (!force && isUp(node)) {
+  if (!force && isNodeUp(node)) {
     throw managerError('FailedPrecondition', `node ${node.id} is not down and can't be removed`);
   }
   await swarm.call('node.remove', { ref: node.id, force }, signal);

@@ -4,7 +4,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Claims } from '../turns.ts';
 import type { ApiParams, ApiResult, AutoscaleView, ClusterView, NodeView } from '../../model/api.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
-import { type Cluster, type ClusterNode, isUp } from '../../model/objects.ts';
+import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import { parseClusterSpec, parseNodeSpec } from '../../model/validate-objects.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
@@ -76,7 +76,7 @@ export async function removeNode(
   const { view } = context;
   const node = findNode(view, params.ref);
   const name = node.description.hostname;
-  if (isUp(node) && !params.force) {
+  if (isNodeUp(node) && !params.force) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
       `node ${name} is not down and can't be removed; run "swarmd leave" on it first, or remove it with --force`,

@@ -46,7 +46,7 @@ export function netActions(changes: readonly Change[], patches: readonly PatchAc
   const left = new Map<string, PatchAction | null>();
   for (const action of patches) left.set(action.id, action);
   const actions: Action[] = [];
-  for (const { table, id, before, after } of handOversFirst(changes)) {
+  for (const { table, id, before, after } of namesReleasedFirst(changes)) {
     if (after === null) actions.push({ kind: 'delete', table, id, expect: null });
     else if (table === 'task') {
       const patch = left.get(id)?.patch;
@@ -66,7 +66,7 @@ export function netActions(changes: readonly Change[], patches: readonly PatchAc
  * The changes, led by those that give up a name which another takes. An object that has a new name then is deleted and made
  * again: no order of updates lets two swap their names.
  */
-function handOversFirst(changes: readonly Change[]): readonly Change[] {
+function namesReleasedFirst(changes: readonly Change[]): readonly Change[] {
   const taken = new Set<string>();
   for (const { table, before, after } of changes) {
     const name = nameOf(table, after);
