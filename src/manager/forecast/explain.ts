@@ -23,6 +23,7 @@ import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
+import { AWAITS_PLACE_MESSAGE } from '../scheduler/scheduler.ts';
 import { clusterUsage, holdsPlace, type ClusterUsage } from '../scheduler/usage.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
@@ -337,6 +338,7 @@ function delayOf(view: StateView, task: Task): string | null {
 }
 
 function waiting(task: Task, said: string, nodes: readonly NodeExplanation[]): Reason {
+  if (said === AWAITS_PLACE_MESSAGE) return { reason: said, help: [] };
   const looked = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
   if (looked.some((node) => node.refusals.length === 0))
     return { reason: 'a node can take it; it will be placed in the next turn', help: [] };

@@ -25,10 +25,13 @@ import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
 import type { Ranking } from './ranking.ts';
 import { replacedTasks } from './replaced.ts';
 import { rankFor } from './shortlist.ts';
-import { clusterUsage, type ClusterUsage } from './usage.ts';
+import { clusterUsage, type ClusterUsage, holdsPlace } from './usage.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
+
+/** Status text of a task whose best place is still its predecessor's. */
+export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
 
 /** Node counts in a reason are brought up to date at most this often, however often nodes come and go. */
 export const REASON_REFRESH_MS = 30_000;
@@ -157,9 +160,13 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
   }
 }
 
-function placeGroup(draft: Draft, key: string, tasks: readonly Task[]): void {
-  const first = tasks[0] as Task;
+function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
+  const first = group[0] as Task;
   const replaced = replacedTasks(draft.view, first.serviceId);
+  const waiting = new Set(awaitingPlaces(draft, group, replaced));
+  for (const task of waiting) tellAwaited(draft, task);
+  const tasks = waiting.size === 0 ? group : group.filter((task) => !waiting.has(task));
+  if (tasks.length === 0) return;
   const pipeline = preparePipeline(first, draft.usage, replaced);
   const ranking = rank(draft, tasks, pipeline, replaced);
   for (const [index, task] of tasks.entries()) {
@@ -175,6 +182,50 @@ function placeGroup(draft: Draft, key: string, tasks: readonly Task[]): void {
     if (changesOthers) ranking.othersChanged();
     else ranking.placed(pipeline.accepts(info));
   }
+}
+
+/**
+ * Tasks of a stop-first update whose best place is one that their predecessor holds until it has stopped. They cannot start before
+ * that anyway, and anywhere else they would leave the service worse spread than it was.
+ */
+function awaitingPlaces(
+  draft: Draft,
+  tasks: readonly Task[],
+  replaced: ReadonlyMap<string, number>,
+): readonly Task[] {
+  const { view, usage } = draft;
+  if (tasks.every(({ update }) => update === undefined)) return [];
+  const first = tasks[0] as Task;
+  const now = preparePipeline(first, usage, replaced);
+  const blocked = tasks.flatMap((task) => {
+    const old =
+      task.desiredState === 'ready' ? (view.get('task', task.delayedStart?.afterTask ?? '') ?? null) : null;
+    if (!holdsPlace(old)) return [];
+    const home = usage.get(old.nodeId);
+    return home === undefined || now.accepts(home) ? [] : [{ task, old, home }];
+  });
+  if (blocked.length === 0) return [];
+  const chosen = new Set<NodeInfo>();
+  usage.attempt(() => {
+    for (const { old, home } of blocked) usage.displace(home, old);
+    const pipeline = preparePipeline(first, usage, replaced);
+    const ranking = rank(draft, tasks, pipeline, replaced);
+    for (const task of tasks) {
+      const info = ranking.best();
+      if (info === null) return;
+      chosen.add(info);
+      usage.place(info, task);
+      if (pipeline.placed(info)) ranking.othersChanged();
+      else ranking.placed(pipeline.accepts(info));
+    }
+  });
+  return blocked.filter(({ home }) => chosen.has(home)).map(({ task }) => task);
+}
+
+function tellAwaited(draft: Draft, { id, meta, status }: Task): void {
+  if (status.message === AWAITS_PLACE_MESSAGE) return;
+  const patch = { status: { ...status, at: draft.nowMs, message: AWAITS_PLACE_MESSAGE, error: '' } };
+  draft.actions.push({ kind: 'patch-task', id, expect: meta.version, patch });
 }
 
 function rank(

@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { defaultUpdateConfig } from '../../../src/model/defaults.ts';
+import { explainService } from '../../../src/manager/forecast/explain.ts';
+import { AWAITS_PLACE_MESSAGE } from '../../../src/manager/scheduler/scheduler.ts';
+import { defaultUpdateConfig, STOP_WAIT_MS } from '../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { FakeCluster, withImage } from '../../support/fake-cluster.ts';
 import { makeTaskSpec } from '../../support/planner-fixtures.ts';
@@ -90,6 +92,48 @@ for (const [name, spec] of Object.entries(limits)) {
     );
   });
 }
+
+for (const name of ['a host port', 'reservations'] as const) {
+  test(`stop-first keeps a service with ${name} spread over zones, though old tasks hold their places until they stop`, () => {
+    const { task = makeTaskSpec(), ...rest } = limits[name] ?? {};
+    const spec = {
+      ...rest,
+      task: { ...task, placement: placed({ preferences: [{ spread: ZONE }] }).task.placement },
+    };
+    fc.assert(
+      fc.property(anyCluster, (shape) => {
+        const cluster = clusterOf({ ...shape, zones: shape.zones.slice(0, 6), order: 'stop-first' }, spec);
+        cluster.scale(cluster.up().length);
+        const before = counts(cluster, true);
+        for (const image of ['second', 'third']) {
+          cluster.updateImage(image);
+          cluster.advance(60_000);
+          assert.deepEqual(counts(cluster, true), before);
+        }
+      }),
+    );
+  });
+}
+
+test('a new task says that it waits for the place of the old one, and takes another where that does not stop', () => {
+  const cluster = clusterOf(
+    { zones: ['a', 'a'], replicas: 1, parallelism: 1, order: 'stop-first' },
+    limits['a host port'] ?? {},
+  );
+  cluster.stopsAtOnce = false;
+  cluster.updateImage('next');
+  cluster.advance(STOP_WAIT_MS - 1);
+  assert.partialDeepStrictEqual(cluster.active(), [
+    { nodeId: '', status: { message: AWAITS_PLACE_MESSAGE, error: '' } },
+  ]);
+  const { tasks } = explainService(cluster.store, cluster.service(), cluster.nowMs);
+  assert.ok(tasks.some(({ reason }) => reason === AWAITS_PLACE_MESSAGE));
+  cluster.advance(1);
+  assert.deepEqual(
+    cluster.up().map(({ nodeId }) => nodeId),
+    ['n1'],
+  );
+});
 
 test('start-first keeps the old task where it is another service that keeps the new one out', () => {
   const cluster = clusterOf({ zones: ['a'], replicas: 1, parallelism: 1, order: 'start-first' }, {});
