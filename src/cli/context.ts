@@ -48,8 +48,8 @@ export interface Outside {
   readonly isRoot: boolean;
   readonly clock: Clock;
   readonly version: string;
-  /** Folder of the package: package.json, examples. */
-  readonly packageRoot: string;
+  /** Absolute path of the single executable; null in a checkout and in the npm package. */
+  readonly executable: string | null;
   /** Aborts at SIGINT, SIGTERM or SIGUSR2; the details of its reason name the `signal`. */
   readonly interrupt: AbortSignal;
   connect(host: string): ApiConnection;

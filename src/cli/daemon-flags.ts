@@ -10,7 +10,7 @@ import { compact } from '../stack/reader.ts';
 import { UsageError, fullName, type SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
 import { FlagReader, keyValues, unwrap } from './flag-values.ts';
-import { dataDirOf } from './host.ts';
+import { dataDirOf } from './data-dir.ts';
 import { readSavedOptions, type SavedOptions } from './saved-options.ts';
 
 /** Port of node-to-node traffic when none is given. */

@@ -6,17 +6,15 @@ import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { askEngine, type ClientCertificates, connectApi } from '../http/client.ts';
 import { folderError } from '../node/folder-error.ts';
 import { makeFolder } from '../node/make-folder.ts';
+import { executable, selfCommand, version } from '../system/program.ts';
 import type { BackgroundDaemon, Outside, Terminal, Typing } from './context.ts';
 import { retryChanges } from './retry.ts';
 import { BACKGROUND, RESTART_SIGNAL } from './daemon-run.ts';
-
-const packageRoot = fileURLToPath(new URL('../..', import.meta.url));
 
 /** The process's own surroundings. `close` takes the signal handlers away. */
 export function realOutside(): { readonly outside: Outside; close(): void } {
@@ -32,7 +30,6 @@ export function realOutside(): { readonly outside: Outside; close(): void } {
   };
   for (const signal of signals) process.on(signal, onSignal);
   ignoreClosedPipe();
-  const { version } = JSON.parse(readFileSync(`${packageRoot}/package.json`, 'utf8')) as { version: string };
   const outside: Outside = {
     terminal: realTerminal(),
     env: process.env,
@@ -41,7 +38,7 @@ export function realOutside(): { readonly outside: Outside; close(): void } {
     isRoot: process.getuid?.() === 0,
     clock: systemClock(),
     version,
-    packageRoot,
+    executable,
     interrupt: interrupt.signal,
     askEngine: (host, path, headers, signal) =>
       askEngine(host, path, headers, signal, clientCertificates(host)),
@@ -96,7 +93,8 @@ function openLog(path: string): number {
 
 function startBackground(args: readonly string[], logFile: string): BackgroundDaemon {
   const log = openLog(logFile);
-  const child = spawn(process.execPath, [...process.execArgv, process.argv[1] as string, ...args], {
+  const [program, ...leading] = selfCommand();
+  const child = spawn(program, [...leading, ...args], {
     detached: true,
     stdio: ['ignore', log, log],
     env: { ...process.env, [BACKGROUND]: '1' },

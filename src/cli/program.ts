@@ -10,9 +10,12 @@ import {
 } from './commands/cluster.ts';
 import { registerApiCertificate } from './commands/api-certificate.ts';
 import { registerCompletion } from './commands/completion.ts';
+import { registerContext } from './commands/context.ts';
 import { registerCopy } from './commands/copy.ts';
 import { registerDashboard } from './commands/dashboard.ts';
+import { registerDoctor } from './commands/doctor.ts';
 import { registerServiceExplain, registerTask, registerWhatIf } from './commands/explain.ts';
+import { registerInstall } from './commands/install.ts';
 import { registerAttach, registerExec, registerPortForward } from './commands/into-task.ts';
 import { registerNetwork } from './commands/network.ts';
 import { registerNode } from './commands/node.ts';
@@ -78,11 +81,14 @@ export function makeProgram(run: Run): SwarmdCommand {
     .showFailures();
   withConnectionFlags(program);
   registerQuickstart(program, run);
+  registerInstall(program, run);
   registerInit(program, run);
   registerJoin(program, run);
   registerDaemon(program, run);
   registerLeave(program, run);
   registerInfo(program, run);
+  registerDoctor(program, run);
+  registerContext(program, run);
   registerJoinToken(program, run);
   registerApiCertificate(program, run);
   registerSwarm(program, run);

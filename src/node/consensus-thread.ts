@@ -3,7 +3,7 @@
  *
  * Invariant: a thread that ends without being asked to is fatal to the daemon.
  */
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { MessageBatch, unpackError, unpackMessages } from '../raft/message-port.ts';
@@ -12,6 +12,7 @@ import { RaftNode } from '../raft/node.ts';
 import type { LogKeys } from '../raft/sealing.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
 import type { ServerCredentials } from '../rpc/types.ts';
+import { startThread } from '../system/program.ts';
 import type { ConsensusSettings, FromConsensus, ToConsensus } from './consensus-messages.ts';
 
 /** Megabytes of JavaScript objects the thread may hold; its entries are outside of that. */
@@ -47,7 +48,7 @@ export class ConsensusThread {
 
   private constructor(settings: ConsensusSettings, events: RaftNodeEvents, log: Logger) {
     this.#log = log;
-    this.#worker = new Worker(new URL('consensus-worker.ts', import.meta.url), {
+    this.#worker = startThread('node/consensus-worker', {
       workerData: settings,
       name: 'consensus',
       resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX },

@@ -28,7 +28,7 @@ import { MetricsListener } from './metrics-listener.ts';
 import { becomeMember } from './membership.ts';
 import { Scrapes } from './scrapes.ts';
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
-import { version } from './version.ts';
+import { version } from '../system/program.ts';
 
 const clock = systemClock();
 const random = systemRandom();

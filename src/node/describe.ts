@@ -5,7 +5,7 @@ import type { GenericResources } from '../model/generic-resources.ts';
 import type { NodeDescription } from '../model/objects.ts';
 import type { NetworkRung } from '../network/rung.ts';
 import type { Runtime } from '../worker/types.ts';
-import { version } from './version.ts';
+import { version } from '../system/program.ts';
 
 /** Docker's names of the architectures that Node names otherwise. */
 const architectures: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', ia32: 'i386' };

@@ -1,7 +1,7 @@
 /** What this process uses, in figures that cost something only when they are asked for. */
 import { readdir, readFile } from 'node:fs/promises';
 import type { Figures } from '../model/metrics.ts';
-import { version } from './version.ts';
+import { version } from '../system/program.ts';
 
 const STARTED_S = Math.round((Date.now() / 1_000 - process.uptime()) * 1_000) / 1_000;
 

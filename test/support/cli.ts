@@ -19,7 +19,7 @@ export class TestCli {
   cwd = '/nowhere';
   isTty = false;
   color = false;
-  packageRoot = '/nowhere';
+  executable: string | null = null;
   startNode: Outside['startNode'] = () => Promise.reject(new Error('no daemon in this test'));
   startBackground: Outside['startBackground'] = () => {
     throw new Error('no daemon in this test');
@@ -59,7 +59,7 @@ export class TestCli {
       isRoot: false,
       clock: new HastyClock(this.api.nowMs + 60_000),
       version: '0.0.0-test',
-      packageRoot: this.packageRoot,
+      executable: this.executable,
       interrupt: this.interrupt.signal,
       connect: (host) => {
         this.hosts.push(host);

@@ -98,12 +98,26 @@ export const importRules: readonly ImportRule[] = [
   },
   { files: ['stack/**'], mayImport: LEAVES, pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
+  { files: ['install/**'], mayImport: [...LEAVES, 'system/**'] },
+  { files: ['remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'install/**'] },
+  { files: ['doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },
   { files: ['node/**'], mayImport: ['!(cli)/**'] },
   {
     files: ['cli/**'],
-    mayImport: [...LEAVES, 'rpc/**', 'stack/**', 'node/**', 'http/client*.ts', 'cli/dashboard/server.ts'],
+    mayImport: [
+      ...LEAVES,
+      'rpc/**',
+      'stack/**',
+      'node/**',
+      'install/**',
+      'remote/**',
+      'doctor/**',
+      'system/program.ts',
+      'http/client*.ts',
+      'cli/dashboard/server.ts',
+    ],
   },
-  { files: ['cli/dashboard/**'], mayImport: [...LEAVES, 'cli/*.ts', 'http/wire.ts'] },
+  { files: ['cli/dashboard/**'], mayImport: [...LEAVES, 'cli/*.ts', 'http/wire.ts', 'system/program.ts'] },
   // It runs in a browser, which gets these files alone.
   { files: ['cli/dashboard/browser/**'], mayImport: [], mayImportTypes: ['cli/dashboard/views.ts'] },
 ];

@@ -1,6 +1,5 @@
 /** `completion`, and the hidden command that the shells ask. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readProgramFile } from '../../system/program.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { fullName, helpGroups, UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { type Candidate, type NameKind, wantedAt } from '../complete.ts';
@@ -33,9 +32,7 @@ export function registerCompletion(program: SwarmdCommand, run: Run): void {
     const shell = shells.find((one) => one === name);
     if (shell === undefined)
       throw new UsageError(`"${name ?? ''}" is none of ${shells.join(', ')}`, fullName(self), 1);
-    outside.terminal.stdout.write(
-      readFileSync(join(outside.packageRoot, 'completions', `swarmd.${shell}`), 'utf8'),
-    );
+    outside.terminal.stdout.write(readProgramFile(`completions/swarmd.${shell}`));
     return 0;
   });
   const asked = program.command('__complete', { hidden: true }) as SwarmdCommand;

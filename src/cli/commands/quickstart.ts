@@ -5,13 +5,14 @@
  * stack's tasks stop with it, while the services stay in the state and come back at the next start.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { sleep } from '../../base/clock.ts';
 import type { ServiceView } from '../../model/api.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import type { NodeOptions, RunningNode } from '../../node/types.ts';
 import type { StackPlan } from '../../stack/load-stack.ts';
+import { readProgramFile } from '../../system/program.ts';
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { engineHostFrom } from '../daemon-flags.ts';
@@ -19,10 +20,11 @@ import { untilEnded } from '../daemon-run.ts';
 import { deployStack } from '../deploy.ts';
 import { onLatest } from '../latest.ts';
 import { printError, printLine } from '../output.ts';
-import { readStack } from '../stack-files.ts';
+import { loadSources, readSources } from '../stack-files.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 
 const STACK = 'hello';
+const SAMPLE_FILE = 'examples/hello/compose.yml';
 /** Digest of the file a service was made from. */
 const FILE_LABEL = 'swarmd.quickstart.file';
 const PORTS_TRIED = 100;
@@ -51,8 +53,7 @@ async function quickstart(outside: Outside, command: SwarmdCommand): Promise<num
   const flags = command.opts<QuickstartFlags>();
   const dataDir = resolve(outside.cwd, flags.dataDir);
   const isNew = !existsSync(join(dataDir, 'identity.json'));
-  const file = join(outside.packageRoot, 'examples', 'hello', 'compose.yml');
-  const plan = withLabel(await readStack(outside, STACK, { composeFile: [file] }), digestOf(file));
+  const plan = await readSample(outside);
   const foreign = await foreignPorts(outside, plan);
   printLine(
     outside,
@@ -177,8 +178,12 @@ async function waitAndShow(
   return 0;
 }
 
-function digestOf(file: string): string {
-  return createHash('sha256').update(readFileSync(file)).digest('hex');
+async function readSample(outside: Outside): Promise<StackPlan> {
+  const text = readProgramFile(SAMPLE_FILE);
+  const files = { composeFile: [] };
+  const input = { ...(await readSources(outside, STACK, files)), sources: [{ file: SAMPLE_FILE, text }] };
+  const plan = await loadSources(outside, input, files);
+  return withLabel(plan, createHash('sha256').update(text).digest('hex'));
 }
 
 function withLabel(plan: StackPlan, digest: string): StackPlan {

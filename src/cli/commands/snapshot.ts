@@ -6,7 +6,8 @@ import { encodeSnapshotFile, readSnapshotFile, writeSnapshotFile } from '../../n
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { Outside } from '../context.ts';
 import { nodeOptionsOf, withPlaceFlags } from '../daemon-flags.ts';
-import { dataDirOf, withApi, withConnectionFlags } from '../host.ts';
+import { dataDirOf } from '../data-dir.ts';
+import { withApi, withConnectionFlags } from '../host.ts';
 import { formatTable, printInspect, printLine } from '../output.ts';
 
 const FORMAT = 'json or a template such as "{{.index}}"';

@@ -3,9 +3,8 @@
  *
  * Invariant: they are the same for everybody and hold nothing of the cluster, so they need no token.
  */
-import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
-import { fileURLToPath } from 'node:url';
+import { readBrowserModule, readProgramFile } from '../../system/program.ts';
 
 export interface Asset {
   readonly type: string;
@@ -24,8 +23,7 @@ const files: Readonly<Record<string, readonly [file: string, type: string]>> = {
 
 /** The file at `path`, or null. */
 export function readAsset(path: string): Asset | null {
-  if (path === LIBRARY)
-    return { type: SCRIPT, body: readFileSync(fileURLToPath(import.meta.resolve('preact')), 'utf8') };
+  if (path === LIBRARY) return { type: SCRIPT, body: readBrowserModule('preact') };
   const known = Object.hasOwn(files, path) ? files[path] : undefined;
   if (known !== undefined) return { type: known[1], body: readFile(known[0]) };
   const [, module] = /^\/([a-z-]+\.ts)$/.exec(path) ?? [];
@@ -41,7 +39,7 @@ export function readAsset(path: string): Asset | null {
 }
 
 function readFile(name: string): string {
-  return readFileSync(new URL(`./browser/${name}`, import.meta.url), 'utf8');
+  return readProgramFile(`src/cli/dashboard/browser/${name}`);
 }
 
 /** Node warns that the function may change: that is for us to know, not for users. */

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { connectApi } from '../../../src/http/client.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
-import { projectFolder } from '../../support/imports.ts';
+import { swarmdCommand } from '../../support/swarmd-command.ts';
 import { waitFor } from '../../support/wait.ts';
 import { type ExecOptions, type ExecResult, execCommand, TestProcess } from './processes.ts';
 
@@ -31,7 +31,6 @@ export function plainPlace(folder: string): Place {
   };
 }
 
-const SWARMD: readonly string[] = [process.execPath, join(projectFolder, 'bin/swarmd.ts')];
 const READY_TIMEOUT_MS = 30_000;
 const CALL_TIMEOUT_MS = 20_000;
 
@@ -41,7 +40,7 @@ export async function runSwarmd(
   args: readonly string[],
   options?: ExecOptions,
 ): Promise<ExecResult> {
-  return await place.exec([...SWARMD, ...args], { ...options, env: cleanEnvironment(options?.env) });
+  return await place.exec([...swarmdCommand, ...args], { ...options, env: cleanEnvironment(options?.env) });
 }
 
 /** Nothing of the caller's own swarmd or engine leads a command elsewhere. */
@@ -61,6 +60,8 @@ export class Daemon {
   readonly place: Place;
   readonly name: string;
   readonly dataDir: string;
+  /** The program that starts and commands run; a test of upgrades changes it between starts. */
+  command: readonly string[] = swarmdCommand;
   readonly #env: Readonly<Record<string, string>>;
   #process: TestProcess | null = null;
 
@@ -94,7 +95,7 @@ export class Daemon {
   /** Starts `swarmd ARGS...` on the data folder and waits until the daemon answers. */
   async start(...args: readonly string[]): Promise<void> {
     if (this.running) throw new Error(`daemon ${this.name} runs already`);
-    const daemon = this.place.spawn([...SWARMD, ...args, '--data-dir', this.dataDir], this.name, {
+    const daemon = this.place.spawn([...this.command, ...args, '--data-dir', this.dataDir], this.name, {
       env: this.#env,
     });
     this.#process = daemon;
@@ -115,13 +116,16 @@ export class Daemon {
 
   /** Runs `swarmd ARGS...` on the data folder to its end: for daemons that are expected not to start. */
   async attempt(...args: readonly string[]): Promise<ExecResult> {
-    return await runSwarmd(this.place, [...args, '--data-dir', this.dataDir], { env: this.#env });
+    return await this.place.exec([...this.command, ...args, '--data-dir', this.dataDir], { env: this.#env });
   }
 
   /** Runs a command against the daemon. */
   async cli(args: readonly string[], options?: ExecOptions): Promise<ExecResult> {
     const env = { ...this.#env, SWARMD_HOST: `unix://${this.socketPath}` };
-    return await this.place.exec([...SWARMD, ...args], { ...options, env: { ...env, ...options?.env } });
+    return await this.place.exec([...this.command, ...args], {
+      ...options,
+      env: { ...env, ...options?.env },
+    });
   }
 
   /** Runs a command that must succeed; returns its standard output. */
@@ -134,7 +138,7 @@ export class Daemon {
   /** Starts a command that goes on until it is stopped. */
   follow(args: readonly string[], name: string): TestProcess {
     const env = { ...this.#env, SWARMD_HOST: `unix://${this.socketPath}` };
-    return this.place.spawn([...SWARMD, ...args], name, { env });
+    return this.place.spawn([...this.command, ...args], name, { env });
   }
 
   /** Calls the daemon's API, as its commands do. */

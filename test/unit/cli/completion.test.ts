@@ -73,10 +73,10 @@ describe('completion', () => {
 
   it('prints a script for each shell', async () => {
     const cli = new TestCli();
-    cli.packageRoot = fileURLToPath(new URL('../../..', import.meta.url));
+    const root = fileURLToPath(new URL('../../..', import.meta.url));
     for (const shell of ['bash', 'zsh', 'fish']) {
       const { stdout } = await cli.run('completion', shell);
-      assert.equal(stdout, readFileSync(`${cli.packageRoot}/completions/swarmd.${shell}`, 'utf8'));
+      assert.equal(stdout, readFileSync(`${root}/completions/swarmd.${shell}`, 'utf8'));
     }
     assert.equal((await cli.run('completion', 'sh')).exitCode, 1);
   });

@@ -6,7 +6,6 @@ import { describe, it, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { NodeOptions, RunningNode, StartMode } from '../../../src/node/types.ts';
 import { TestCli } from '../../support/cli.ts';
-import { projectFolder } from '../../support/imports.ts';
 
 interface Started {
   readonly options: NodeOptions;
@@ -291,7 +290,6 @@ describe('quickstart', () => {
   function prepared(t: TestContext): { readonly cli: TestCli; readonly started: Started[] } {
     const { cli, started } = withDaemon(false);
     cli.cwd = temporary(t);
-    cli.packageRoot = projectFolder;
     return { cli, started };
   }
 

@@ -1,0 +1,3 @@
+import type { Run, SwarmdCommand } from '../command.ts';
+
+export function registerDoctor(_program: SwarmdCommand, _run: Run): void {}

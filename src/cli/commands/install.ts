@@ -1,0 +1,3 @@
+import type { Run, SwarmdCommand } from '../command.ts';
+
+export function registerInstall(_program: SwarmdCommand, _run: Run): void {}

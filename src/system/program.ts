@@ -1,0 +1,52 @@
+/**
+ * The running program in its three forms: a checkout, the npm package and the single executable.
+ *
+ * Everything that depends on the form is here: where the program's own files are, how it starts itself again and how
+ * it starts a thread. Other code uses neither `import.meta.url` nor `process.execPath` for these.
+ */
+import { readFileSync } from 'node:fs';
+import { extname } from 'node:path';
+import { getAsset, getAssetKeys, isSea } from 'node:sea';
+import { fileURLToPath } from 'node:url';
+import type { Worker, WorkerOptions } from 'node:worker_threads';
+
+/** Absolute path of the single executable; null in a checkout and in the npm package. */
+export const executable: string | null = isSea() ? process.execPath : null;
+
+/**
+ * Reads a text file that ships with the program. `path` is relative to the project's root and must be covered by
+ * `tools/dist/program-files.ts`. Throws ENOENT for any other.
+ */
+export function readProgramFile(path: string): string {
+  if (executable === null) return readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
+  if (getAssetKeys().includes(path)) return getAsset(path, 'utf8');
+  throw Object.assign(new Error(`swarmd contains no file ${path}`), { code: 'ENOENT' });
+}
+
+/** Reads the ES module of a dependency that browsers load. */
+export function readBrowserModule(name: string): string {
+  if (executable !== null) return getAsset(`browser/${name}`, 'utf8');
+  return readFileSync(fileURLToPath(import.meta.resolve(name)), 'utf8');
+}
+
+/** Semantic version of this program, such as 0.2.0. */
+export const version: string = (JSON.parse(readProgramFile('package.json')) as { version: string }).version;
+
+/** The command line that starts this program again; the caller appends the arguments. */
+export function selfCommand(): readonly [string, ...string[]] {
+  return executable === null
+    ? [process.execPath, ...process.execArgv, process.argv[1] as string]
+    : [executable];
+}
+
+/** Modules that run as threads, relative to `src/` and without extension. Each is an entry point of the bundle. */
+export const threadModules = ['node/consensus-worker'] as const;
+
+/** Starts a thread that runs one of {@link threadModules}. */
+export function startThread(module: (typeof threadModules)[number], options: WorkerOptions): Worker {
+  // Loaded here because short commands start no thread.
+  const threads = process.getBuiltinModule('node:worker_threads');
+  if (executable !== null)
+    return new threads.Worker(getAsset('loader.js', 'utf8'), { ...options, eval: true, argv: [module] });
+  return new threads.Worker(new URL(`../${module}${extname(import.meta.url)}`, import.meta.url), options);
+}
