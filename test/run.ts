@@ -3,8 +3,12 @@
  *
  * Test files that need what this machine lacks are left out with a notice that says what to install; with
  * SWARMD_TEST_REQUIRE=all such a lack is a failure. All suites end in one summary.
+ *
+ * End-to-end tests and files with `@needs binary` run the executable, which is built once; the others run the checkout.
+ * SWARMD_TEST_BINARY names an executable for all of them instead.
  */
-import { globSync, readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Transform } from 'node:stream';
@@ -12,7 +16,7 @@ import { run } from 'node:test';
 import { spec as SpecReporter } from 'node:test/reporters';
 import { parseArgs } from 'node:util';
 import { projectFolder } from './support/imports.ts';
-import { missingFor, type Need, needOf, thisMachine } from './support/needs.ts';
+import { missingFor, type Need, needsOf, thisMachine } from './support/needs.ts';
 
 interface Suite {
   readonly name: string;
@@ -20,6 +24,8 @@ interface Suite {
   readonly concurrency: number;
   /** A file that looks at what tests leave on the machine, and so runs by itself. */
   readonly alone?: string;
+  /** What every file of the suite needs. */
+  readonly needs?: readonly Need[];
   /** The longest a test file may take. */
   readonly fileTimeoutMs: number;
 }
@@ -30,7 +36,13 @@ const suites: readonly Suite[] = [
   { name: 'sim', concurrency: 1, fileTimeoutMs: 120_000 },
   { name: 'compliance', concurrency: 1, fileTimeoutMs: 180_000 },
   { name: 'integration', concurrency: 2, fileTimeoutMs: 300_000 },
-  { name: 'e2e', concurrency: 2, alone: 'test/e2e/test-bed.test.ts', fileTimeoutMs: 600_000 },
+  {
+    name: 'e2e',
+    concurrency: 2,
+
+    alone: 'test/e2e/test-bed.test.ts',
+    fileTimeoutMs: 600_000,
+  },
 ];
 
 interface TestEvent {
@@ -68,39 +80,72 @@ class Totals {
   }
 }
 
-/** The files of a suite that the filters name, by what they need. */
-function filesByNeed(suite: Suite, filters: readonly string[]): Map<Need, string[]> {
-  const files = new Map<Need, string[]>();
-  const paths = globSync(`test/${suite.name}/**/*.test.ts`, { cwd: projectFolder }).toSorted();
-  for (const path of paths.filter(
-    (one) => filters.length === 0 || filters.some((part) => one.includes(part)),
-  )) {
-    const need = needOf(path, readFileSync(`${projectFolder}/${path}`, 'utf8'));
-    files.set(need, [...(files.get(need) ?? []), path]);
-  }
-  return files;
+interface TestFile {
+  readonly path: string;
+  readonly needs: readonly Need[];
 }
 
-/** The files that can run here, and a notice about each need that this machine does not meet. */
+/** The files of a suite that the filters name. */
+function filesOf(suite: Suite, filters: readonly string[]): TestFile[] {
+  return globSync(`test/${suite.name}/**/*.test.ts`, { cwd: projectFolder })
+    .toSorted()
+    .filter((path) => filters.length === 0 || filters.some((part) => path.includes(part)))
+    .map((path) => ({
+      path,
+      needs: [...needsOf(path, readFileSync(join(projectFolder, path), 'utf8')), ...(suite.needs ?? [])],
+    }));
+}
+
+const missingByNeed = new Map<Need, readonly string[]>();
+
+/** What this machine lacks for a file, as lines of a notice. Each need is checked once. */
+function missingLines({ needs }: TestFile): string {
+  const missing = needs.flatMap((need) =>
+    missingByNeed.getOrInsertComputed(need, () => missingFor(need, thisMachine)),
+  );
+  return [...new Set(missing)].map((line) => `  - ${line}\n`).join('');
+}
+
+/** The files that can run here, and notices about the others. */
 function runnable(
   suite: Suite,
-  files: ReadonlyMap<Need, readonly string[]>,
-): { readonly files: string[]; readonly notices: string[] } {
-  const kept: string[] = [];
-  const notices: string[] = [];
-  for (const [need, paths] of files) {
-    const missing = missingFor(need, thisMachine);
-    if (missing.length === 0) kept.push(...paths);
-    else {
-      const lines = [
-        `NOTICE: suite ${suite.name}: ${paths.length} test file(s) cannot run on this machine. They need`,
-        ...missing.map((line) => `  - ${line}`),
-        ...paths.map((path) => `    left out: ${path}`),
-      ];
-      notices.push(lines.join('\n'));
-    }
-  }
-  return { files: kept.toSorted(), notices };
+  files: readonly TestFile[],
+): { readonly files: TestFile[]; readonly notices: string[] } {
+  const byMissing = Map.groupBy(files, missingLines);
+  const notices = [...byMissing]
+    .filter(([missing]) => missing !== '')
+    .map(
+      ([missing, group]) =>
+        `NOTICE: suite ${suite.name}: ${group.length} test file(s) cannot run on this machine. They need\n` +
+        missing +
+        group.map(({ path }) => `    left out: ${path}`).join('\n'),
+    );
+  return { files: byMissing.get('') ?? [], notices };
+}
+
+let binaryPath = process.env['SWARMD_TEST_BINARY'] || undefined;
+
+/** The executable under test. The first call builds it in a directory that is removed at exit. */
+function binary(): string {
+  if (binaryPath !== undefined) return binaryPath;
+  const directory = mkdtempSync(join(tmpdir(), 'swarmd-test-binary-'));
+  process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
+  // Some tests run it as another user.
+  chmodSync(directory, 0o755);
+  const args = ['tools/dist/main.ts', '--arch', process.arch, '--only', 'binary', '--out', directory];
+  const { status } = spawnSync(process.execPath, args, { cwd: projectFolder, stdio: 'inherit' });
+  if (status !== 0) throw new Error(`cannot build the executable: node ${args.join(' ')} failed`);
+  binaryPath = join(directory, `swarmd-linux-${process.arch}`);
+  return binaryPath;
+}
+
+/** Splits files into batches that run one after another: by the form of swarmd they test, and the one that runs alone. */
+function batchesOf(suite: Suite, files: readonly TestFile[]): TestFile[][] {
+  const batchOf = ({ path, needs }: TestFile): string => {
+    if (path === suite.alone) return 'alone';
+    return needs.includes('binary') ? 'binary' : 'checkout';
+  };
+  return [...Map.groupBy(files, batchOf).values()];
 }
 
 /** The reporter keeps reasons for its summary, which a run that is cut off never reaches. */
@@ -111,13 +156,15 @@ function reasonOf({ data }: TestEvent): TestEvent {
 
 async function runSuite(
   suite: Suite,
-  files: readonly string[],
+  files: readonly TestFile[],
   name: string | undefined,
   output: Transform,
   totals: Totals,
 ): Promise<void> {
+  const needsBinary = files.some(({ needs }) => needs.includes('binary'));
   const events = run({
-    files: files.map((path) => `${projectFolder}/${path}`),
+    env: { ...process.env, ...(needsBinary ? { SWARMD_TEST_BINARY: binary() } : {}) },
+    files: files.map(({ path }) => `${projectFolder}/${path}`),
     cwd: projectFolder,
     concurrency: suite.concurrency,
     timeout: suite.fileTimeoutMs,
@@ -146,11 +193,11 @@ async function main(argv: readonly string[]): Promise<number> {
   let found = 0;
   const notices: string[] = [];
   for (const suite of suites.filter((one) => chosen.length === 0 || chosen.includes(one.name))) {
-    const all = filesByNeed(suite, filters);
-    found += all.size;
+    const all = filesOf(suite, filters);
+    found += all.length;
     const here = runnable(suite, all);
     notices.push(...here.notices);
-    for (const files of Map.groupBy(here.files, (path) => path === suite.alone).values())
+    for (const files of batchesOf(suite, here.files))
       await runSuite(suite, files, values.name, output, totals);
   }
   for (const event of totals.events()) output.write(event);

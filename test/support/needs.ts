@@ -1,15 +1,16 @@
 /**
  * What a test needs of the machine, and whether this machine has it.
  *
- * A test file says what it needs in its header, as `@needs engine`. Without the line it needs nothing but Node.
+ * A test file lists its needs in its header, as `@needs hosts ssh`. Without the line it needs nothing but Node.
  */
 import { spawnSync } from 'node:child_process';
-import { accessSync, constants } from 'node:fs';
+import { accessSync, constants, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { projectFolder } from './imports.ts';
 
-/** Kinds of need: the `shells` people use, the `docker` command, `root` powers, a container `engine` of one's own, several `hosts` as network namespaces, a `tunnel` between them. */
-export const needNames = ['none', 'shells', 'docker', 'root', 'engine', 'hosts', 'tunnel'] as const;
-export type Need = (typeof needNames)[number];
+/** The commit of the last release, which the compatibility tests run. */
+const RELEASE_COMMIT = 'f07da4c';
 
 interface Command {
   readonly command: string;
@@ -48,16 +49,52 @@ const SHELLS: readonly Command[] = [
   { command: 'fish', from: 'fish' },
 ];
 
+const SSH: readonly Command[] = [
+  ...HOSTS,
+  { command: 'ssh', from: 'openssh-client' },
+  { command: 'ssh-keygen', from: 'openssh-client' },
+  { command: 'sshd', from: 'openssh-server' },
+];
+
+const PACKAGING: readonly Command[] = [
+  { command: 'dpkg', from: 'dpkg' },
+  { command: 'dpkg-deb', from: 'dpkg' },
+  { command: 'man', from: 'man-db' },
+];
+
+/** The libraries that the arm64 executable loads, and their Debian packages. */
+const ARM64_LIBRARIES: Readonly<Record<string, string>> = {
+  '/usr/aarch64-linux-gnu/lib/libc.so.6': 'libc6-arm64-cross',
+  '/usr/aarch64-linux-gnu/lib/libstdc++.so.6': 'libstdc++6-arm64-cross',
+  '/usr/aarch64-linux-gnu/lib/libatomic.so.1': 'libatomic1-arm64-cross',
+};
+
 /** What is asked about the machine; a parameter so that the rules can be tested. */
 export interface Machine {
   readonly isRoot: () => boolean;
+  readonly isGlibcLinux: () => boolean;
   readonly hasCommand: (name: string) => boolean;
+  readonly hasFile: (path: string) => boolean;
+  readonly hasCommit: (commit: string) => boolean;
   readonly canMakeNamespaces: () => boolean;
+  readonly canReachRegistry: () => boolean;
+}
+
+/** Looks up one of our dependencies with an empty cache, because npm answers from its cache when it is offline. */
+function canReachRegistry(): boolean {
+  const cache = mkdtempSync(join(tmpdir(), 'swarmd-npm-cache-'));
+  try {
+    const flags = ['--cache', cache, '--fetch-retries=1', '--fetch-retry-mintimeout=1000'];
+    return spawnSync('npm', ['view', 'commander', 'version', ...flags], { timeout: 60_000 }).status === 0;
+  } finally {
+    rmSync(cache, { recursive: true, force: true });
+  }
 }
 
 /** The machine this runs on. */
 export const thisMachine: Machine = {
   isRoot: () => process.getuid?.() === 0,
+  isGlibcLinux: () => process.platform === 'linux' && spawnSync('getconf', ['GNU_LIBC_VERSION']).status === 0,
   hasCommand: (name) =>
     [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin', '/sbin'].some((folder) => {
       try {
@@ -67,37 +104,90 @@ export const thisMachine: Machine = {
         return false;
       }
     }),
+  hasFile: existsSync,
+  hasCommit: (commit) =>
+    spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: projectFolder }).status === 0,
   canMakeNamespaces: () => spawnSync('unshare', ['--net', '--mount', 'true']).status === 0,
+  canReachRegistry,
 };
 
-/** What `machine` lacks for `need`: what is missing and how to get it, a line each; empty when it has all. */
-export function missingFor(need: Need, machine: Machine): string[] {
-  if (need === 'none') return [];
-  if (need === 'shells') return missingCommands(SHELLS, machine);
-  if (need === 'docker') return missingCommands([{ command: 'docker', from: 'docker.io' }], machine);
-  if (!machine.isRoot()) return ['the rights of root: run it as root'];
-  if (need === 'root') return [];
-  const missing = missingCommands({ engine: ENGINE, hosts: HOSTS, tunnel: TUNNEL }[need], machine);
-  if (missing.length > 0) return missing;
-  return machine.canMakeNamespaces()
-    ? []
-    : [
-        'the right to make namespaces and mounts: run it on a machine of its own or in a privileged container',
-      ];
+/** Returns what a machine lacks and how to get it, one line each. */
+type Check = (machine: Machine) => string[];
+
+function condition(holds: (machine: Machine) => boolean, advice: string): Check {
+  return (machine) => (holds(machine) ? [] : [advice]);
 }
 
-function missingCommands(commands: readonly Command[], machine: Machine): string[] {
-  const missing = commands.filter(({ command }) => !machine.hasCommand(command));
-  const packages = [...new Set(missing.map(({ from }) => from))].join(' ');
+function installAdvice(missing: readonly (readonly [name: string, from: string])[]): string[] {
   if (missing.length === 0) return [];
-  return [`${missing.map(({ command }) => command).join(', ')}: apt-get install ${packages}`];
+  const packages = [...new Set(missing.map(([, from]) => from))].join(' ');
+  return [`${missing.map(([name]) => name).join(', ')}: apt-get install ${packages}`];
 }
 
-/** The needs that the header of a test file names. Throws on a word that is no need. */
-export function needOf(path: string, text: string): Need {
-  const word = /^ ?\*? ?(?:\/\*\*)? ?@needs (\S+)/m.exec(text)?.[1];
-  if (word === undefined) return 'none';
-  const need = needNames.find((name) => name === word);
-  if (need === undefined) throw new Error(`${path}: "@needs ${word}" is none of ${needNames.join(', ')}`);
-  return need;
+function commands(list: readonly Command[]): Check {
+  return (machine) =>
+    installAdvice(
+      list.filter(({ command }) => !machine.hasCommand(command)).map(({ command, from }) => [command, from]),
+    );
+}
+
+const root = condition((machine) => machine.isRoot(), 'the rights of root: run it as root');
+const namespaces = condition(
+  (machine) => machine.canMakeNamespaces(),
+  'the right to make namespaces and mounts: run it on a machine of its own or in a privileged container',
+);
+const arm64Libraries: Check = (machine) =>
+  installAdvice(Object.entries(ARM64_LIBRARIES).filter(([path]) => !machine.hasFile(path)));
+
+/** The checks of each need, in order; docs/TESTING.md describes them. */
+const checks = {
+  none: [],
+  binary: [condition((machine) => machine.isGlibcLinux(), 'Linux with glibc, which the executable runs on')],
+  shells: [commands(SHELLS)],
+  docker: [commands([{ command: 'docker', from: 'docker.io' }])],
+  packaging: [commands(PACKAGING)],
+  root: [root],
+  engine: [root, commands(ENGINE), namespaces],
+  hosts: [root, commands(HOSTS), namespaces],
+  tunnel: [root, commands(TUNNEL), namespaces],
+  ssh: [root, commands(SSH), namespaces],
+  arm64: [commands([{ command: 'qemu-aarch64-static', from: 'qemu-user-static' }]), arm64Libraries],
+  release: [
+    commands([{ command: 'git', from: 'git' }]),
+    condition(
+      (machine) => machine.hasCommit(RELEASE_COMMIT),
+      `commit ${RELEASE_COMMIT} in the git history: use a full clone, or git fetch --unshallow`,
+    ),
+  ],
+  registry: [
+    condition(
+      (machine) => machine.canReachRegistry(),
+      'an npm registry: check that `npm view commander` works',
+    ),
+  ],
+} satisfies Record<string, readonly Check[]>;
+
+export type Need = keyof typeof checks;
+export const needNames = Object.keys(checks) as readonly Need[];
+
+/** What `machine` lacks for `need`, from the first check that fails; empty when it has everything. */
+export function missingFor(need: Need, machine: Machine): string[] {
+  for (const check of checks[need]) {
+    const missing = check(machine);
+    if (missing.length > 0) return missing;
+  }
+  return [];
+}
+
+/** The needs that the header of a test file lists, sorted. Throws on an unknown word. */
+export function needsOf(path: string, text: string): Need[] {
+  const words = [...text.matchAll(/^ ?\*? ?(?:\/\*\*)? ?@needs ([^*\n]+)/gm)].flatMap(
+    ([, list = '']) => list.match(/[^\s,]+/g) ?? [],
+  );
+  return [...new Set(words)].toSorted().map((word) => {
+    const need = needNames.find((name) => name === word);
+    if (need === undefined)
+      throw new Error(`${path}: invalid need "${word}"; must be one of ${needNames.join(', ')}`);
+    return need;
+  });
 }

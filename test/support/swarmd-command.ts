@@ -10,6 +10,7 @@ export const swarmdCommand: readonly string[] =
 
 /** Path of the single executable, for tests that need that form. */
 export function builtBinary(): string {
-  if (binary === '') throw new Error('this test needs the executable: run it with `node test/run.ts`');
+  if (binary === '')
+    throw new Error('this test needs the executable: add `@needs binary` and run it with `node test/run.ts`');
   return binary;
 }

@@ -2,13 +2,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readSources } from '../../support/imports.ts';
-import { type Machine, missingFor, needOf } from '../../support/needs.ts';
+import { type Machine, missingFor, needNames, needsOf } from '../../support/needs.ts';
 
-const complete: Machine = { isRoot: () => true, hasCommand: () => true, canMakeNamespaces: () => true };
+const complete: Machine = {
+  isRoot: () => true,
+  isGlibcLinux: () => true,
+  hasCommand: () => true,
+  hasFile: () => true,
+  hasCommit: () => true,
+  canMakeNamespaces: () => true,
+  canReachRegistry: () => true,
+};
 
 test('a machine with everything lacks nothing', () => {
-  for (const need of ['none', 'root', 'engine', 'hosts', 'tunnel'] as const)
-    assert.deepEqual(missingFor(need, complete), []);
+  for (const need of needNames) assert.deepEqual(missingFor(need, complete), []);
 });
 
 test('a missing command is named with the package that brings it', () => {
@@ -32,20 +39,33 @@ test('a machine that forbids namespaces is told apart', () => {
   assert.match(missingFor('hosts', { ...complete, canMakeNamespaces: () => false })[0] ?? '', /namespaces/);
 });
 
-test('the need of a file is read from its header, and a wrong word is refused', () => {
-  assert.equal(needOf('a.test.ts', '/** Plain. */\n'), 'none');
-  assert.equal(needOf('a.test.ts', '/**\n * Two machines.\n * @needs hosts\n */\n'), 'hosts');
-  assert.equal(needOf('a.test.ts', '/** @needs engine */\n'), 'engine');
-  assert.throws(() => needOf('a.test.ts', ' * @needs luck'), /luck/);
+test('the executable, ssh, arm64, the release and the registry each say what is missing', () => {
+  assert.match(missingFor('binary', { ...complete, isGlibcLinux: () => false }).join(), /glibc/);
+  assert.deepEqual(missingFor('ssh', { ...complete, hasCommand: (name) => name !== 'sshd' }), [
+    'sshd: apt-get install openssh-server',
+  ]);
+  assert.deepEqual(missingFor('arm64', { ...complete, hasFile: (path) => !path.includes('atomic') }), [
+    '/usr/aarch64-linux-gnu/lib/libatomic.so.1: apt-get install libatomic1-arm64-cross',
+  ]);
+  assert.match(missingFor('release', { ...complete, hasCommit: () => false }).join(), /--unshallow/);
+  assert.match(missingFor('registry', { ...complete, canReachRegistry: () => false }).join(), /npm registry/);
+});
+
+test('the needs of a file are read from its header, and an unknown word is refused', () => {
+  assert.deepEqual(needsOf('a.test.ts', '/** Plain. */\n'), []);
+  assert.deepEqual(needsOf('a.test.ts', '/**\n * Two machines.\n * @needs hosts\n */\n'), ['hosts']);
+  assert.deepEqual(needsOf('a.test.ts', '/** @needs engine */\n'), ['engine']);
+  assert.deepEqual(needsOf('a.test.ts', '/**\r\n * @needs ssh, release\r\n * @needs arm64 ssh\r\n */'), [
+    'arm64',
+    'release',
+    'ssh',
+  ]);
+  assert.throws(() => needsOf('a.test.ts', ' * @needs hosts luck'), /luck/);
 });
 
 test('every end-to-end test file says what it needs', () => {
   for (const file of readSources('test/e2e/**/*.test.ts')) {
-    assert.match(
-      file.text,
-      /@needs \S/,
-      `${file.path}: add "@needs none|root|engine|hosts|tunnel" to its header`,
-    );
-    needOf(file.path, file.text);
+    assert.match(file.text, /@needs \S/, `${file.path}: add "@needs ${needNames.join('|')}" to its header`);
+    needsOf(file.path, file.text);
   }
 });
