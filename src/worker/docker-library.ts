@@ -11,7 +11,7 @@ import { inspect } from 'node:util';
 import type Dockerode from 'dockerode';
 
 /** Packages that the library loads at once and uses for SSH and builds alone. */
-const unused: readonly string[] = ['ssh2', '@grpc/grpc-js', '@grpc/proto-loader'];
+export const unusedPackages: readonly string[] = ['ssh2', '@grpc/grpc-js', '@grpc/proto-loader'];
 const EMPTY = 'swarmd:unused';
 
 type Library = new (options: Dockerode.DockerOptions) => Dockerode;
@@ -36,7 +36,7 @@ function load(): Library {
     parent !== undefined && /[\\/](?:dockerode|docker-modem)[\\/]lib[\\/]/.test(parent);
   const hooks = registerHooks({
     resolve: (name, context, next) =>
-      unused.includes(name) && isOfLibrary(context.parentURL)
+      unusedPackages.includes(name) && isOfLibrary(context.parentURL)
         ? { url: EMPTY, format: 'commonjs', shortCircuit: true }
         : next(name, context),
     load: (url, context, next) =>

@@ -20,8 +20,6 @@ export interface TerminalProcess {
 const UNREAD_BYTES_MAX = 1024 * 1024;
 const DEFAULT_SIZE: TerminalSize = { columns: 80, rows: 24 };
 
-const load = createRequire(import.meta.url);
-
 /** Starts a command on a new terminal. Throws where this machine has no library for it. */
 export function startOnTerminal(command: Command, size: TerminalSize = DEFAULT_SIZE): TerminalProcess {
   const terminal = spawn(command, size);
@@ -58,7 +56,7 @@ export function startOnTerminal(command: Command, size: TerminalSize = DEFAULT_S
 
 function spawn({ file, args, cwd, env, uid, gid }: Command, size: TerminalSize): Library.IPty {
   try {
-    const library = load('@lydell/node-pty') as typeof Library;
+    const library = createRequire(import.meta.url)('@lydell/node-pty') as typeof Library;
     return library.spawn(file, [...args], {
       name: env['TERM'] ?? 'xterm',
       cols: size.columns,

@@ -1,0 +1,92 @@
+/** Bundles the source and its dependencies into CommonJS chunks, split where the source imports lazily. */
+import { join } from 'node:path';
+import { type Plugin, rolldown, type RolldownOptions } from 'rolldown';
+import { threadModules } from '../../src/system/program.ts';
+import { unusedPackages } from '../../src/worker/docker-library.ts';
+import { addons } from './addons.ts';
+import { MAIN_CHUNK } from './assets.ts';
+import { root } from './project.ts';
+
+/** The JavaScript of the executable; the same for every architecture. */
+export interface Bundle {
+  /** The script that Node starts. */
+  readonly loader: string;
+  /** Source by chunk name; each evaluates to a function of `exports`, `require` and `module`. */
+  readonly chunks: ReadonlyMap<string, string>;
+  /** Absolute paths of all files that went in. */
+  readonly inputs: ReadonlySet<string>;
+}
+
+/** Accelerators that `ws` uses if they happen to be installed. */
+const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate'];
+const EMPTY = '\0empty';
+const LAZY_REQUIRE = 'createRequire(import.meta.url)(';
+
+const runtime = (file: string): string => join(import.meta.dirname, 'runtime', file);
+
+const singleExecutable: Plugin = {
+  name: 'single-executable',
+  resolveId: (id) => (unusedPackages.includes(id) ? EMPTY : null),
+  load(path) {
+    if (path === EMPTY) return 'module.exports = {};';
+    const addon = addons.find(({ loader }) => path.endsWith(`/node_modules/${loader}`));
+    if (addon === undefined) return null;
+    const loaded = `require(${JSON.stringify(runtime('addon.ts'))}).loadAddon('${addon.name}')`;
+    return `module.exports = ${addon.exports(loaded)};`;
+  },
+  transform(source, path) {
+    if (!path.startsWith(join(root, 'src')) || path === join(root, 'src/system/program.ts')) return null;
+    // The source requires some packages on first use; the bundler follows only a plain `require`.
+    const code = source.replaceAll(LAZY_REQUIRE, 'require(');
+    if (code.includes('import.meta'))
+      this.error(`${path} uses import.meta; use src/system/program.ts instead`);
+    return code === source ? null : { code, moduleType: 'ts' };
+  },
+};
+
+async function generate(input: RolldownOptions['input'] & object): Promise<Omit<Bundle, 'loader'>> {
+  const build = await rolldown({
+    input,
+    cwd: root,
+    platform: 'node',
+    external: OPTIONAL_PACKAGES,
+    plugins: [singleExecutable],
+    // Read only by src/system/program.ts, and there only in the other forms of the program.
+    transform: { define: { 'import.meta.url': 'undefined', 'import.meta.resolve': 'undefined' } },
+    onLog(level, log) {
+      if (level === 'warn' && log.code !== 'INEFFECTIVE_DYNAMIC_IMPORT')
+        throw new Error(`bundler: ${log.message}`);
+    },
+  });
+  try {
+    const { output } = await build.generate({
+      format: 'cjs',
+      strict: true,
+      dynamicImportInCjs: false,
+      entryFileNames: '[name].js',
+      chunkFileNames: '[name].js',
+      comments: false,
+      // Names and lines stay, for stack traces. V8 keeps the source in memory: at one byte a character if all are ASCII.
+      minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
+    });
+    const chunks = output.filter((file) => file.type === 'chunk');
+    return {
+      chunks: new Map(chunks.map(({ fileName, code }) => [fileName, code])),
+      inputs: new Set(chunks.flatMap(({ moduleIds }) => moduleIds)),
+    };
+  } finally {
+    await build.close();
+  }
+}
+
+/** Bundles the program. A warning of the bundler, such as an import that it cannot follow, is an error. */
+export async function bundle(): Promise<Bundle> {
+  const threads = threadModules.map((name) => [name.replaceAll('/', '-'), join(root, `src/${name}.ts`)]);
+  const { chunks, inputs } = await generate({
+    [MAIN_CHUNK.replace(/\.js$/, '')]: runtime('main.ts'),
+    ...(Object.fromEntries(threads) as Record<string, string>),
+  });
+  const [loader = ''] = (await generate([runtime('loader.ts')])).chunks.values();
+  const wrap = (code: string): string => `(function (exports, require, module) {${code}\n})`;
+  return { loader, chunks: new Map([...chunks].map(([name, code]) => [name, wrap(code)])), inputs };
+}

@@ -1,0 +1,22 @@
+/** The files that the program reads at run time through `readProgramFile`; package.json's `files` must ship them too. */
+import { globSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from './project.ts';
+
+const PATTERNS = [
+  'completions/*',
+  'examples/hello/compose.yml',
+  'examples/swarmd.service',
+  'packaging/**',
+  'src/cli/dashboard/browser/*.{ts,html,css,svg}',
+];
+
+/** Dependencies that the dashboard serves to browsers. */
+export const browserModules: readonly string[] = ['preact'];
+
+/** Their paths, relative to the project's root. */
+export function programFiles(): string[] {
+  return globSync(PATTERNS, { cwd: root })
+    .filter((path) => statSync(join(root, path)).isFile())
+    .toSorted();
+}
