@@ -148,6 +148,7 @@ export function nodeOptionsOf(command: SwarmdCommand, outside: Outside): NodeOpt
     availability: flags.oneOf('availability', ['active', 'pause', 'drain']) ?? 'active',
     ...(Object.keys(keep).length === 0 ? {} : { keep }),
     ...(Object.keys(clusterSpec).length === 0 ? {} : { clusterSpec }),
+    ...(outside.env['SWARMD_CGROUP'] === 'delegated' ? { hasDelegatedCgroup: true } : {}),
     logLevel: (flags.text('log-level') ?? outside.env['SWARMD_LOG_LEVEL'] ?? 'info') as LogLevel,
     logFormat: (flags.text('log-format') ?? outside.env['SWARMD_LOG_FORMAT']) === 'json' ? 'json' : 'text',
   };

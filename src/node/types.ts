@@ -43,6 +43,8 @@ export interface NodeOptions {
    * them; null: for ever. Absent: a week, and for ever.
    */
   readonly keep?: { readonly imageMs?: number | null; readonly volumeMs?: number | null };
+  /** The daemon runs as a systemd service that delegates its cgroup to it. */
+  readonly hasDelegatedCgroup?: boolean;
   readonly logLevel: LogLevel;
   readonly logFormat: 'json' | 'text';
 }

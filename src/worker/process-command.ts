@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process'
 import { constants } from 'node:os';
 import type { Readable } from 'node:stream';
 import { SwarmdError } from '../base/errors.ts';
-import { groupFiles } from './process-cgroup.ts';
+import type { TaskCgroups } from './process-cgroup.ts';
 import type { ProcessRecord, ProcessRun } from './process-folder.ts';
 import { insideNamespace } from './process-network.ts';
 import { firstInside } from './process-session.ts';
@@ -47,12 +47,12 @@ export interface TaskSurroundings {
   readonly record: ProcessRecord;
   /** null: it does not run; commands run on the node itself. */
   readonly run: ProcessRun | null;
-  readonly cgroupRoot: string | null;
+  readonly cgroups: TaskCgroups;
 }
 
 /** `argv` as it runs inside the task: with its files, limits, environment and user. */
 export async function commandBeside(
-  { record, run, cgroupRoot }: TaskSurroundings,
+  { record, run, cgroups }: TaskSurroundings,
   argv: readonly string[],
   overrides: CommandOverrides = {},
 ): Promise<Command> {
@@ -73,9 +73,9 @@ export async function commandBeside(
     const [ip = '', ...words] = insideNamespace(record.taskId, argv, { uid, gid });
     return { file: ip, args: words, env, cwd: folder, uid: null, gid: null };
   }
-  const { taskId, limits, noNewPrivileges = false } = record;
+  const { taskId, noNewPrivileges = false } = record;
   const groups = other === null ? (record.groups ?? []) : [];
-  const joins = await groupFiles(cgroupRoot, taskId, limits);
+  const joins = cgroups.joinFiles(taskId);
   const words = [...asUser({ uid, gid, groups, noNewPrivileges }), ...argv];
   const [shell = '', ...rest] = enterCommand(inside, folder, joins, words);
   return { file: shell, args: rest, env, cwd: '/', uid: null, gid: null, isDoor: true };

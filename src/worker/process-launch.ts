@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import { applyLimits } from './process-cgroup.ts';
+import type { TaskCgroups } from './process-cgroup.ts';
 import { type ProcessRecord, type ProcessRun, writeRun } from './process-folder.ts';
 import { logPath } from './process-logs.ts';
 import { insideNamespace, makeNamespace } from './process-network.ts';
@@ -19,8 +19,7 @@ import { asUser } from './process-surroundings.ts';
 
 export interface LaunchOptions {
   readonly clock: Clock;
-  /** Where control groups are mounted; null: no limits are enforced. */
-  readonly cgroupRoot: string | null;
+  readonly cgroups: TaskCgroups;
 }
 
 /** A task whose command begins with `release`. */
@@ -33,7 +32,7 @@ export interface Launch {
 export async function prepareLaunch(
   folder: string,
   record: ProcessRecord,
-  { clock, cgroupRoot }: LaunchOptions,
+  { clock, cgroups }: LaunchOptions,
 ): Promise<Launch> {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND;
   const outputs = (['stdout', 'stderr'] as const).map((stream) =>
@@ -69,7 +68,7 @@ export async function prepareLaunch(
     await setUlimits(pid, record.ulimits ?? []);
     if (record.oomScoreAdj !== undefined)
       await writeFile(`/proc/${pid}/oom_score_adj`, String(record.oomScoreAdj));
-    const note = cgroupRoot === null ? '' : await applyLimits(cgroupRoot, record.taskId, pid, record.limits);
+    const note = await cgroups.apply(record.taskId, pid, record.limits);
     const run: ProcessRun = { ...shim.identity, isolated, startedAtMs: clock.nowMs(), note };
     await writeRun(folder, run);
     return { run, shim };

@@ -15,7 +15,7 @@ import type { NodeDescription, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import { healthPlan } from './core/health.ts';
 import { downloadsOf, fetchArtifacts, removeDownloads } from './process-artifacts.ts';
-import { removeGroups, wasOutOfMemory } from './process-cgroup.ts';
+import { hostCgroupLayout, TaskCgroups } from './process-cgroup.ts';
 import { openProcessChannel } from './process-channels.ts';
 import { makeTaskFolder } from './process-create.ts';
 import { removeSecrets, removeStraySecrets, secretsRoot } from './process-files.ts';
@@ -51,8 +51,8 @@ export interface ProcessRuntimeOptions {
   /** PATH of tasks that set none. */
   readonly path?: string;
   readonly portRange?: PortRange;
-  /** Where control groups are mounted; null: no limits are enforced. */
-  readonly cgroupRoot?: string | null;
+  /** The daemon runs as a systemd service that delegates its cgroup: the cgroups of tasks go below that. */
+  readonly hasDelegatedCgroup?: boolean | undefined;
   readonly logBytesMax?: number;
   /** Whether tasks have namespaces of their own; absent: where this daemon may make them. */
   readonly isolate?: boolean;
@@ -82,7 +82,7 @@ export class ProcessRuntime implements Runtime {
   readonly #options: ProcessRuntimeOptions;
   readonly #dependencies: ProcessRuntimeDependencies;
   readonly #root: string;
-  readonly #cgroupRoot: string | null;
+  readonly #cgroups: TaskCgroups;
   readonly #watches = new Map<TaskId, Watch>();
   readonly #ports: PortBook;
   readonly #fetches = new SharedFetches<void>();
@@ -97,7 +97,7 @@ export class ProcessRuntime implements Runtime {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#root = join(options.dataDir, 'tasks');
-    this.#cgroupRoot = options.cgroupRoot === undefined ? '/sys/fs/cgroup' : options.cgroupRoot;
+    this.#cgroups = new TaskCgroups(hostCgroupLayout(options.hasDelegatedCgroup === true));
     const range = options.portRange ?? { first: PROCESS_PORT_FIRST, last: PROCESS_PORT_LAST };
     this.#ports = new PortBook(range, dependencies.random);
   }
@@ -159,10 +159,9 @@ export class ProcessRuntime implements Runtime {
     if ((await readRun(folder)) !== null) return;
     const ready = await this.#ports.renew(record);
     if (ready !== record) await writeRecord(folder, ready);
-    const { clock, log } = this.#dependencies;
-    const { run, shim } = await prepareLaunch(folder, ready, { clock, cgroupRoot: this.#cgroupRoot });
-    if (run.note !== '')
-      log.warn('limits of a process task are not enforced', { task: taskId, reason: run.note });
+    const { clock } = this.#dependencies;
+    const { run, shim } = await prepareLaunch(folder, ready, { clock, cgroups: this.#cgroups });
+    this.#warnOfLimits(taskId, run.note);
     this.#watch(taskId, folder, ready, run);
     shim.child.once('exit', () => this.#noticeSoon(taskId));
     await shim.release();
@@ -191,7 +190,7 @@ export class ProcessRuntime implements Runtime {
     const watch = this.#watches.get(taskId);
     if (watch !== undefined) await this.#unwatch(taskId, watch);
     this.#ports.release(taskId);
-    if (this.#cgroupRoot !== null) await removeGroups(this.#cgroupRoot, taskId);
+    await this.#cgroups.remove(taskId);
     if (record?.namespace !== undefined) await removeNamespace(taskId);
     if (record?.secretsFolder !== undefined) await removeSecrets(record.secretsFolder);
     await removeFolder(this.#root, taskId);
@@ -209,6 +208,8 @@ export class ProcessRuntime implements Runtime {
       return { ...base, phase: 'created', container: { containerId: taskId, pid: 0 }, error: '' };
     }
     const note = run.note === '' ? {} : { note: run.note };
+    if (!this.#watches.has(taskId) && isAlive(run))
+      this.#warnOfLimits(taskId, await this.#cgroups.restore(taskId, record.limits));
     if ((await readExit(folder)) === null && isAlive(run)) {
       const health = this.#closed ? undefined : this.#watch(taskId, folder, record, run).health?.state.health;
       const container = { containerId: taskId, pid: run.pid };
@@ -261,7 +262,7 @@ export class ProcessRuntime implements Runtime {
       record,
       isRunning,
       run: isRunning ? await readRun(taskFolder(this.#root, taskId)) : null,
-      cgroupRoot: this.#cgroupRoot,
+      cgroups: this.#cgroups,
       follow: (inner: AbortSignal) =>
         this.logs({ taskId, follow: true, tail: null, sinceMs: null, after }, inner),
       exitCode: async () => (await readExit(taskFolder(this.#root, taskId)))?.code ?? null,
@@ -351,7 +352,7 @@ export class ProcessRuntime implements Runtime {
     const { clock } = this.#dependencies;
     const plan = healthPlan(record.healthCheck);
     const changed = (): void => this.#emit(taskId);
-    const task = { record, run, cgroupRoot: this.#cgroupRoot };
+    const task = { record, run, cgroups: this.#cgroups };
     const health =
       plan.ok && plan.value !== null
         ? new HealthMonitor(plan.value, task, { clock, startedAtMs: run.startedAtMs, changed })
@@ -382,6 +383,11 @@ export class ProcessRuntime implements Runtime {
 
   #noticeSoon(taskId: TaskId): void {
     this.#noticeEnd(taskId).catch((error: unknown) => this.#warn(taskId, error));
+  }
+
+  #warnOfLimits(taskId: TaskId, reason: string): void {
+    if (reason === '') return;
+    this.#dependencies.log.warn('limits of a process task are not enforced', { task: taskId, reason });
   }
 
   #warn(taskId: TaskId, error: unknown): void {
@@ -417,7 +423,7 @@ export class ProcessRuntime implements Runtime {
     exitCode: number,
   ): Promise<string> {
     const limited = (record.limits?.memoryBytes ?? 0) > 0;
-    if (limited && this.#cgroupRoot !== null && (await wasOutOfMemory(this.#cgroupRoot, taskId))) {
+    if (limited && (await this.#cgroups.wasOutOfMemory(taskId))) {
       return `out of memory (limit ${record.limits?.memoryBytes} bytes)`;
     }
     if (exitCode === 125) {

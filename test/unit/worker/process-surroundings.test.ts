@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { hostname, tmpdir } from 'node:os';
@@ -14,7 +14,6 @@ import { systemRandom } from '../../../src/base/random.ts';
 import type { ConfigId, SecretId } from '../../../src/model/ids.ts';
 import type { Artifact, ContainerSpec, TaskSpec } from '../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../src/model/validate-service.ts';
-import { applyLimits, groupFiles, removeGroups } from '../../../src/worker/process-cgroup.ts';
 import { ProcessRuntime } from '../../../src/worker/process-runtime.ts';
 import { eachRecord, makeTask, plainSetup } from '../../support/worker-fixtures.ts';
 
@@ -227,29 +226,6 @@ describe('a process task', () => {
       await assert.rejects(run('true', [artifact]), { code, message });
     }
   });
-});
-
-test('limits are written for control groups of version 2, and joined by commands beside the task', async (t) => {
-  const root = await mkdtemp(join(tmpdir(), 'swarmd-cgroup-'));
-  t.after(() => rm(root, { recursive: true, force: true }));
-  await writeFile(join(root, 'cgroup.controllers'), 'cpu memory pids');
-  for (const path of ['', 'swarmd']) {
-    await mkdir(join(root, path), { recursive: true });
-    await writeFile(join(root, path, 'cgroup.subtree_control'), '');
-  }
-  const limits = { memoryBytes: 2 ** 20, swapBytes: 0, nanoCpus: 5e8, pids: 9 };
-  assert.equal(await applyLimits(root, 't1', 42, limits), '');
-  const read = (name: string): Promise<string> => readFile(join(root, 'swarmd/t1', name), 'utf8');
-  const names = ['memory.max', 'memory.swap.max', 'cpu.max', 'pids.max', 'cgroup.procs'];
-  assert.deepEqual(await Promise.all(names.map(read)), ['1048576', '0', '50000 100000', '9', '42']);
-  assert.deepEqual(await groupFiles(root, 't1', limits), [join(root, 'swarmd/t1/cgroup.procs')]);
-  assert.deepEqual(await groupFiles(root, 't1', undefined), []);
-  await removeGroups(root, 't1');
-  await rm(join(root, 'cgroup.controllers'));
-  assert.match(
-    await applyLimits('/proc/none', 't1', 42, limits),
-    /limits not enforced on this node: memory, cpu, pids/,
-  );
 });
 
 test('what a process can never have is refused with its service', () => {
