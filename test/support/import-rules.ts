@@ -101,6 +101,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['install/**'], mayImport: [...LEAVES, 'system/**'] },
   { files: ['remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'install/**'] },
   { files: ['doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },
+  { files: ['doctor/core/**'], mayImport: [...LEAVES, 'network/plan*'], pure: true },
   { files: ['node/**'], mayImport: ['!(cli)/**'] },
   {
     files: ['cli/**'],
