@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { join, relative, resolve } from 'node:path';
+import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import { sleep } from '../../base/clock.ts';
 import type { ServiceView } from '../../model/api.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
@@ -24,6 +24,7 @@ import { loadSources, readSources } from '../stack-files.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 
 const STACK = 'hello';
+const SAMPLE_COMMAND = '__sample';
 const SAMPLE_FILE = 'examples/hello/compose.yml';
 /** Digest of the file a service was made from. */
 const FILE_LABEL = 'swarmd.quickstart.file';
@@ -41,6 +42,8 @@ export function registerQuickstart(program: SwarmdCommand, run: Run): void {
     .value('--log-level <level>', 'how much is logged', 'warn')
     .helpGroup(helpGroups.start) as SwarmdCommand;
   command.run(run, (_args, self) => quickstart(run.outside, self));
+  const sample = program.command(SAMPLE_COMMAND, { hidden: true }) as SwarmdCommand;
+  sample.run(run, async () => (await import('../sample-server.ts')).serveSample(run.outside));
 }
 
 interface QuickstartFlags {
@@ -183,7 +186,19 @@ async function readSample(outside: Outside): Promise<StackPlan> {
   const files = { composeFile: [] };
   const input = { ...(await readSources(outside, STACK, files)), sources: [{ file: SAMPLE_FILE, text }] };
   const plan = await loadSources(outside, input, files);
-  return withLabel(plan, createHash('sha256').update(text).digest('hex'));
+  const digest = createHash('sha256').update(text);
+  const { executable } = outside;
+  if (executable === null) return withLabel(plan, digest.digest('hex'));
+  // The path is part of the digest, so that the sample follows an executable that was moved.
+  return withLabel(withCommand(plan, [executable, SAMPLE_COMMAND]), digest.update(executable).digest('hex'));
+}
+
+function withCommand(plan: StackPlan, argv: readonly string[]): StackPlan {
+  const services = plan.services.map((spec) => ({
+    ...spec,
+    task: { ...spec.task, container: { ...spec.task.container, command: [], args: argv } },
+  }));
+  return { ...plan, services };
 }
 
 function withLabel(plan: StackPlan, digest: string): StackPlan {
@@ -256,9 +271,16 @@ async function freePort(outside: Outside, first: number): Promise<number> {
   return first;
 }
 
+/** What a user types to run this program. */
+function commandName({ executable, env }: Outside): string {
+  if (executable === null) return 'npx swarmd';
+  const isInPath = (env['PATH'] ?? '').split(delimiter).includes(dirname(executable));
+  return isInPath ? basename(executable) : executable;
+}
+
 function printNext(outside: Outside, port: number | undefined, node: RunningNode, dataDir: string): void {
   const say = (line: string): void => printLine(outside, line);
-  const swarmd = `npx swarmd --data-dir ${dataDir}`;
+  const swarmd = `${commandName(outside)} --data-dir ${dataDir}`;
   say('');
   say('Everything runs.');
   if (port !== undefined)

@@ -1,0 +1,21 @@
+/** The web server of `quickstart` in the executable, which finds no Node to run the script of examples/hello. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { Outside } from './context.ts';
+import { printLine } from './output.ts';
+
+/** Serves a greeting on the task's PORT until the process is interrupted. */
+export async function serveSample(outside: Outside): Promise<number> {
+  const { PORT, GREETING, SWARMD_SLOT, SWARMD_TASK_ID } = outside.env;
+  const server = createServer((request, response) => {
+    printLine(outside, `${request.method} ${request.url}`);
+    // One request a connection, so that a reload reaches another task.
+    response.setHeader('connection', 'close');
+    response.end(`${GREETING} from task slot ${SWARMD_SLOT} (${SWARMD_TASK_ID})\n`);
+  });
+  await once(server.listen(Number(PORT ?? 0)), 'listening');
+  printLine(outside, `listening on ${PORT}`);
+  if (!outside.interrupt.aborted) await once(outside.interrupt, 'abort');
+  await server[Symbol.asyncDispose]();
+  return 0;
+}
