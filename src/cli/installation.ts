@@ -1,0 +1,74 @@
+/** Runs `install` and `uninstall`: checks who calls them and how, and lets one run at a time. */
+import { join } from 'node:path';
+import { SwarmdError } from '../base/errors.ts';
+import type { InstallContext } from '../install/host.ts';
+import { install } from '../install/install.ts';
+import { CONFIG_FILE } from '../install/paths.ts';
+import { uninstall } from '../install/uninstall.ts';
+import { liveOwner, lockFolder } from '../node/lock.ts';
+import { fullName, type SwarmdCommand, UsageError } from './command.ts';
+import type { Outside } from './context.ts';
+import { dataDirOf } from './data-dir.ts';
+import { inheritedFlags } from './inherited-flags.ts';
+import { manPage } from './man-page.ts';
+import { printError, printLine } from './output.ts';
+
+const LOCK_DIRECTORY = '/run/swarmd-install';
+
+export async function runInstall(command: SwarmdCommand, outside: Outside): Promise<number> {
+  const { executable, version } = outside;
+  if (executable === null) {
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `only the single executable can install itself. Build it in a checkout with "npm run dist", then run: sudo dist/swarmd-linux-${process.arch} install`,
+    );
+  }
+  const { service, allowDowngrade = false } = command.opts<{ service: boolean; allowDowngrade?: boolean }>();
+  return await onThisHost(command, outside, (context) => {
+    const page = manPage(command.parent ?? command, version);
+    return install({ executable, version, manPage: page, service, allowDowngrade }, context);
+  });
+}
+
+export async function runUninstall(command: SwarmdCommand, outside: Outside): Promise<number> {
+  const { purge = false, force = false } = command.opts<{ purge?: boolean; force?: boolean }>();
+  return await onThisHost(command, outside, (context) => uninstall({ purge, force }, context));
+}
+
+async function onThisHost(
+  command: SwarmdCommand,
+  outside: Outside,
+  work: (context: InstallContext) => Promise<void>,
+): Promise<number> {
+  refuseConnectionFlags(command);
+  if (!outside.isRoot)
+    throw new SwarmdError('PERMISSION_DENIED', `"${fullName(command)}" needs root; run it with sudo`);
+  // The service does not inherit this shell's environment.
+  const dataDir = dataDirOf(command, { ...outside, env: {} });
+  const lock = await lockFolder(LOCK_DIRECTORY).catch((cause: unknown) => {
+    if (!(cause instanceof SwarmdError) || cause.code !== 'LOCKED') throw cause;
+    throw new SwarmdError('LOCKED', 'another install or uninstall is running; wait for it to finish', { cause });
+  });
+  try {
+    await work({
+      dataDir,
+      daemonPid: () => liveOwner(join(dataDir, 'swarmd.pid')),
+      report: (line) => printLine(outside, line),
+      warn: (line) => printError(outside, `warning: ${line}`),
+      signal: outside.interrupt,
+    });
+    return 0;
+  } finally {
+    await lock.release();
+  }
+}
+
+/** Ignoring these would change a machine or a directory other than the one that the user named. */
+function refuseConnectionFlags(command: SwarmdCommand): void {
+  const { host, context, dataDir } = inheritedFlags(command);
+  const name = fullName(command);
+  if (host !== undefined || context !== undefined)
+    throw new UsageError(`"${name}" acts on this machine only; for others see "swarmd node add"`, name);
+  if (dataDir !== undefined)
+    throw new UsageError(`the service's data directory is set with data-dir in ${CONFIG_FILE}`, name);
+}
