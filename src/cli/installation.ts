@@ -40,14 +40,20 @@ async function onThisHost(
   outside: Outside,
   work: (context: InstallContext) => Promise<void>,
 ): Promise<number> {
-  refuseConnectionFlags(command);
+  if (inheritedFlags(command)['dataDir'] !== undefined)
+    throw new UsageError(
+      `the service's data directory is set with data-dir in ${CONFIG_FILE}`,
+      fullName(command),
+    );
   if (!outside.isRoot)
     throw new SwarmdError('PERMISSION_DENIED', `"${fullName(command)}" needs root; run it with sudo`);
   // The service does not inherit this shell's environment.
   const dataDir = dataDirOf(command, { ...outside, env: {} });
   const lock = await lockFolder(LOCK_DIRECTORY).catch((cause: unknown) => {
     if (!(cause instanceof SwarmdError) || cause.code !== 'LOCKED') throw cause;
-    throw new SwarmdError('LOCKED', 'another install or uninstall is running; wait for it to finish', { cause });
+    throw new SwarmdError('LOCKED', 'another install or uninstall is running; wait for it to finish', {
+      cause,
+    });
   });
   try {
     await work({
@@ -61,14 +67,4 @@ async function onThisHost(
   } finally {
     await lock.release();
   }
-}
-
-/** Ignoring these would change a machine or a directory other than the one that the user named. */
-function refuseConnectionFlags(command: SwarmdCommand): void {
-  const { host, context, dataDir } = inheritedFlags(command);
-  const name = fullName(command);
-  if (host !== undefined || context !== undefined)
-    throw new UsageError(`"${name}" acts on this machine only; for others see "swarmd node add"`, name);
-  if (dataDir !== undefined)
-    throw new UsageError(`the service's data directory is set with data-dir in ${CONFIG_FILE}`, name);
 }

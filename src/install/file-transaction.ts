@@ -111,7 +111,8 @@ function sibling(path: string, role: 'new' | 'old'): string {
 async function isCurrent(change: FileWrite): Promise<boolean> {
   const found = await lstat(change.path).catch(() => null);
   if (found?.isDirectory() === true) throw new Error('it is a directory');
-  if (found?.isFile() !== true || found.uid !== 0 || (found.mode & 0o7777) !== MODES[change.kind]) return false;
+  if (found?.isFile() !== true || found.uid !== 0 || (found.mode & 0o7777) !== MODES[change.kind])
+    return false;
   const desired = change.kind === 'text' ? [change.text] : readChunks(change.source);
   return (await digest(desired)) === (await digest(readChunks(change.path)));
 }

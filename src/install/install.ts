@@ -51,7 +51,9 @@ export async function install(options: InstallOptions, context: InstallContext):
       await systemd.controlUnit('reenable');
       if (files.changed(installLayout.unit) || !(await runsInstalledBinary())) {
         service = 'started';
-        context.report(before.isActive ? `Restarting ${UNIT_NAME}; tasks keep running` : `Starting ${UNIT_NAME}`);
+        context.report(
+          before.isActive ? `Restarting ${UNIT_NAME}; tasks keep running` : `Starting ${UNIT_NAME}`,
+        );
         await startService(before, context.signal);
       }
     }
@@ -67,7 +69,9 @@ export async function install(options: InstallOptions, context: InstallContext):
 /** Returns the version that is installed now, if any. */
 async function checkHost(options: InstallOptions, context: InstallContext): Promise<string | null> {
   if (await isPackaged()) {
-    throw refusal('swarmd is installed as a Debian package; upgrade it with: apt install ./swarmd_VERSION_ARCH.deb');
+    throw refusal(
+      'swarmd is installed as a Debian package; upgrade it with: apt install ./swarmd_VERSION_ARCH.deb',
+    );
   }
   const previous = await installedVersion();
   if (previous !== null && compareVersions(previous, options.version) > 0 && !options.allowDowngrade) {
@@ -90,7 +94,9 @@ async function checkService(context: InstallContext): Promise<systemd.UnitState>
   if (!systemd.hasSystemd()) throw refusal(`this host does not run systemd. ${filesOnly}`);
   const version = await systemd.systemdVersion();
   if (version < systemd.OLDEST_SYSTEMD) {
-    throw refusal(`the service needs systemd ${systemd.OLDEST_SYSTEMD} or newer, not ${version}. ${filesOnly}`);
+    throw refusal(
+      `the service needs systemd ${systemd.OLDEST_SYSTEMD} or newer, not ${version}. ${filesOnly}`,
+    );
   }
   const state = await systemd.unitState();
   if (state.isMasked) throw refusal(`${UNIT_NAME} is masked; run "systemctl unmask swarmd" first`);
@@ -139,7 +145,9 @@ async function startService(before: systemd.UnitState, signal: AbortSignal): Pro
   } catch (cause) {
     signal.throwIfAborted();
     const log = await systemd.recentLog();
-    throw new SwarmdError('UNAVAILABLE', `the daemon did not start:\n${log || errorMessage(cause)}`, { cause });
+    throw new SwarmdError('UNAVAILABLE', `the daemon did not start:\n${log || errorMessage(cause)}`, {
+      cause,
+    });
   }
   if (!(await runsInstalledBinary())) {
     throw refusal(`${UNIT_NAME} does not run ${INSTALLED_BINARY}; check ExecStart in "systemctl cat swarmd"`);

@@ -18,7 +18,10 @@ export interface CommandHelp {
 }
 
 const FILES: readonly HelpEntry[] = [
-  { term: CONFIG_FILE, text: 'Options of the daemon, in YAML. The keys are the long flags of swarmd daemon.' },
+  {
+    term: CONFIG_FILE,
+    text: 'Options of the daemon, in YAML. The keys are the long flags of swarmd daemon.',
+  },
   {
     term: DEFAULT_DATA_DIR,
     text: "The data directory of root's daemon: the node's identity, the cluster's state and the API's socket.",
@@ -32,7 +35,11 @@ const EXIT_STATUS: readonly HelpEntry[] = [
   { term: '125', text: 'A flag or its value is invalid.' },
 ];
 
-export function renderManPage(version: string, program: CommandHelp, commands: readonly CommandHelp[]): string {
+export function renderManPage(
+  version: string,
+  program: CommandHelp,
+  commands: readonly CommandHelp[],
+): string {
   const lines = [
     `.TH SWARMD 1 "" "swarmd ${escape(version)}" "User Commands"`,
     // Flags and paths must not be hyphenated or stretched.
