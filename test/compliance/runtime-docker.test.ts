@@ -299,13 +299,29 @@ function engineTests(): void {
       assert.equal(info?.container.exitCode ?? 0, 0);
     });
 
-    test('what the engine is too old for is refused, not dropped', async () => {
+    test('a volume subpath is honoured, or refused by an engine that is too old, never dropped', async () => {
       const volume = { subpath: 'a' };
       const mounts = [{ type: 'volume' as const, source: 'vv', target: '/v', readOnly: false, volume }];
       const major = Number((await runtime.describe(signal()))?.engineVersion?.split('.')[0]);
-      const made = runtime.create(shell('true', { mounts }), plainSetup, signal());
-      // From 26 on the engine itself says that the volume has no such folder.
-      await assert.rejects(made, major < 26 ? /needs 26 or later/ : /subpath|no such/i);
+      const task = shell('true', { mounts });
+      if (major < 26) {
+        await assert.rejects(runtime.create(task, plainSetup, signal()), /needs 26 or later/);
+        return;
+      }
+      // A newer engine resolves the subdirectory when the container starts.
+      await runtime.create(task, plainSetup, signal());
+      await assert.rejects(runtime.start(task.id, signal()), /vv\/_data\/a: no such file/);
+      const writer = await engine.runContainer({
+        Image: BUSYBOX_IMAGE,
+        Cmd: ['mkdir', '-p', '/v/a/inside', '/v/outside'],
+        HostConfig: { Binds: ['vv:/v'] },
+      });
+      await engine.call({ method: 'POST', path: `/containers/${writer}/wait` });
+      const next = shell('sleep 60', { mounts });
+      await runtime.create(next, plainSetup, signal());
+      await runtime.start(next.id, signal());
+      const listing = await engine.execInContainer(`web.1.${next.id}`, ['sh', '-c', 'echo /v/*']);
+      assert.deepEqual(listing, { code: 0, output: '/v/inside\n' });
     });
 
     test('the engine is described, and not while it is gone; its return is noticed', async () => {
