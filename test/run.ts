@@ -2,7 +2,8 @@
  * Runs the tests: `node test/run.ts [SUITE...] [PATH-PART...] [--name PATTERN]`, all suites without a suite.
  *
  * Test files that need what this machine lacks are left out with a notice that says what to install; with
- * SWARMD_TEST_REQUIRE=all such a lack is a failure. All suites end in one summary.
+ * SWARMD_TEST_REQUIRE=all such a lack is a failure, and with SWARMD_TEST_REQUIRE_DATA=1 so is a test of the shared data
+ * that did not run. All suites end in one summary.
  *
  * End-to-end tests and files with `@needs binary` run the executable, which is built once; the others run the checkout.
  * SWARMD_TEST_BINARY names an executable for all of them instead.
@@ -15,6 +16,7 @@ import type { Transform } from 'node:stream';
 import { run } from 'node:test';
 import { spec as SpecReporter } from 'node:test/reporters';
 import { parseArgs } from 'node:util';
+import { isDataRequired, type TestResult, unexecutedDataTests } from './support/data-audit.ts';
 import { projectFolder } from './support/imports.ts';
 import { missingFor, type Need, needsOf, thisMachine } from './support/needs.ts';
 
@@ -39,6 +41,7 @@ const suites: readonly Suite[] = [
   {
     name: 'e2e',
     concurrency: 2,
+    needs: ['binary'],
 
     alone: 'test/e2e/test-bed.test.ts',
     fileTimeoutMs: 600_000,
@@ -160,7 +163,8 @@ async function runSuite(
   name: string | undefined,
   output: Transform,
   totals: Totals,
-): Promise<void> {
+): Promise<TestResult[]> {
+  const results: TestResult[] = [];
   const needsBinary = files.some(({ needs }) => needs.includes('binary'));
   const events = run({
     env: { ...process.env, ...(needsBinary ? { SWARMD_TEST_BINARY: binary() } : {}) },
@@ -173,7 +177,9 @@ async function runSuite(
   for await (const event of events as AsyncIterable<TestEvent>) {
     if (event.type !== 'test:summary' && !totals.take(event)) output.write(event);
     if (event.type === 'test:fail') output.write(reasonOf(event));
+    if (event.type === 'test:pass' || event.type === 'test:fail') results.push(event.data as TestResult);
   }
+  return results;
 }
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -187,31 +193,36 @@ async function main(argv: readonly string[]): Promise<number> {
   const names = suites.map((suite) => suite.name);
   const chosen = positionals.filter((word) => names.includes(word));
   const filters = positionals.filter((word) => !names.includes(word));
+  const selected = suites.filter((one) => chosen.length === 0 || chosen.includes(one.name));
+  const unmatched = filters.filter((part) => selected.every((suite) => filesOf(suite, [part]).length === 0));
+  if (unmatched.length > 0) {
+    process.stderr.write(`no test file matches ${unmatched.join(', ')}; suites: ${names.join(', ')}\n`);
+    return 1;
+  }
   const totals = new Totals();
   const output = new SpecReporter();
   output.pipe(process.stdout);
-  let found = 0;
+  const results: TestResult[] = [];
   const notices: string[] = [];
-  for (const suite of suites.filter((one) => chosen.length === 0 || chosen.includes(one.name))) {
-    const all = filesOf(suite, filters);
-    found += all.length;
-    const here = runnable(suite, all);
+  for (const suite of selected) {
+    const here = runnable(suite, filesOf(suite, filters));
     notices.push(...here.notices);
     for (const files of batchesOf(suite, here.files))
-      await runSuite(suite, files, values.name, output, totals);
+      results.push(...(await runSuite(suite, files, values.name, output, totals)));
   }
   for (const event of totals.events()) output.write(event);
   await new Promise<void>((resolve) => output.on('end', resolve).end());
   for (const notice of notices) process.stdout.write(`\n${notice}\n`);
-  if (found === 0) {
-    process.stderr.write(
-      `no test file matches ${positionals.join(' ') || 'any suite'}; suites: ${names.join(', ')}\n`,
-    );
-    return 1;
-  }
   if (notices.length > 0 && process.env['SWARMD_TEST_REQUIRE'] === 'all') {
     process.stderr.write(
       'SWARMD_TEST_REQUIRE=all: test files could not run; the notices above say what they need\n',
+    );
+    return 1;
+  }
+  const unexecuted = isDataRequired() ? unexecutedDataTests(results, values.name) : [];
+  if (unexecuted.length > 0) {
+    process.stderr.write(
+      `SWARMD_TEST_REQUIRE_DATA=1: tests of the shared data did not run:\n  ${unexecuted.join('\n  ')}\n`,
     );
     return 1;
   }

@@ -12,7 +12,7 @@ import type { ConfigId, NetworkId, NodeId, SecretId } from '../../src/model/ids.
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { TestCli } from '../support/cli.ts';
 import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker-requests.ts';
-import { readVectorFile } from '../support/stack-files.ts';
+import { readVectorFile } from '../support/shared-data.ts';
 
 interface ArgvCase {
   readonly argv: readonly string[];

@@ -9,7 +9,8 @@ import { isErrorCode, SwarmdError } from '../../src/base/errors.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import type { StackPlan } from '../../src/stack/load-stack.ts';
 import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker-requests.ts';
-import { FOLDER, load, loadPublicFile, readVectorFile } from '../support/stack-files.ts';
+import { dataPath, readVectorFile, readVectors } from '../support/shared-data.ts';
+import { FOLDER, load, loadPublicFile } from '../support/stack-files.ts';
 
 interface DeployResult {
   readonly exit: number;
@@ -203,13 +204,14 @@ const unloadable: readonly { readonly why: RegExp; readonly files: string }[] = 
   { why: /type must be one of .* but is "val-docker-socket-type"/, files: '193 195 197 199 201' },
 ];
 
-const publicCases = readVectorFile<{ cases: readonly PublicCase[] }>('stack-deploy')?.cases ?? null;
+const composeDirectory = dataPath('compose');
+const publicCases = composeDirectory === null ? null : readVectors<PublicCase>('stack-deploy');
 
 test('public stacks become what docker deploys', {
   skip: publicCases === null ? 'vectors are not here' : false,
 }, () => {
   for (const { id, file, env, deploy } of publicCases ?? [])
-    compare(id, deploy, () => loadPublicFile(file, env));
+    compare(id, deploy, () => loadPublicFile(`${composeDirectory}/${file}`, env));
 });
 
 interface SyntheticFile {
@@ -247,7 +249,7 @@ test('every public file loads, or says why not', {
     unloadable.flatMap(({ why, files }) => files.split(' ').map((id) => [id, why] as const)),
   );
   for (const { id, file, env } of publicCases ?? []) {
-    const plan = attempt(() => loadPublicFile(file, env));
+    const plan = attempt(() => loadPublicFile(`${composeDirectory}/${file}`, env));
     const reason = reasons.get(id.slice(0, 3));
     if (plan instanceof SwarmdError) {
       assert.ok(reason !== undefined, `${id}: ${plan.message}`);

@@ -10,7 +10,7 @@ import { splitShellWords } from '../../src/stack/shell-words.ts';
 import { substitute } from '../../src/stack/substitute.ts';
 import { parseVolumeShort } from '../../src/stack/volume-syntax.ts';
 import type { Json } from '../support/docker-requests.ts';
-import { readVectorFile } from '../support/stack-files.ts';
+import { readVectorFile } from '../support/shared-data.ts';
 
 interface VectorCase {
   readonly in: Json;

@@ -4,11 +4,11 @@
  * `FUZZ_REQUESTS=10000 node test/run.ts compliance described-requests` sends as many to each; `FUZZ_SEED` draws others.
  */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { afterEach, describe, it } from 'node:test';
 import { openApi } from '../../src/http/openapi.ts';
 import { type ApiNode, type HttpAnswer, startApiNode } from '../support/api-node.ts';
 import { type Description, DescribedRequests, type Vocabulary } from '../support/described-requests.ts';
+import { readData } from '../support/shared-data.ts';
 import { readSwagger } from '../support/swagger.ts';
 
 const REQUESTS = Number(process.env['FUZZ_REQUESTS'] ?? 400);
@@ -104,16 +104,9 @@ describe('random requests of the right form', () => {
   });
 
   for (const file of ['v1.41-moby-v20.10.24.yaml', 'v1.50-moby-v28.2.2.yaml']) {
-    it(`to Docker's, by ${file}`, async () => {
-      let yaml: string;
-      try {
-        yaml = readFileSync(new URL(`../../../shared/data/swagger/${file}`, import.meta.url), 'utf8');
-      } catch {
-        console.log(`notice: ../shared/data/swagger/${file} is not here; no requests are made from it`);
-        node = await startApiNode();
-        return;
-      }
-      await sendAll(readSwagger(yaml) as Description, isClusters, isDefectOfDocker);
+    const yaml = readData(`swagger/${file}`);
+    it(`to Docker's, by ${file}`, { skip: yaml === null }, async () => {
+      await sendAll(readSwagger(yaml ?? '') as Description, isClusters, isDefectOfDocker);
     });
   }
 });

@@ -1,23 +1,14 @@
 /** Answers are as Docker's descriptions of its API say, where Docker's own are. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { type ApiNode, startApiNode } from '../support/api-node.ts';
+import { readData } from '../support/shared-data.ts';
 import { Swagger } from '../support/swagger.ts';
 
 const descriptions = [
   { file: 'v1.41-moby-v20.10.24.yaml', baseline: 'baseline-d20-v1.41.txt', version: '/v1.41' },
   { file: 'v1.50-moby-v28.2.2.yaml', baseline: 'baseline-d28-v1.50.txt', version: '/v1.50' },
 ];
-
-function read(file: string): string | null {
-  try {
-    return readFileSync(new URL(`../../../shared/data/swagger/${file}`, import.meta.url), 'utf8');
-  } catch {
-    console.log(`notice: ../shared/data/swagger/${file} is not here; answers are not checked against it`);
-    return null;
-  }
-}
 
 /** A cluster with one object of each kind. */
 async function populate(node: ApiNode): Promise<Record<string, string>> {
@@ -42,9 +33,10 @@ async function populate(node: ApiNode): Promise<Record<string, string>> {
 
 describe('Docker API: answers and their description', () => {
   for (const { file, baseline, version } of descriptions) {
-    it(`${file}: nothing deviates that does not deviate in Docker's own answers`, async () => {
-      const [yaml, known] = [read(file), read(baseline)];
-      if (yaml === null || known === null) return;
+    const [yaml, known] = [readData(`swagger/${file}`), readData(`swagger/${baseline}`)];
+    const skip = yaml === null || known === null;
+    it(`${file}: nothing deviates that does not deviate in Docker's own answers`, { skip }, async () => {
+      assert.ok(!skip);
       const swagger = new Swagger(yaml);
       const node = await startApiNode();
       const found: string[] = [];

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { type ApiNode, type HttpAnswer, startApiNode } from '../support/api-node.ts';
+import { readVectorFile } from '../support/shared-data.ts';
 import { differences } from './docker-api-differences.ts';
 
 interface Case {
@@ -161,16 +162,6 @@ function specOf(body: unknown): string {
   return JSON.stringify(sorted({ ...rest, EndpointSpec, TaskTemplate: task })).replaceAll(ID, 'ID');
 }
 
-function read(file: string): Vectors | null {
-  try {
-    const url = new URL(`../../../shared/data/vectors/${file}.json`, import.meta.url);
-    return JSON.parse(readFileSync(url, 'utf8')) as Vectors;
-  } catch {
-    console.log(`notice: ../shared/data/vectors/${file}.json is not here; its requests are not played`);
-    return null;
-  }
-}
-
 /** What is not as recorded, and not listed as meant. */
 async function surprises({ apiVersion, cases }: Vectors): Promise<string[]> {
   const node = await startApiNode();
@@ -215,9 +206,12 @@ describe('Docker API: recorded requests', () => {
   });
 
   for (const file of ['http-api.dockerd28-v1.50', 'http-api.dockerd20-v1.41']) {
-    it(`${file}: the same statuses, messages and specs, or a difference that is meant`, async () => {
-      const vectors = read(file);
-      if (vectors !== null) assert.deepEqual(await surprises(vectors), []);
+    const vectors = readVectorFile<Vectors>(file);
+    const skip = vectors === null;
+    it(`${file}: the same statuses, messages and specs, or a difference that is meant`, {
+      skip,
+    }, async () => {
+      assert.deepEqual(await surprises(vectors as Vectors), []);
     });
   }
 });

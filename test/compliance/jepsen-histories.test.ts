@@ -3,7 +3,6 @@
  * @needs none
  */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import {
   checkLinearizable,
@@ -12,11 +11,9 @@ import {
   type RegisterOutput,
   registerModel,
 } from '../support/linearizability.ts';
+import { readData } from '../support/shared-data.ts';
 
-const folder = new URL('../../../shared/data/histories/', import.meta.url);
-const present = existsSync(new URL('verdicts.json', folder));
-if (!present)
-  console.log('notice: ../shared/data/histories is not here; the recorded histories are not judged');
+const verdictsText = readData('histories/verdicts.json');
 
 /** One line: process, event, function, value, between tabs. */
 const LINE = /- (\d+)\t:(invoke|ok|fail|info)\t:(read|write|cas)\t(.*)$/;
@@ -60,18 +57,13 @@ function inputOf(kind: RegisterInput['kind'], value: string): RegisterInput {
   return { kind, from, to };
 }
 
-describe('recorded histories', { skip: !present }, () => {
-  const verdicts = present
-    ? (JSON.parse(readFileSync(new URL('verdicts.json', folder), 'utf8')) as Record<string, boolean>)
-    : {};
+describe('recorded histories', { skip: verdictsText === null }, () => {
+  const verdicts = JSON.parse(verdictsText ?? '{}') as Record<string, boolean>;
 
   it('every verdict agrees with the record', () => {
     const wrong: string[] = [];
     for (const [name, expected] of Object.entries(verdicts)) {
-      const verdict = checkLinearizable(
-        registerModel,
-        parseHistory(readFileSync(new URL(name, folder), 'utf8')),
-      );
+      const verdict = checkLinearizable(registerModel, parseHistory(readData(`histories/${name}`) ?? ''));
       if (verdict.linearizable !== expected)
         wrong.push(`${name}: ${JSON.stringify(verdict)}, the record says ${expected}`);
     }

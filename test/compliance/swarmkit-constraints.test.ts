@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { constraintsHold, parseConstraints } from '../../src/model/constraint.ts';
-import { makeNode, readVectors } from '../support/planner-fixtures.ts';
+import { makeNode } from '../support/planner-fixtures.ts';
+import { readVectors } from '../support/shared-data.ts';
 
 interface ParseCase {
   in: { env: string[] };

@@ -6,7 +6,8 @@ import { newNodeInfo, type NodeInfo } from '../../src/manager/scheduler/node-inf
 import type { ServiceId } from '../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../src/model/objects.ts';
 import type { Mount, PortConfig, PortProtocol } from '../../src/model/spec.ts';
-import { makeNode, makeTask, makeTaskSpec, readVectors } from '../support/planner-fixtures.ts';
+import { makeNode, makeTask, makeTaskSpec } from '../support/planner-fixtures.ts';
+import { readVectors } from '../support/shared-data.ts';
 
 interface GoGeneric {
   Resource: {

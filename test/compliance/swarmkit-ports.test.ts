@@ -5,7 +5,8 @@ import { serviceActions } from '../../src/manager/allocator/allocator.ts';
 import { planPorts, portsAgree } from '../../src/manager/allocator/port-allocation.ts';
 import type { Service } from '../../src/model/objects.ts';
 import type { PortConfig, PortProtocol } from '../../src/model/spec.ts';
-import { applyAll, makeService, makeStore, readVectors } from '../support/planner-fixtures.ts';
+import { applyAll, makeService, makeStore } from '../support/planner-fixtures.ts';
+import { readVectors } from '../support/shared-data.ts';
 
 interface GoPort {
   name?: string;

@@ -13,8 +13,8 @@ import {
   makeTaskSpec,
   NOW_MS,
   planContext,
-  readVectors,
 } from '../support/planner-fixtures.ts';
+import { readVectors } from '../support/shared-data.ts';
 
 interface ScenarioNode {
   id: string;

@@ -5,7 +5,8 @@ import { dirtyCheck } from '../../src/manager/update/dirty.ts';
 import { defaultRestartPolicy, defaultTaskSpec } from '../../src/model/defaults.ts';
 import type { RestartPolicy, TaskSpec } from '../../src/model/spec.ts';
 import { parseServiceSpec } from '../../src/model/validate-service.ts';
-import { makeNode, makeService, makeStore, makeTask, readVectors } from '../support/planner-fixtures.ts';
+import { makeNode, makeService, makeStore, makeTask } from '../support/planner-fixtures.ts';
+import { readVectors } from '../support/shared-data.ts';
 
 interface GoDuration {
   readonly seconds?: number;

@@ -7,7 +7,7 @@ import type { ContainerSpec } from '../../src/model/spec.ts';
 import { expandTemplate, taskTemplateData, type TaskTemplateData } from '../../src/model/task-template.ts';
 import { expandTask, taskFiles } from '../../src/worker/core/task-expansion.ts';
 import type { Json } from '../support/docker-requests.ts';
-import { readVectorFile } from '../support/stack-files.ts';
+import { readVectorFile } from '../support/shared-data.ts';
 import { makeTask } from '../support/worker-fixtures.ts';
 
 interface Vectors {

@@ -15,7 +15,7 @@ import {
   parseSecretSpec,
 } from '../../src/model/validate-objects.ts';
 import { parseServiceSpec } from '../../src/model/validate-service.ts';
-import { readVectors } from '../support/planner-fixtures.ts';
+import { readVectors } from '../support/shared-data.ts';
 
 type Json = Record<string, unknown>;
 interface Vector {

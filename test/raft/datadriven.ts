@@ -2,8 +2,6 @@
  * Reads test scripts in the "datadriven" format: a command line, optional input lines, `----`, and the output
  * expected of it. Comments start with `#`; cases are separated by blank lines.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
 
 /** One argument of a command: `key`, `key=value` or `key=(value, value)`. */
 export interface ScriptArgument {
@@ -19,22 +17,6 @@ export interface ScriptCase {
   readonly args: readonly ScriptArgument[];
   readonly input: string;
   readonly expected: string;
-}
-
-/** Where scripts from outside are, if they are. */
-const DATA_FOLDER = resolve(import.meta.dirname, '../../../shared/data/etcd-raft');
-
-/** The scripts in a folder of the outside data by name; null (and a printed notice) when it is not there. */
-export function scriptsIn(folder: string): ReadonlyMap<string, readonly ScriptCase[]> | null {
-  const path = join(DATA_FOLDER, folder);
-  if (!existsSync(path)) {
-    console.log(`skipped: the etcd-raft scripts (${folder}) are not in ../shared/data/etcd-raft`);
-    return null;
-  }
-  const names = readdirSync(path).filter((name) => name.endsWith('.txt'));
-  return new Map(
-    names.sort().map((name) => [name, parseScript(name, readFileSync(join(path, name), 'utf8'))]),
-  );
 }
 
 /** Parses a script. */

@@ -9,7 +9,8 @@ import {
   simple,
 } from '../../src/raft/core/membership.ts';
 import { members, newTracker } from '../../src/raft/core/tracker.ts';
-import { type ScriptCase, scriptsIn } from './datadriven.ts';
+import { readDataFiles } from '../support/shared-data.ts';
+import { type ScriptCase, parseScript } from './datadriven.ts';
 import { describeMembership, describeProgress, parseSteps } from './describe.ts';
 
 const limits = { maxInflightMessages: 10, maxInflightBytes: 0 };
@@ -32,7 +33,8 @@ function run(script: ScriptCase, base: ChangeBase): { readonly text: string; rea
 }
 
 describe('etcd confchange cases', () => {
-  for (const [name, cases] of scriptsIn('confchange') ?? []) {
+  for (const [name, text] of readDataFiles('etcd-raft/confchange', '.txt')) {
+    const cases = parseScript(name, text);
     test(name, () => {
       const { membership, progress } = newTracker(limits);
       let state: ChangeState = { membership, progress };

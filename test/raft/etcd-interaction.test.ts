@@ -4,17 +4,14 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { scriptsIn, withoutLogLines } from './datadriven.ts';
+import { readDataFiles } from '../support/shared-data.ts';
+import { parseScript, withoutLogLines } from './datadriven.ts';
 import { ScriptedCluster } from './interaction.ts';
 
-/** Scripts that this core deliberately answers otherwise, with the reason. None at present. */
-const deviations: ReadonlyMap<string, string> = new Map();
-
 describe('etcd interaction scripts', () => {
-  const scripts = scriptsIn('interaction');
-  for (const [name, cases] of scripts ?? []) {
-    const reason = deviations.get(name);
-    test(name, reason === undefined ? {} : { skip: reason }, () => {
+  for (const [name, text] of readDataFiles('etcd-raft/interaction', '.txt')) {
+    const cases = parseScript(name, text);
+    test(name, () => {
       assert.ok(cases.length > 2, 'the script was read');
       const cluster = new ScriptedCluster();
       for (const script of cases) {

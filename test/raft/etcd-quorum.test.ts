@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { jointCommitted, jointVote, majorityCommitted, majorityVote } from '../../src/raft/core/quorum.ts';
-import { type ScriptCase, scriptsIn } from './datadriven.ts';
+import { readDataFiles } from '../support/shared-data.ts';
+import { type ScriptCase, parseScript } from './datadriven.ts';
 
 interface QuorumCase {
   readonly incoming: readonly number[];
@@ -75,7 +76,8 @@ function vote(quorum: QuorumCase, place: string): string {
 }
 
 describe('etcd quorum cases', () => {
-  for (const [name, cases] of scriptsIn('quorum') ?? []) {
+  for (const [name, text] of readDataFiles('etcd-raft/quorum', '.txt')) {
+    const cases = parseScript(name, text);
     test(name, () => {
       assert.ok(cases.length > 15, 'the file was read');
       for (const script of cases) {

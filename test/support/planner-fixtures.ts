@@ -1,6 +1,4 @@
 /** Small objects for tests of planners: every field has a plain default, the test states what matters. */
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import {
   defaultClusterSpec,
   defaultContainerSpec,
@@ -178,15 +176,4 @@ export function makeStore(world: World): Store {
 export function applyAll(store: Store, actions: readonly Action[], nowMs = NOW_MS): void {
   const { result } = store.apply(store.index + 1, { at: nowMs, actions });
   if (!result.ok) throw new Error(`batch refused: ${JSON.stringify(result.refusal)}`);
-}
-
-/** The vectors of `name` beside the repository, or null where they are not there (the test then skips). */
-export function readVectors<Case>(name: string): readonly Case[] | null {
-  const path = fileURLToPath(new URL(`../../../shared/data/vectors/${name}.json`, import.meta.url));
-  try {
-    return (JSON.parse(readFileSync(path, 'utf8')) as { cases: Case[] }).cases;
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return null;
-    throw error;
-  }
 }

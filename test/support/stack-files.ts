@@ -1,7 +1,6 @@
 /** Loads compose texts in tests: no disk unless a folder is named. */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { ok, refuse } from '../../src/base/result.ts';
 import { loadStack, type StackPlan } from '../../src/stack/load-stack.ts';
 
@@ -31,12 +30,8 @@ export function load(texts: string | readonly string[], options: LoadOptions = {
   });
 }
 
-/** Folder of the public compose files beside the repository. */
-export const composeFolder = fileURLToPath(new URL('../../../shared/data/compose/', import.meta.url));
-
 /** The plan of a public file, the files beside it readable. */
-export function loadPublicFile(file: string, env: Readonly<Record<string, string>>): StackPlan {
-  const path = `${composeFolder}${file}`;
+export function loadPublicFile(path: string, env: Readonly<Record<string, string>>): StackPlan {
   return loadStack({
     sources: [{ file: 'compose.yml', text: readFileSync(path, 'utf8') }],
     stack: 'stack',
@@ -51,10 +46,4 @@ export function loadPublicFile(file: string, env: Readonly<Record<string, string
       }
     },
   });
-}
-
-/** A whole file of vectors beside the repository, or null where it is not there (the test then skips). */
-export function readVectorFile<Content>(name: string): Content | null {
-  const path = fileURLToPath(new URL(`../../../shared/data/vectors/${name}.json`, import.meta.url));
-  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as Content) : null;
 }

@@ -1,18 +1,13 @@
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { it } from 'node:test';
 import { allCommands, refusedFlagsPage } from '../../support/refused-flags.ts';
+import { readData } from '../../support/shared-data.ts';
 
-const table = fileURLToPath(new URL('../../../../shared/data/cli-flags.tsv', import.meta.url));
+const table = readData('cli-flags.tsv');
 
-it('knows every flag of docker’s commands', () => {
-  if (!existsSync(table)) {
-    console.log('notice: ../shared/data/cli-flags.tsv is not here; flags are not compared with docker’s');
-    return;
-  }
+it('knows every flag of docker’s commands', { skip: table === null }, () => {
   const commands = allCommands();
-  const rows = readFileSync(table, 'utf8')
+  const rows = (table ?? '')
     .split('\n')
     .slice(1)
     .map((line) => line.split('\t') as [command: string, flags?: string])

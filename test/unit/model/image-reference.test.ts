@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { imageReferenceProblem } from '../../../src/model/image-reference.ts';
-import { readVectors } from '../../support/planner-fixtures.ts';
+import { readVectors } from '../../support/shared-data.ts';
 
 const hex = 'a'.repeat(64);
 
