@@ -54,6 +54,7 @@ const SSH: readonly Command[] = [
   { command: 'ssh', from: 'openssh-client' },
   { command: 'ssh-keygen', from: 'openssh-client' },
   { command: 'sshd', from: 'openssh-server' },
+  { command: 'sudo', from: 'sudo' },
 ];
 
 const PACKAGING: readonly Command[] = [
