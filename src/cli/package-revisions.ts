@@ -5,6 +5,7 @@
  * Invariant: a revision is written before it is deployed, under a name that only one writer can get.
  */
 import { SwarmdError } from '../base/errors.ts';
+import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
 import { STACK_LABEL } from '../model/objects.ts';
 import { type OptionValues, type Package, readPackage } from '../stack/package.ts';
 import type { ApiConnection } from './context.ts';
@@ -14,6 +15,8 @@ import { listConfigs } from './lookup.ts';
 export const REVISIONS_MAX = 10;
 /** Characters of the name of an installation at most: those of its revisions and secrets are longer. */
 export const STACK_NAME_MAX = 40;
+
+const REVISION_FORMAT = 1;
 
 const LABELS = {
   name: 'swarmd.package',
@@ -66,11 +69,12 @@ export async function readRevision(
 ): Promise<Release> {
   const { spec } = await api.call('config.inspect', { ref: id }, { signal });
   try {
-    const { file, text, values } = JSON.parse(Buffer.from(spec.data, 'base64').toString()) as Package & {
-      values: Record<string, string>;
-    };
+    const document: unknown = JSON.parse(Buffer.from(spec.data, 'base64').toString());
+    rejectNewerFormat(`config ${spec.name}`, document, REVISION_FORMAT);
+    const { file, text, values } = document as Package & { values: Record<string, string> };
     return { from: readPackage(file, text), values: new Map(Object.entries(values)) };
   } catch (cause) {
+    if (isNewerDataError(cause)) throw cause;
     throw new SwarmdError(
       'CORRUPT',
       `config ${spec.name} holds no package; remove it: swarmd config rm ${spec.name}`,
@@ -101,7 +105,9 @@ export async function writeRevision(
       [LABELS.version]: version,
       [LABELS.number]: String(number),
     },
-    data: Buffer.from(JSON.stringify({ file, text, values: publicValues(release) })).toString('base64'),
+    data: Buffer.from(
+      JSON.stringify({ format: REVISION_FORMAT, file, text, values: publicValues(release) }),
+    ).toString('base64'),
   };
   try {
     return (await api.call('config.create', { spec }, { signal })).id;

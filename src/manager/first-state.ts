@@ -1,4 +1,5 @@
 /** The first objects of a new cluster: what `swarmd init` writes as the first entry of the log. */
+import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Random } from '../base/random.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
 import { type ClusterId, type NetworkId, newId, type NodeId } from '../model/ids.ts';
@@ -39,13 +40,14 @@ export function firstActions(first: FirstNode, random: Random): Action[] {
     rootKeyPem: first.rootKeyPem,
     joinSecrets: { manager: createJoinSecret(random), worker: createJoinSecret(random) },
     blockedNodes: [],
+    featureLevel: SUPPORTED_FEATURE_LEVEL,
     ...(first.spec.autolock === true ? { unlockKey: createUnlockKey(random) } : {}),
   };
   const node: ClusterNode = {
     id: first.nodeId,
     meta: NEW_META,
     spec: { labels: first.labels, role: 'manager', availability: first.availability },
-    description: unknownDescription(first.hostname),
+    description: unknownDescription(first.hostname, SUPPORTED_FEATURE_LEVEL),
     status: { state: 'unknown', message: 'starting', address: first.address },
     rpcAddress: first.managerAddress,
     manager: { raftId: first.raftId, address: first.managerAddress },

@@ -1,6 +1,7 @@
 /** How the leader admits a new node: token in, certificate out. */
 import { createHash } from 'node:crypto';
 import { SwarmdError } from '../base/errors.ts';
+import { BASE_FEATURE_LEVEL, parseFeatureLevel } from '../base/feature-level.ts';
 import { newId, type NodeId } from '../model/ids.ts';
 import type { ClusterNode, NodeDescription } from '../model/objects.ts';
 import type { JoinAnswer, JoinRequest } from '../model/wire.ts';
@@ -14,7 +15,7 @@ import { newRaftId } from './raft-id.ts';
 import { signingAuthority, trustedRoots } from './api/root-trust.ts';
 
 /** A description of a node that has not connected yet. */
-export function unknownDescription(hostname: string): NodeDescription {
+export function unknownDescription(hostname: string, featureLevel = BASE_FEATURE_LEVEL): NodeDescription {
   return {
     hostname,
     platform: { os: '', architecture: '' },
@@ -24,6 +25,7 @@ export function unknownDescription(hostname: string): NodeDescription {
     engineLabels: {},
     plugins: [],
     swarmdVersion: '',
+    featureLevel,
     networkRung: 'host-ports',
   };
 }
@@ -42,6 +44,7 @@ export function parseJoinRequest(params: unknown): JoinRequest {
     port,
     hostname,
     availability = 'active',
+    featureLevel: reported = BASE_FEATURE_LEVEL,
   } = (params ?? {}) as Readonly<Record<string, unknown>>;
   const wrong = (field: string): SwarmdError =>
     new SwarmdError('INVALID_ARGUMENT', `the join request has no valid ${field}`);
@@ -52,12 +55,23 @@ export function parseJoinRequest(params: unknown): JoinRequest {
   if (typeof hostname !== 'string') throw wrong('hostname');
   const known = availabilities.find((one) => one === availability);
   if (known === undefined) throw wrong('availability');
-  return { token, csrPem, address, port, hostname: hostname.slice(0, 255), availability: known };
+  const featureLevel = parseFeatureLevel(reported);
+  if (featureLevel === undefined) throw wrong('featureLevel');
+  return {
+    token,
+    csrPem,
+    address,
+    port,
+    hostname: hostname.slice(0, 255),
+    availability: known,
+    featureLevel,
+  };
 }
 
 /**
  * Admits a node; runs on the leader. Throws UNAUTHENTICATED for a token of the wrong secret or root,
- * INVALID_ARGUMENT for a malformed request. Made again, it answers with the node that it made the first time.
+ * INVALID_ARGUMENT for a malformed request, FAILED_PRECONDITION for a manager below the cluster's feature level.
+ * Made again, it answers with the node that it made the first time.
  * @param observedAddress the joiner's address as the manager it called saw it.
  */
 export async function admitNode(
@@ -99,7 +113,7 @@ export async function admitNode(
     id: nodeId,
     meta: { version: 0, createdAt: 0, updatedAt: 0 },
     spec: { labels: {}, role, availability: request.availability ?? 'active' },
-    description: unknownDescription(request.hostname),
+    description: unknownDescription(request.hostname, request.featureLevel),
     status: { state: 'unknown', message: 'joined, not connected yet', address },
     rpcAddress: `${host}:${request.port}`,
     ...(role === 'manager' ? { manager: { raftId, address: `${host}:${request.port}` } } : {}),

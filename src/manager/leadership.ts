@@ -17,7 +17,9 @@ import { ControlLoop } from './control-loop.ts';
 import { DispatcherServer } from './dispatcher/server.ts';
 import { planners } from './forecast/planner-chain.ts';
 import { finishRotation } from './api/root-rotation.ts';
+import { LevelRaiser } from './level-raiser.ts';
 import type { Proposer } from './state/actions.ts';
+import { clusterLevel, reportedLevel } from './state/feature-levels.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 import { StateChecks } from './state-checks.ts';
 import type { StoreStateMachine } from './state-machine.ts';
@@ -61,6 +63,7 @@ export class Leadership {
   readonly #dependencies: LeadershipDependencies;
   readonly #loop: ControlLoop;
   readonly #checks: StateChecks;
+  readonly #raiser: LevelRaiser;
   readonly #abort = new AbortController();
   readonly #unsubscribe: () => void;
   #adding: Promise<void> | null = null;
@@ -80,6 +83,7 @@ export class Leadership {
     this.#loop = new ControlLoop({ ...dependencies, store, planners });
     const connectionOf = (id: NodeId): RpcConnection | null => this.dispatcher.connectionOf(id);
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
+    this.#raiser = new LevelRaiser(dependencies);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
       // A leader never takes a snapshot from another; were it to, its term is over.
       if (changes !== null) {
@@ -90,12 +94,14 @@ export class Leadership {
       if (changes?.some((change) => change.table === 'node') === true) {
         this.#addManagers();
         this.#finishRotation();
+        this.#raiser.wake();
       }
     });
     this.#loop.start();
     this.#checks = new StateChecks({ ...dependencies, store });
     this.#addManagers();
     this.#finishRotation();
+    this.#raiser.wake();
     dependencies.log.info('leading', { term });
   }
 
@@ -120,6 +126,7 @@ export class Leadership {
     this.#retry?.cancel();
     this.#unsubscribe();
     await this.#checks.stop();
+    await this.#raiser.stop();
     await this.autoscaler.stop();
     await this.#loop.stop();
     this.#dependencies.stateMachine.store.forgetDerived();
@@ -276,7 +283,9 @@ export class Leadership {
     const voters = new Map<number, string>();
     for (const { id, address, voter } of group.status().members) if (voter) voters.set(id, address);
     const missing: RaftMember[] = [];
-    for (const { id, manager, spec } of stateMachine.store.all('node')) {
+    const level = clusterLevel(stateMachine.store);
+    for (const node of stateMachine.store.all('node')) {
+      const { id, manager, spec } = node;
       if (
         manager === undefined ||
         spec.role === 'worker' ||
@@ -284,6 +293,8 @@ export class Leadership {
         isLeaving(manager.raftId)
       )
         continue;
+      // A node that was downgraded between its promotion and its first start as a manager.
+      if (!voters.has(manager.raftId) && reportedLevel(node) < level) continue;
       missing.push({ id: manager.raftId, nodeId: id, address: manager.address, voter: true });
     }
     return missing;

@@ -33,7 +33,7 @@ import { LeaderCalls } from './leader-calls.ts';
 import { ManagerMetrics } from './metrics.ts';
 import { Turns } from './turns.ts';
 import { Leadership } from './leadership.ts';
-import { logProposer } from './proposer.ts';
+import { levelChecked, logProposer } from './proposer.ts';
 import type { Action, Proposer } from './state/actions.ts';
 import { RAFT_METHOD, servedToNodes } from './served.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
@@ -138,7 +138,8 @@ export class Manager {
     const { clock } = this.#dependencies;
     const { start } = this.#options;
     this.#raft = await this.#openRaft();
-    this.#proposer = logProposer(this.#raft, clock, (kind, tookMs) => this.metrics.proposed(kind, tookMs));
+    const proposer = logProposer(this.#raft, clock, (kind, tookMs) => this.metrics.proposed(kind, tookMs));
+    this.#proposer = levelChecked(proposer, this.stateMachine);
     try {
       if (start.kind === 'init') await this.#bootstrap(start.actions);
     } catch (error) {

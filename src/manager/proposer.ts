@@ -10,6 +10,8 @@ import {
   type Proposer,
 } from './state/actions.ts';
 import { encodeBatch } from './state/codec.ts';
+import { proposalRefusal } from './state/feature-levels.ts';
+import type { StoreStateMachine } from './state-machine.ts';
 
 /** The part of the consensus driver a proposer needs. */
 export interface LogWriter {
@@ -44,6 +46,20 @@ export function logProposer(
         default:
           return assertNever(outcome);
       }
+    },
+  };
+}
+
+/** Refuses what the cluster's feature level does not allow yet. The level never falls, so a check before the log suffices. */
+export function levelChecked(
+  proposer: Proposer,
+  { store, features }: Pick<StoreStateMachine, 'store' | 'features'>,
+): Proposer {
+  return {
+    propose(actions, signal, once) {
+      const refusal = proposalRefusal(store, actions, features);
+      if (refusal === null) return proposer.propose(actions, signal, once);
+      return Promise.resolve({ kind: 'refused', refusal });
     },
   };
 }

@@ -1,7 +1,8 @@
 /**
  * The replicated store as the log's state machine.
  *
- * Data owned: the store of this replica. Invariant: listeners hear of every applied batch, in order, after it.
+ * Data owned: the store of this replica. Invariants: listeners hear of every applied batch, in order, after it; once the
+ * cluster's feature level is beyond this program, nothing more is applied or written to a snapshot.
  */
 import { AssertionError } from '../base/assert.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
@@ -10,6 +11,7 @@ import type { SnapshotInPieces } from '../model/api.ts';
 import type { RaftStatus } from '../raft/types.ts';
 import type { ApplyResult, Change } from './state/actions.ts';
 import { checkpointPieces, decodeBatch, decodeCheckpoint } from './state/codec.ts';
+import { clusterLevel, type FeatureTable, featureTable, rejectNewerLevel } from './state/feature-levels.ts';
 import { payloadLength, payloadsLength } from './state/payload-length.ts';
 import { Store } from './state/store.ts';
 
@@ -45,15 +47,20 @@ export function takeCheckpoint(
 
 /** Applies committed entries to a {@link Store}. */
 export class StoreStateMachine {
-  readonly store = new Store();
+  readonly store: Store;
+  readonly features: FeatureTable;
   /** @see StateMachine.removedBytes */
   removedBytes = 0;
   /** When the last entry was made, by the clock of its leader, wall-clock milliseconds; null: none was applied. */
   lastEntryAt: number | null = null;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
+  /** The highest feature level seen in an entry. */
+  #level = 0;
 
-  constructor(log: Logger) {
+  constructor(log: Logger, features: FeatureTable = featureTable) {
+    this.store = new Store(features);
+    this.features = features;
     this.#log = log;
   }
 
@@ -62,7 +69,9 @@ export class StoreStateMachine {
     return () => this.#listeners.delete(listener);
   }
 
+  /** Throws FAILED_PRECONDITION at and after the entry that raises the feature level beyond this program. */
   apply(index: number, data: Uint8Array): ApplyResult {
+    this.#requireSupportedLevel();
     const batch = decodeBatch(data);
     if (!batch.ok) {
       this.#log.error('log entry refused', { index, reason: batch.reason });
@@ -74,19 +83,22 @@ export class StoreStateMachine {
     if (!result.ok && result.refusal.kind === 'undecodable') {
       this.#log.error('log entry refused', { index, reason: result.refusal.message });
     }
-    for (const { before, after } of changes) {
+    for (const { table, before, after } of changes) {
+      if (table === 'cluster') this.#level = clusterLevel(this.store);
       if (before !== null && after === null) this.removedBytes += payloadLength(before);
     }
+    this.#requireSupportedLevel();
     if (changes.length > 0) this.#notify(changes);
     return result;
   }
 
   snapshot(): Iterable<Uint8Array> {
+    this.#requireSupportedLevel();
     return checkpointPieces(this.store.contents());
   }
 
   restore(data: Uint8Array, index: number): void {
-    const contents = decodeCheckpoint(data);
+    const contents = decodeCheckpoint(data, this.features);
     if (!contents.ok) {
       throw new SwarmdError(
         'CORRUPT',
@@ -95,6 +107,10 @@ export class StoreStateMachine {
     }
     this.store.load({ ...contents.value, index });
     this.#notify(null);
+  }
+
+  #requireSupportedLevel(): void {
+    rejectNewerLevel(this.#level, this.features.supported);
   }
 
   #notify(changes: readonly Change[] | null): void {

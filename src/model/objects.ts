@@ -53,6 +53,8 @@ export interface Cluster {
   readonly joinSecrets: { readonly manager: string; readonly worker: string };
   /** Ids of nodes that were removed: their certificates are refused. Bounded by certificate life. */
   readonly blockedNodes: readonly { readonly id: NodeId; readonly until: number }[];
+  /** Limits what may be written to what every manager can apply; it never falls. Absent: the base level. */
+  readonly featureLevel?: number;
 }
 
 export interface Platform {
@@ -78,6 +80,8 @@ export interface NodeDescription {
   readonly engineLabels: Readonly<Record<string, string>>;
   readonly plugins: readonly { readonly type: string; readonly name: string }[];
   readonly swarmdVersion: string;
+  /** The highest cluster feature level that its swarmd supports. Absent: the base level. */
+  readonly featureLevel?: number;
   /** How task networks are built on the node: see docs/ARCHITECTURE.md, "network rungs". */
   readonly networkRung: 'overlay' | 'host-ports';
   /**

@@ -213,6 +213,8 @@ export interface JoinRequest {
   readonly hostname: string;
   /** Whether tasks may be given to it from the start; absent: they may. */
   readonly availability?: NodeSpec['availability'];
+  /** The highest cluster feature level that its swarmd supports. Absent: the base level. */
+  readonly featureLevel?: number;
 }
 
 export interface JoinAnswer {

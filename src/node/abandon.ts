@@ -8,11 +8,13 @@ import { SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { forgetIdentity, readLockedIdentity } from './identity.ts';
+import { rejectNewerData } from './newer-data.ts';
 import type { NodeOptions } from './types.ts';
 import { WorkerSide } from './worker-side.ts';
 
 /** Stops and removes every task and network of the node, and what the folder says of it. */
 export async function abandonMembership(options: NodeOptions, log: Logger): Promise<void> {
+  await rejectNewerData(options.dataDir);
   const identity = await readLockedIdentity(options.dataDir);
   const alone = new SwarmdError('UNAVAILABLE', 'the node leaves its cluster');
   const worker = await WorkerSide.create(

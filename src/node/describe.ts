@@ -1,6 +1,7 @@
 /** What this node says of itself: the machine, and what its runtimes add. */
 import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
 import type { Clock } from '../base/clock.ts';
+import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { GenericResources } from '../model/generic-resources.ts';
 import type { NodeDescription } from '../model/objects.ts';
 import type { NetworkRung } from '../network/rung.ts';
@@ -60,6 +61,7 @@ export function nodeDescriber(
       engineLabels: {},
       plugins: [],
       swarmdVersion: version,
+      featureLevel: SUPPORTED_FEATURE_LEVEL,
       runsPods: true,
       runsEarlySidecars: true,
       // While its engine is away a node has no task networks, whatever the kernel could do.

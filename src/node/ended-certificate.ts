@@ -13,7 +13,6 @@ import { issueNodeCertificate } from '../pki/certificate-authority.ts';
 import { verifyNodeCertificate } from '../pki/node-certificate.ts';
 import { createSigningRequest } from '../pki/signing-request.ts';
 import { LevelStorage } from '../raft/level-storage.ts';
-import type { LogKeys } from '../raft/sealing.ts';
 import { readSnapshotState } from '../raft/storage.ts';
 import type { Known } from './identity.ts';
 import { logKeysOf } from './key-file.ts';
@@ -33,9 +32,9 @@ export async function renewEnded(
   known: Known,
   { nowMs, log }: { readonly nowMs: number; readonly log: Logger },
 ): Promise<Known> {
-  const { identity, credentials, lock } = known;
+  const { identity, credentials } = known;
   if (identity.role !== 'manager' || !hasEnded(known, nowMs)) return known;
-  const state = await readState(join(dataDir, 'raft'), logKeysOf(lock), log);
+  const state = await readState(dataDir, known, log);
   const [cluster] = state.all('cluster');
   const isManager = state.get('node', identity.nodeId)?.spec.role === 'manager';
   if (cluster === undefined || !isManager) return known;
@@ -53,10 +52,10 @@ export async function renewEnded(
   return { ...known, credentials: renewed };
 }
 
-/** The state as far as this manager knows it to be committed. */
-async function readState(folder: string, keys: LogKeys, log: Logger): Promise<Store> {
+/** The state as far as this manager knows it to be committed. Rejects as opening and applying the log does. */
+export async function readState(dataDir: string, { lock }: Known, log: Logger): Promise<Store> {
   const machine = new StoreStateMachine(log);
-  const storage = await LevelStorage.open(folder, keys);
+  const storage = await LevelStorage.open(join(dataDir, 'raft'), logKeysOf(lock));
   try {
     const { snapshot, entries, hardState } = await storage.load();
     const state = snapshot === null ? null : await readSnapshotState(storage, snapshot.index, snapshot.term);

@@ -7,12 +7,16 @@
 import { open, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { rejectNewerFormat } from '../base/stored-format.ts';
 import { folderError } from './folder-error.ts';
-import { decodeKeys, encodeKeys, type KeyLock, UNLOCKED } from './key-file.ts';
+import { decodeKeys, encodeKeys, type KeyLock, rejectNewerKeys, UNLOCKED } from './key-file.ts';
+
+/** Format of `identity.json`. It also covers the certificates, which are plain PEM. */
+export const IDENTITY_FORMAT = 1;
 
 /** What `identity.json` holds. */
 export interface Identity {
-  readonly format: 1;
+  readonly format: typeof IDENTITY_FORMAT;
   readonly nodeId: string;
   readonly clusterId: string;
   readonly role: 'manager' | 'worker';
@@ -56,7 +60,8 @@ export function saysLocked(error: unknown): boolean {
 
 /**
  * The identity and credentials in a data folder; null when there are none. Throws CORRUPT when they cannot be read,
- * FAILED_PRECONDITION when they are locked and there is no key, INVALID_ARGUMENT when the key is another one.
+ * FAILED_PRECONDITION when they have a newer format or are locked and there is no key,
+ * INVALID_ARGUMENT when the key is another one.
  */
 export async function readIdentity(dataDir: string, unlockKey: string | null = null): Promise<Known | null> {
   let text: string;
@@ -68,10 +73,11 @@ export async function readIdentity(dataDir: string, unlockKey: string | null = n
     throw folderError(dataDir, error);
   }
   try {
-    const identity = parseIdentity(text);
+    const identity = parseIdentity(dataDir, text);
     const [rootPem, certificatePem, keyText] = (await Promise.all(
       [files.root, files.certificate, files.key].map((name) => readFile(join(dataDir, name), 'utf8')),
     )) as [string, string, string];
+    rejectNewerKeys(join(dataDir, files.key), keyText);
     const keys = decodeKeys(keyText, unlockKey);
     if (keys === 'locked') throw lockedError(dataDir, identity);
     if (keys === 'wrong')
@@ -98,15 +104,16 @@ function lockedError(dataDir: string, { nodeId }: Identity): SwarmdError {
 
 /** Who the node is, whether its keys are locked or not. */
 export async function readLockedIdentity(dataDir: string): Promise<Identity> {
-  return parseIdentity(await readFile(join(dataDir, files.identity), 'utf8'));
+  return parseIdentity(dataDir, await readFile(join(dataDir, files.identity), 'utf8'));
 }
 
-function parseIdentity(text: string): Identity {
+function parseIdentity(dataDir: string, text: string): Identity {
   const identity = JSON.parse(text) as Identity;
+  rejectNewerFormat(join(dataDir, files.identity), identity, IDENTITY_FORMAT);
   const isWhole =
     typeof identity === 'object' &&
     identity !== null &&
-    identity.format === 1 &&
+    identity.format === IDENTITY_FORMAT &&
     typeof identity.nodeId === 'string' &&
     typeof identity.clusterId === 'string' &&
     (identity.role === 'manager' || identity.role === 'worker') &&

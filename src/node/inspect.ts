@@ -12,6 +12,7 @@ import { type TableName, tableNames, type Tables } from '../model/objects.ts';
 import { type InspectedEntry, inspectLog, type LogInspection } from '../raft/log-inspection.ts';
 import { readIdentity } from './identity.ts';
 import { lockFolder } from './lock.ts';
+import { rejectNewerData } from './newer-data.ts';
 import { readSnapshotFile, type SnapshotHeader } from './snapshot-file.ts';
 
 /** What `snapshot inspect` says. */
@@ -87,6 +88,7 @@ export async function inspectFolder(
   }
   const lock = await lockFolder(dataDir);
   try {
+    await rejectNewerData(dataDir);
     const identity = (await readIdentity(dataDir).catch(() => null))?.identity;
     const actions: Record<string, number> = {};
     const entries: EntryLine[] = [];
@@ -156,6 +158,8 @@ function describeAction(action: Action): string {
       return `report-task ${action.id} ${action.status.state}`;
     case 'check':
       return `check part ${action.slice} of the state`;
+    case 'raise-level':
+      return `raise the feature level to ${action.level}`;
   }
 }
 

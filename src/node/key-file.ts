@@ -4,6 +4,7 @@
  * Invariant: the file is all or nothing: whoever opens it has every key there is, and a lock that changes leaves none of
  * them readable or lost.
  */
+import { FIRST_FORMAT, rejectNewerFormat } from '../base/stored-format.ts';
 import { lockText, unlockText } from '../pki/unlock-key.ts';
 import type { LogKeys } from '../raft/sealing.ts';
 
@@ -34,6 +35,12 @@ function bodiesOf(label: string, text: string): string[] {
     new RegExp(`-----BEGIN ${label}-----\n([^-]*)\n-----END ${label}-----\n`, 'g'),
   );
   return [...blocks].map(([, body = '']) => body);
+}
+
+/** Throws FAILED_PRECONDITION for a newer format. The first format is plain PEM; later ones begin with a line `Format: N`. */
+export function rejectNewerKeys(path: string, text: string): void {
+  const stated = /^Format: (\d+)$/m.exec(text)?.[1];
+  rejectNewerFormat(path, { format: Number(stated ?? FIRST_FORMAT) }, FIRST_FORMAT);
 }
 
 export function encodeKeys(keyPem: string, { unlockKey, logKeys }: KeyLock): string {

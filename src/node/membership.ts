@@ -7,6 +7,7 @@
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
+import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { firstActions } from '../manager/first-state.ts';
@@ -21,12 +22,13 @@ import { generatePrivateKey } from '../pki/key-pair.ts';
 import { createSigningRequest } from '../pki/signing-request.ts';
 import { formatAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
-import { hasEnded, renewEnded } from './ended-certificate.ts';
+import { hasEnded, readState, renewEnded } from './ended-certificate.ts';
 import { abandonMembership } from './abandon.ts';
 import { ownPool, reservePort, resolveAdvertiseHost } from './addresses.ts';
 import { movedIdentity } from './move.ts';
 import { type Credentials, forgetIdentity, type Identity, type Known, readIdentity } from './identity.ts';
 import type { KeyLock } from './key-file.ts';
+import { rejectNewerData } from './newer-data.ts';
 import type { NodeOptions, StartMode } from './types.ts';
 
 /** A node that knows who it is. `isNew`: its identity is not written yet; `isMoved`: its addresses are not. */
@@ -53,10 +55,11 @@ export async function becomeMember(
     readonly unlockKey?: string | null;
   },
 ): Promise<Membership> {
+  await rejectNewerData(options.dataDir);
   const found = await readIdentity(options.dataDir, dependencies.unlockKey ?? null);
   const now = { nowMs: systemClock().nowMs(), log: dependencies.log };
   const known = found === null ? null : await renewEnded(options.dataDir, found, now);
-  if (mode.kind === 'force-new-cluster') return survivor(options, known);
+  if (mode.kind === 'force-new-cluster') return await survivor(options, known, dependencies.log);
   if (mode.kind === 'resume') {
     if (known !== null) return resumed(options, known, { kind: known.identity.raftStart ?? 'resume' });
     throw new SwarmdError(
@@ -87,14 +90,18 @@ function resumed(options: NodeOptions, known: Known, start: Membership['start'])
 }
 
 /** The manager that goes on alone. Its folder must say that it is one. */
-function survivor(options: NodeOptions, known: Known | null): Membership {
+async function survivor(options: NodeOptions, known: Known | null, log: Logger): Promise<Membership> {
   if (known === null) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
       `the data folder ${options.dataDir} belongs to no cluster, so there is none to force: run "swarmd init" without --force-new-cluster to make one, or name the folder of a manager with --data-dir`,
     );
   }
-  if (known.identity.role === 'manager') return resumed(options, known, { kind: 'force-new-cluster' });
+  if (known.identity.role === 'manager') {
+    // Forcing writes to the log before any entry is applied, so a state that is too new must be found first.
+    await readState(options.dataDir, known, log);
+    return resumed(options, known, { kind: 'force-new-cluster' });
+  }
   throw new SwarmdError(
     'FAILED_PRECONDITION',
     `node ${known.identity.nodeId} in ${options.dataDir} is a worker and has no copy of the cluster's state; run "swarmd init --force-new-cluster" on a manager`,
@@ -175,6 +182,7 @@ async function joinCluster(
     port: options.advertise.port || listenPort,
     hostname: hostname(),
     availability: options.availability,
+    featureLevel: SUPPORTED_FEATURE_LEVEL,
   };
   const signal = AbortSignal.timeout(JOIN_TIMEOUT_MS);
   const connection = await connect({

@@ -9,6 +9,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
+import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Random } from '../base/random.ts';
 import { unknownDescription } from '../manager/joining.ts';
 import { newRaftId } from '../manager/raft-id.ts';
@@ -27,6 +28,7 @@ import { formatAddress } from '../rpc/address.ts';
 import { reservePort, resolveAdvertiseHost } from './addresses.ts';
 import { forgetIdentity, type Identity, readIdentity, writeIdentity } from './identity.ts';
 import { lockFolder } from './lock.ts';
+import { rejectNewerData } from './newer-data.ts';
 import type { SnapshotFile } from './snapshot-file.ts';
 import type { NodeOptions } from './types.ts';
 
@@ -47,7 +49,7 @@ const RESTORED = 'the cluster was restored from a snapshot; this node has not be
 
 /**
  * Makes the folder. CORRUPT for a snapshot that fails its checksum, FAILED_PRECONDITION for a folder that belongs to
- * a cluster, LOCKED for one in use.
+ * a cluster or for data of a newer swarmd, LOCKED for one in use.
  */
 export async function restoreSnapshot(
   file: SnapshotFile,
@@ -57,6 +59,7 @@ export async function restoreSnapshot(
   const contents = readable(file);
   const lock = await lockFolder(options.dataDir);
   try {
+    await rejectNewerData(options.dataDir);
     const known = await readIdentity(options.dataDir);
     if (known !== null) {
       throw new SwarmdError(
@@ -114,7 +117,7 @@ async function restore(
     id: nodeId,
     meta: { version: index, createdAt: nowMs, updatedAt: nowMs },
     spec: { labels: options.labels, role: 'manager', availability: options.availability },
-    description: unknownDescription(hostname()),
+    description: unknownDescription(hostname(), SUPPORTED_FEATURE_LEVEL),
     status: { state: 'unknown', message: 'restored, not started yet', address: identity.dataPathAddress },
     manager: { raftId, address },
     attachments: [],

@@ -10,10 +10,14 @@ import { open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
+import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
+
+/** Later formats keep the magic, the header length and the header's `format` in place. */
+const FORMAT = 1;
 
 /** What a snapshot says of itself. */
 export interface SnapshotHeader {
-  readonly format: 1;
+  readonly format: typeof FORMAT;
   readonly clusterId: string;
   /** Log position of the state. */
   readonly index: number;
@@ -53,12 +57,17 @@ export function encodeSnapshotFile(header: SnapshotHeader, state: Uint8Array): B
   return Buffer.concat([body, createHash('sha256').update(body).digest()]);
 }
 
-/** Reads the bytes of a snapshot file; a refusal says why it is none. A wrong checksum is told, not refused. */
-export function decodeSnapshotFile(bytes: Buffer): Result<SnapshotFile> {
+/**
+ * Reads the bytes of a snapshot file; a refusal says why it is none. A wrong checksum is told, not refused.
+ * Throws FAILED_PRECONDITION, naming `subject`, for a newer format.
+ */
+export function decodeSnapshotFile(bytes: Buffer, subject = 'the snapshot'): Result<SnapshotFile> {
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return refuse('it is no swarmd snapshot');
   try {
     const headerAt = MAGIC.length + 4;
     const headerEnd = headerAt + bytes.readUInt32BE(MAGIC.length);
+    const header = JSON.parse(bytes.toString('utf8', headerAt, headerEnd)) as SnapshotHeader;
+    rejectNewerFormat(subject, header, FORMAT);
     const stateAt = headerEnd + 6;
     const stateEnd = stateAt + bytes.readUIntBE(headerEnd, 6);
     if (bytes.length !== stateEnd + CHECKSUM_BYTES) {
@@ -66,8 +75,8 @@ export function decodeSnapshotFile(bytes: Buffer): Result<SnapshotFile> {
         `it has ${bytes.length} bytes instead of ${stateEnd + CHECKSUM_BYTES}: it was cut short or added to`,
       );
     }
-    const header = JSON.parse(bytes.toString('utf8', headerAt, headerEnd)) as SnapshotHeader;
-    if (header.format !== 1) return refuse(`its format ${String(header.format)} is not known to this swarmd`);
+    if (header.format !== FORMAT)
+      return refuse(`its format ${String(header.format)} is not known to this swarmd`);
     const told = bytes.subarray(stateEnd);
     const checksumOk = timingSafeEqual(
       createHash('sha256').update(bytes.subarray(0, stateEnd)).digest(),
@@ -80,6 +89,7 @@ export function decodeSnapshotFile(bytes: Buffer): Result<SnapshotFile> {
       checksum: told.toString('hex'),
     });
   } catch (error) {
+    if (isNewerDataError(error)) throw error;
     return refuse(`its header cannot be read (${errorMessage(error)})`);
   }
 }
@@ -92,7 +102,7 @@ export async function readSnapshotFile(path: string): Promise<SnapshotFile> {
   } catch (error) {
     throw fileError(path, 'read', error);
   }
-  const file = decodeSnapshotFile(bytes);
+  const file = decodeSnapshotFile(bytes, `the snapshot ${path}`);
   if (file.ok) return file.value;
   throw new SwarmdError(
     'CORRUPT',

@@ -9,7 +9,7 @@
  * start, because it may have voted or acknowledged what it no longer knows: the database itself skips damaged parts
  * of its journal in silence.
  */
-import { SwarmdError } from '../base/errors.ts';
+import type { SwarmdError } from '../base/errors.ts';
 import type { Entry, HardState, Snapshot } from './core/types.ts';
 import {
   entriesBefore,
@@ -44,7 +44,7 @@ import {
 import { entryRecord, openedEntry, resealedRecord } from './sealed-entries.ts';
 import { type LogKeys, Sealer } from './sealing.ts';
 import { SnapshotFiles, type SnapshotStates } from './snapshot-files.ts';
-import { damaged, openError, storageError } from './storage-error.ts';
+import { damaged, openError, requireReadableFormat, storageError } from './storage-error.ts';
 import {
   type LogBatch,
   type RaftStorage,
@@ -271,13 +271,9 @@ export class LevelStorage implements RaftStorage {
     }
     const meta = decodeMeta(bytes);
     if (meta === null) throw damaged(this.#folder, 'the record of its owner is damaged');
-    if (meta.version !== STORAGE_FORMAT) {
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
-        `the raft log in ${this.#folder} has format ${meta.version}, this swarmd reads ${STORAGE_FORMAT}; ` +
-          'start the version of swarmd that wrote it',
-      );
-    }
+    requireReadableFormat(this.#folder, meta.version);
+    if (meta.version < STORAGE_FORMAT)
+      await this.#write([{ type: 'put', key: META_KEY, value: encodeMeta(meta.memberId) }]);
     return meta.memberId;
   }
 

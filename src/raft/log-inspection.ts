@@ -22,6 +22,7 @@ import {
   type WitnessRecord,
 } from './records.ts';
 import { SnapshotFiles } from './snapshot-files.ts';
+import { requireReadableFormat } from './storage-error.ts';
 import type { RaftMember } from './types.ts';
 
 /** An entry as it is listed. */
@@ -69,6 +70,8 @@ export async function inspectLog(
 ): Promise<LogInspection> {
   const records = await openRecords(folder);
   try {
+    const meta = decodeMeta((await records.get(META_KEY)) ?? new Uint8Array());
+    if (meta !== null) requireReadableFormat(folder, meta.version);
     return await inspect(records, new SnapshotFiles(folder), readWitness(folder), onEntry);
   } finally {
     await records.close();

@@ -6,12 +6,18 @@
  * missing between two others is noticed even where it replaced entries; decoding gives null for anything damaged.
  */
 import { crc32 } from 'node:zlib';
+import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import { ByteReader, ByteWriter, Malformed, U48_BYTES } from './bytes.ts';
 import type { Entry, HardState, Snapshot } from './core/types.ts';
 import { readSnapshot, snapshotBytes, writeSnapshot } from './snapshot-codec.ts';
 import { SNAPSHOT_CHUNK_BYTES } from './storage.ts';
 
-const FORMAT_VERSION = 3;
+/** The format that swarmd 0.1.0 reads and writes. */
+export const OLDEST_FORMAT = 3;
+/** The same records as {@link OLDEST_FORMAT}. The number keeps out 0.1.0, which would ignore the cluster's feature level. */
+export const NEWEST_FORMAT = 4;
+/** The format this code writes. A program marks its log before it can report a level above the base. */
+export const STORAGE_FORMAT = SUPPORTED_FEATURE_LEVEL > BASE_FEATURE_LEVEL ? NEWEST_FORMAT : OLDEST_FORMAT;
 /** Length of the checksum that every record begins with. */
 export const CRC_BYTES = 4;
 
@@ -74,7 +80,7 @@ function unseal<T>(bytes: Uint8Array, seed: number, read: (reader: ByteReader) =
 /** Encodes the owner. */
 export function encodeMeta(memberId: number): Uint8Array {
   return seal(1 + U48_BYTES, 0, (writer) => {
-    writer.u8(FORMAT_VERSION);
+    writer.u8(STORAGE_FORMAT);
     writer.u48(memberId);
   });
 }
@@ -83,11 +89,14 @@ export function encodeMeta(memberId: number): Uint8Array {
 export function decodeMeta(
   bytes: Uint8Array,
 ): { readonly version: number; readonly memberId: number } | null {
-  return unseal(bytes, 0, (reader) => ({ version: reader.u8(), memberId: reader.u48() }));
+  return unseal(bytes, 0, (reader) => {
+    const version = reader.u8();
+    if (version <= NEWEST_FORMAT) return { version, memberId: reader.u48() };
+    // The rest of a newer record may have any layout.
+    reader.view(reader.left);
+    return { version, memberId: 0 };
+  });
 }
-
-/** The format this code writes. */
-export const STORAGE_FORMAT = FORMAT_VERSION;
 
 /** Encodes the hard state. */
 export function encodeHardState(record: HardStateRecord): Uint8Array {

@@ -2,6 +2,8 @@
  * What goes wrong with the raft folder, in words for the person who must repair it.
  */
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { rejectNewerFormat } from '../base/stored-format.ts';
+import { NEWEST_FORMAT, OLDEST_FORMAT } from './records.ts';
 
 /** A file that the database's own records list is missing, or ends before what they say is in it. */
 const LOST_FILE = /IO error: .*\/(?!LOCK)[^/]*: (No such file or directory|Invalid argument)/;
@@ -28,6 +30,16 @@ export function damaged(folder: string, what: string): SwarmdError {
       '(swarmd node rm --force), empty its data folder and join again; if it is the only one, restore a snapshot ' +
       'or a copy of the folder',
     { details: { folder } },
+  );
+}
+
+/** Throws FAILED_PRECONDITION unless this program reads the format. It covers the witness and the snapshot files too. */
+export function requireReadableFormat(folder: string, format: number): void {
+  rejectNewerFormat(`the raft log in ${folder}`, { format }, NEWEST_FORMAT);
+  if (format >= OLDEST_FORMAT) return;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    `the raft log in ${folder} has format ${format}, this swarmd reads ${OLDEST_FORMAT} and later; start the version of swarmd that wrote it`,
   );
 }
 

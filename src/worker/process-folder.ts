@@ -15,7 +15,7 @@ import type { ContainerSpec, HealthCheck, ResourceAmount } from '../model/spec.t
 import type { ProcessIdentity } from './process-shim.ts';
 import type { Surroundings } from './process-surroundings.ts';
 import type { TaskNamespace } from './types.ts';
-import { writeFileAtomically } from './worker-store.ts';
+import { decodeWorkerFile, encodeWorkerFile, writeFileAtomically } from './worker-store.ts';
 
 /** Everything needed to run the task again in every respect but the process itself. */
 export interface ProcessRecord {
@@ -82,6 +82,12 @@ export async function listFolders(root: string): Promise<TaskId[]> {
   }
 }
 
+/** Paths of the files that state a format; that of task.json covers the rest of its task's directory. */
+export async function processFiles(root: string): Promise<string[]> {
+  const ids = await listFolders(root).catch(() => []);
+  return ids.flatMap((id) => ['task.json', 'run.json'].map((name) => join(taskFolder(root, id), name)));
+}
+
 export function readRecord(folder: string): Promise<ProcessRecord | null> {
   return readJson<ProcessRecord>(join(folder, 'task.json'));
 }
@@ -91,11 +97,11 @@ export function readRun(folder: string): Promise<ProcessRun | null> {
 }
 
 export function writeRecord(folder: string, record: ProcessRecord): Promise<void> {
-  return writeFileAtomically(join(folder, 'task.json'), JSON.stringify(record));
+  return writeFileAtomically(join(folder, 'task.json'), encodeWorkerFile(record));
 }
 
 export function writeRun(folder: string, run: ProcessRun): Promise<void> {
-  return writeFileAtomically(join(folder, 'run.json'), JSON.stringify(run));
+  return writeFileAtomically(join(folder, 'run.json'), encodeWorkerFile(run));
 }
 
 /** The exit code the supervisor wrote; null while it has not (completely). */
@@ -131,5 +137,5 @@ async function readText(path: string): Promise<string | null> {
 async function readJson<T>(path: string): Promise<T | null> {
   const text = await readText(path);
   // Written by this program, as a whole or not at all.
-  return text === null ? null : (JSON.parse(text) as T);
+  return text === null ? null : (decodeWorkerFile(path, text) as T);
 }

@@ -4,12 +4,14 @@
  *
  * Data owned: `<dataDir>/worker/`: tasks/<id>.json, managers.json, routing.json.
  * Invariants: a file is replaced as a whole (temporary file, fsync, rename) or not at all; of several changes to
- * one file only the newest is written; a file that cannot be read is set aside as `.corrupt` and named in the log.
+ * one file only the newest is written; a file that cannot be read is set aside as `.corrupt` and named in the log;
+ * a file with a newer format is left as it is, and loading fails.
  */
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
+import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
 import { isId, type TaskId } from '../model/ids.ts';
 import type { Task, TaskStatus } from '../model/objects.ts';
 import type { AssignedNetwork, EndpointRecord, ManagerPeer, ServiceRecord } from '../model/wire.ts';
@@ -30,6 +32,30 @@ export interface StoredWorker {
   readonly tasks: readonly StoredTask[];
   readonly managers: readonly ManagerPeer[];
   readonly routing: StoredRouting;
+}
+
+/** Format of every JSON file of a worker. A file that is a bare list has the first format. */
+export const WORKER_FORMAT = 1;
+
+/** The text of a worker's file, with its format. */
+export function encodeWorkerFile(content: object): string {
+  return JSON.stringify({ format: WORKER_FORMAT, ...content });
+}
+
+/** The content of a worker's file. Throws a SyntaxError, or FAILED_PRECONDITION for a newer format. */
+export function decodeWorkerFile(path: string, text: string): unknown {
+  const document: unknown = JSON.parse(text);
+  rejectNewerFormat(path, document, WORKER_FORMAT);
+  if (!isRecord(document)) return document;
+  const { format: _format, ...content } = document;
+  return content;
+}
+
+/** Paths of the JSON files in the store of a data directory. */
+export async function workerFiles(dataDir: string): Promise<string[]> {
+  const directory = join(dataDir, 'worker');
+  const names = await readdir(directory, { recursive: true }).catch(() => []);
+  return names.filter((name) => name.endsWith('.json')).map((name) => join(directory, name));
 }
 
 /** Replaces a file atomically. Mode 0600 unless given. */
@@ -88,7 +114,7 @@ export class WorkerStore {
   }
 
   putTask(record: StoredTask): void {
-    this.#write(join('tasks', `${record.task.id}.json`), () => JSON.stringify(record));
+    this.#write(join('tasks', `${record.task.id}.json`), () => encodeWorkerFile(record));
   }
 
   removeTask(id: TaskId): void {
@@ -100,7 +126,7 @@ export class WorkerStore {
   }
 
   putRouting(routing: StoredRouting): void {
-    this.#write('routing.json', () => JSON.stringify(routing));
+    this.#write('routing.json', () => encodeWorkerFile(routing));
   }
 
   /** Resolves once everything given so far is on disk (or its failure is logged). */
@@ -151,9 +177,10 @@ export class WorkerStore {
       throw new SwarmdError('UNAVAILABLE', `cannot read ${path}: ${errorMessage(error)}`, { cause: error });
     }
     try {
-      const value: unknown = JSON.parse(text);
+      const value = decodeWorkerFile(path, text);
       if (accepts(value)) return value;
-    } catch {
+    } catch (error) {
+      if (isNewerDataError(error)) throw error;
       // Falls through: unreadable content is set aside like content of the wrong form.
     }
     this.#log.error('worker state file is damaged and was set aside', { path, as: `${path}.corrupt` });

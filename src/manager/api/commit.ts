@@ -89,6 +89,8 @@ export function refusalError(refusal: Refusal): SwarmdError {
         'ALREADY_EXISTS',
         `a ${refusal.table} named ${refusal.name} exists; choose another name`,
       );
+    case 'feature-level':
+      return new SwarmdError('FAILED_PRECONDITION', refusal.message);
     case 'undecodable':
       return new SwarmdError('INTERNAL', `the change could not be read back: ${refusal.message}`);
     default:

@@ -5,6 +5,7 @@
  * worker), and the request is refused where it is not.
  */
 import { SwarmdError } from '../../base/errors.ts';
+import { parseFeatureLevel } from '../../base/feature-level.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { ContainerStatus, NodeDescription, PortMapping, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
@@ -80,6 +81,7 @@ export function parseSessionRequest(params: unknown): SessionRequest {
 function parseDescription(description: Fields, resources: Fields): NodeDescription {
   const platform = fieldsOf(description['platform']);
   const { wireguardKey } = description;
+  const featureLevel = parseFeatureLevel(description['featureLevel']);
   const isRuntime = (kind: unknown): kind is RuntimeKind => kind === 'docker' || kind === 'process';
   return {
     hostname: textOf(description['hostname']),
@@ -104,6 +106,7 @@ function parseDescription(description: Fields, resources: Fields): NodeDescripti
       return { type: textOf(type), name: textOf(name) };
     }),
     swarmdVersion: textOf(description['swarmdVersion']),
+    ...(featureLevel === undefined ? {} : { featureLevel }),
     networkRung: description['networkRung'] === 'overlay' ? 'overlay' : 'host-ports',
     ...(typeof wireguardKey === 'string' ? { wireguardKey: textOf(wireguardKey) } : {}),
     ...(description['runsPods'] === true ? { runsPods: true } : {}),

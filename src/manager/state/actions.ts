@@ -64,7 +64,9 @@ export type Action =
    * Every replica takes the digest of one part of its state. `before` is what the leader's was after the last of these
    * entries: a replica that had another differs from the leader.
    */
-  | { readonly kind: 'check'; readonly slice: number; readonly before: StateCheck | null };
+  | { readonly kind: 'check'; readonly slice: number; readonly before: StateCheck | null }
+  /** Raises the cluster's feature level, unless a manager does not support it. Managers of 0.1.0 skip the entry. */
+  | { readonly kind: 'raise-level'; readonly level: number };
 
 /** The digest of a part of the state after an entry. */
 export interface StateCheck {
@@ -92,6 +94,7 @@ export type Refusal =
   | { readonly kind: 'missing'; readonly table: TableName; readonly id: string }
   | { readonly kind: 'exists'; readonly table: TableName; readonly id: string }
   | { readonly kind: 'name-taken'; readonly table: TableName; readonly name: string }
+  | { readonly kind: 'feature-level'; readonly message: string }
   | { readonly kind: 'undecodable'; readonly message: string };
 
 export type ApplyResult =

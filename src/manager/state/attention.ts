@@ -125,6 +125,7 @@ export class Attention implements Follower, Scope {
           this.#mark(action.table, action.id, null);
           break;
         case 'check':
+        case 'raise-level':
           break;
         default:
           this.#mark('task', action.id, null);

@@ -6,9 +6,12 @@
  */
 import { Packr, Unpackr } from 'msgpackr';
 import { errorMessage } from '../../base/errors.ts';
+import { parseFeatureLevel } from '../../base/feature-level.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
+import { isNewerDataError } from '../../base/stored-format.ts';
 import { tableNames, type Task } from '../../model/objects.ts';
 import type { Action, Batch } from './actions.ts';
+import { type FeatureTable, featureTable, levelOf, rejectNewerLevel } from './feature-levels.ts';
 import { isOutcomeKey } from './outcomes.ts';
 import { payloadLength } from './payload-length.ts';
 import { readTask, type SparseTask } from '../../model/shared-parts.ts';
@@ -18,9 +21,6 @@ import { TaskRowReader, TaskRowWriter } from './task-rows.ts';
 // Records name the members of objects once in an entry, not once an object. Entries of earlier versions have maps.
 const packr = new Packr({ useRecords: true });
 const unpackr = new Unpackr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number' });
-
-/** Format of a checkpoint; a reader refuses another. */
-const CHECKPOINT_FORMAT = 1;
 
 export function encodeBatch(batch: Batch): Uint8Array {
   const writer = new TaskRowWriter();
@@ -81,6 +81,7 @@ const actionKinds: ReadonlySet<unknown> = new Set<Action['kind']>([
   'patch-task',
   'report-task',
   'check',
+  'raise-level',
 ]);
 
 function isBatch(value: unknown): value is Batch {
@@ -118,9 +119,9 @@ export function* checkpointPieces(contents: StoreContents): Generator<Uint8Array
   yield Buffer.concat(parts);
 }
 
-/** `{ format, ...contents }`, member by member. */
+/** `{ format, ...contents }`, member by member. The format is the cluster's feature level. */
 function* checkpointParts({ tables, ...others }: StoreContents): Generator<Uint8Array, undefined> {
-  const members = Object.entries({ format: CHECKPOINT_FORMAT, ...others });
+  const members = Object.entries({ format: levelOf(tables.cluster[0]), ...others });
   yield head(MAP_32, members.length + 1);
   for (const member of members) yield* member.map((part: unknown) => packr.pack(part));
   yield packr.pack('tables');
@@ -166,23 +167,23 @@ function arrayHeadBytes(length: number): number {
   return length < 16 ? 1 : 3;
 }
 
-/** Tables that checkpoints of earlier versions lack. */
-function newerTables(
-  tables: Partial<StoreContents['tables']>,
-): Pick<StoreContents['tables'], 'credential' | 'volume'> {
-  return { credential: tables.credential ?? [], volume: tables.volume ?? [] };
+/** The tables that a checkpoint at `level` may lack, empty: those of higher levels, and two that early versions did not have. */
+function optionalTables(level: number, features: FeatureTable): Partial<StoreContents['tables']> {
+  const later = tableNames.filter((table) => features.tables[table] > level);
+  return Object.fromEntries(['credential', 'volume', ...later].map((table) => [table, []]));
 }
 
-/** Decodes a checkpoint; a refusal says why it is none. */
-export function decodeCheckpoint(data: Uint8Array): Result<StoreContents> {
+/** Decodes a checkpoint; a refusal says why it is invalid. Throws FAILED_PRECONDITION for one of an unsupported feature level. */
+export function decodeCheckpoint(data: Uint8Array, features = featureTable): Result<StoreContents> {
   try {
     const value = unpackr.unpack(data) as Partial<StoreContents> & { format?: unknown; parts?: unknown };
-    if (value.format !== CHECKPOINT_FORMAT)
-      return refuse(`checkpoint format ${String(value.format)} is not known`);
+    const level = parseFeatureLevel(value.format);
+    if (level === undefined) return refuse(`checkpoint format ${String(value.format)} is not known`);
+    rejectNewerLevel(level, features.supported);
     const tables = value.tables;
     if (typeof value.index !== 'number' || tables === undefined)
       return refuse('the checkpoint has no index or tables');
-    const whole = { ...tables, ...newerTables(tables) };
+    const whole = { ...optionalTables(level, features), ...tables };
     if (!tableNames.every((table) => Array.isArray(whole[table])))
       return refuse('the checkpoint lacks a table');
     const outcomes = value.outcomes ?? [];
@@ -197,6 +198,7 @@ export function decodeCheckpoint(data: Uint8Array): Result<StoreContents> {
     }
     return ok({ index: value.index, tables: { ...whole, task }, outcomes });
   } catch (error) {
+    if (isNewerDataError(error)) throw error;
     return refuse(`the checkpoint cannot be decoded: ${errorMessage(error)}`);
   }
 }

@@ -83,6 +83,7 @@ function subjectOf(action: Action): Pick<Outcome, 'table' | 'objectId'> {
     case 'delete':
       return { table: action.table, objectId: action.id };
     case 'check':
+    case 'raise-level':
       return { table: 'cluster', objectId: '' };
     case 'patch-task':
     case 'report-task':

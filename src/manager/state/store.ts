@@ -17,6 +17,15 @@ import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Meta, type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
 import type { Action, ApplyResult, Batch, Change, Refusal, StateCheck } from './actions.ts';
 import { ContentDigests, differ } from './digest.ts';
+import {
+  admissionRefusal,
+  clusterLevel,
+  type FeatureTable,
+  featureTable,
+  levelOf,
+  raiseRefusal,
+  rewriteRefusal,
+} from './feature-levels.ts';
 import { netActions, type PatchAction, patchedTask } from './net-actions.ts';
 import { type Outcome, Outcomes } from './outcomes.ts';
 import { type AnyObject, IndexedTables, nameOf, type Row } from './tables.ts';
@@ -44,6 +53,11 @@ export class Store implements StateView {
   readonly #compared = new WeakMap<object, { readonly with: object; readonly isSame: boolean }>();
   readonly #derived = new Map<(view: StateView) => Follower, Follower>();
   #tentative = false;
+  readonly #features: FeatureTable;
+
+  constructor(features: FeatureTable = featureTable) {
+    this.#features = features;
+  }
 
   get index(): number {
     return this.#index;
@@ -176,7 +190,11 @@ export class Store implements StateView {
       isSame,
       `after entry ${own?.index ?? 0} the state of this manager is not the leader's; it is read anew from the log at the next start`,
     );
-    const tables = tableNames.map((table) => [table, this.all(table)] as const);
+    // A manager of an older version does not have the tables of higher levels, not even empty ones.
+    const level = clusterLevel(this);
+    const tables = tableNames
+      .filter((table) => this.#features.tables[table] <= level)
+      .map((table) => [table, this.all(table)] as const);
     this.#checked = { index, digest: this.#digests.ofSlice(tables, slice) };
   }
 
@@ -225,11 +243,23 @@ export class Store implements StateView {
       if (action.kind === 'check') this.#check(action, index);
       else {
         const refusal =
-          action.kind === 'create' ? this.#create(action, stamp(at)) : this.#change(action, stamp);
+          this.#levelRefusal(action) ??
+          (action.kind === 'create' ? this.#create(action, stamp(at)) : this.#change(action, stamp));
         if (refusal !== null) return refusal;
       }
     }
     return null;
+  }
+
+  #levelRefusal(action: Action): Refusal | null {
+    if (action.kind === 'raise-level') return raiseRefusal(this, action.level);
+    if (action.kind !== 'create' && action.kind !== 'update') return null;
+    if (action.table === 'node')
+      return admissionRefusal(this, this.get('node', action.object.id), action.object);
+    if (action.table !== 'cluster' || action.kind !== 'update') return null;
+    // An update based on an older version is a conflict, which callers retry.
+    const isCurrent = this.get('cluster', action.object.id)?.meta.version === action.expect;
+    return isCurrent ? rewriteRefusal(this, action.object) : null;
   }
 
   #create({ table, object }: Extract<Action, { kind: 'create' }>, meta: Meta): Refusal | null {
@@ -270,6 +300,17 @@ export class Store implements StateView {
           tables.replace(row, patchedTask(row.object, action.patch, stamp(row.object.meta.createdAt)));
         return stale;
       }
+      case 'raise-level':
+        for (const row of tables.of('cluster').values()) {
+          const { object } = row;
+          if (action.level > levelOf(object))
+            tables.replace(row, {
+              ...object,
+              featureLevel: action.level,
+              meta: stamp(object.meta.createdAt),
+            });
+        }
+        return null;
       case 'report-task': {
         const { status } = action;
         const row = tables.of('task').get(action.id);

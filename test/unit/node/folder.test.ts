@@ -166,7 +166,7 @@ describe('identity', () => {
       '{',
       'null',
       '[]',
-      { ...identity, format: 2 },
+      { ...identity, format: 0 },
       { ...identity, role: 'king' },
       { ...identity, managers: 'x' },
       { ...identity, advertise: { host: 'x' } },
