@@ -128,7 +128,12 @@ export class WorkerSide {
       ...(options.runtimes.includes('process')
         ? [
             new ProcessRuntime(
-              { dataDir: options.dataDir, nodeId, path: environment.path },
+              {
+                dataDir: options.dataDir,
+                nodeId,
+                path: environment.path,
+                hasDelegatedCgroup: options.hasDelegatedCgroup,
+              },
               { clock, random, log },
             ),
           ]
