@@ -51,6 +51,8 @@ export interface ClusterView {
   readonly spec: Cluster['spec'];
   readonly nodes: number;
   readonly managers: number;
+  /** The cluster's feature level. Absent: the answering manager is of 0.1.0, and the level is 1. */
+  readonly featureLevel?: number;
   /** What nodes of the cluster trust. */
   readonly rootCertificatePem: string;
   /** Set while the root is being rotated: host names of nodes that have not renewed yet. */
@@ -107,6 +109,8 @@ export interface InfoView {
     readonly appliedIndex: number;
     readonly members: number;
   };
+  /** The highest feature level that this swarmd supports and, on a manager, the cluster's. Absent in no cluster. */
+  readonly featureLevel?: { readonly supported: number; readonly cluster?: number };
   /** What was refused since the daemon started: a sign of another cluster or version, or of an attack. */
   readonly refused: RefusedView;
   readonly managers: readonly { readonly nodeId: string; readonly address: string }[];

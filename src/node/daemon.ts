@@ -374,7 +374,7 @@ class Daemon implements RunningNode {
 
   /** The log is lost to this process: end at once rather than answer from a state that may not last. */
   #fail(error: Error): void {
-    this.#log.error('the daemon ends: its log cannot be written', { error: errorMessage(error) });
+    this.#log.error('the daemon exits: its manager cannot continue', { error: errorMessage(error) });
     this.#exitCode = 1;
     void this.stop();
   }
