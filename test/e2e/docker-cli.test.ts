@@ -54,6 +54,16 @@ async function docker({ daemon, folder }: Node, ...args: readonly string[]): Pro
   return (await execChecked([COMMAND, ...args], { env, timeoutMs: 120_000 })).trim();
 }
 
+/** Replaces the log drivers of the engine that was recorded with those of the engine under test, which has others. */
+function withLogDrivers(recording: string, drivers: readonly string[]): Record<string, Answer> {
+  return JSON.parse(recording, (key, value: unknown) => {
+    if (typeof value === 'string') return value.replace(/^( Log: +)awslogs, .*$/m, `$1${drivers.join(', ')}`);
+    if (key !== 'Plugins' || !Array.isArray(value)) return value;
+    const others = (value as { Type: string }[]).filter(({ Type }) => Type !== 'Log');
+    return [...drivers.map((Name) => ({ Type: 'Log', Name })), ...others];
+  }) as Record<string, Answer>;
+}
+
 test('every answer is what Docker’s Swarm mode gave, or meant to differ', async () => {
   const [{ host, engine, daemon, folder }] = nodes;
   const { Version } = await engine.callJson<{ Version: string }>({ method: 'GET', path: '/version' });
@@ -66,7 +76,8 @@ test('every answer is what Docker’s Swarm mode gave, or meant to differ', asyn
   });
   const found = await answersOf(side, steps);
   const file = answersFile(await clientVersion(COMMAND));
-  const expected = JSON.parse(readFileSync(file, 'utf8')) as Record<string, Answer>;
+  const { Plugins } = await engine.callJson<{ Plugins: { Log: string[] } }>({ method: 'GET', path: '/info' });
+  const expected = withLogDrivers(readFileSync(file, 'utf8'), Plugins.Log);
   assert.deepEqual(unexpectedDifferences(expected, found), []);
 });
 
