@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import { projectFolder } from '../support/imports.ts';
+import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { LocalCluster, publishedPort } from './lib/cluster.ts';
 
@@ -166,13 +167,16 @@ describe('the quickstart', () => {
     const node = cluster.daemon('proposed', { SWARMD_ENGINE_HOST: 'none' });
     await node.start('quickstart');
     try {
-      await waitFor('the commands', () => /npx swarmd .* --help/.test(node.log()), { timeoutMs: 20_000 });
-      const proposed = [...node.log().matchAll(/^ +npx swarmd (.+)$/gm)].map((match) =>
+      const prefix = `${RegExp.escape(process.env['SWARMD_TEST_BINARY'] || 'npx swarmd')} `;
+      await waitFor('the commands', () => new RegExp(`${prefix}.* --help`).test(node.log()), {
+        timeoutMs: 20_000,
+      });
+      const proposed = [...node.log().matchAll(new RegExp(`^ +${prefix}(.+)$`, 'gm'))].map((match) =>
         (match[1] ?? '').split(' '),
       );
       assert.ok(proposed.length >= 5);
       for (const args of proposed) {
-        const command = [process.execPath, join(projectFolder, 'bin/swarmd.ts'), ...args];
+        const command = [...swarmdCommand, ...args];
         if (args.at(-1) === 'dashboard') {
           // Serves until it is ended.
           const serving = node.place.spawn(command, 'dashboard');
