@@ -10,7 +10,7 @@ import { delimiter, join } from 'node:path';
 import { projectFolder } from './imports.ts';
 
 /** The commit of the last release, which the compatibility tests run. */
-const RELEASE_COMMIT = 'f07da4c';
+export const RELEASE_COMMIT = 'f07da4c';
 
 interface Command {
   readonly command: string;
