@@ -130,6 +130,16 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<M> } = {
       stay: { about: 'Go on running, in no cluster.', types: ['boolean'], absent: 'omitted' },
     },
   },
+  'node.doctor': {
+    about: 'Host checks of the asked daemon, and what it reaches of its cluster. Answered by every daemon.',
+    parameters: {},
+  },
+  'cluster.doctor': {
+    about: 'Has nodes check their hosts and probe one another, and returns the measurements.',
+    parameters: {
+      nodes: { about: 'Nodes to examine besides the leader; empty: all, up to a limit.', types: ['array'] },
+    },
+  },
   'cluster.snapshot': { about: 'A copy of the whole state, secrets included.', parameters: {} },
   'cluster.inspect': { about: 'The cluster and its settings.', parameters: {}, answers: 'ClusterSpec' },
   'cluster.update': {

@@ -6,6 +6,7 @@
  * on where the caller read one; errors are SwarmdErrors.
  */
 import type { Cluster, ClusterNode, Config, Network, Secret, Service, Task } from './objects.ts';
+import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
 import type { ChannelPurpose, LogBatch, LogSelection, TaskChannel, TaskStats } from './task-io.ts';
 import type {
@@ -209,6 +210,10 @@ export interface ApiMethods {
   'node.unlock': { params: { key: string }; result: InfoView };
   /** Asks the daemon to leave its cluster and stop, or to `stay` without one. `force` on a manager. */
   'node.leave': { params: { force: boolean; stay?: boolean }; result: null };
+  /** The asked daemon checks its host, and what it reaches of its cluster. It need not be in one. */
+  'node.doctor': { params: Record<never, never>; result: NodeExamination };
+  /** The nodes (refs; none: all, up to a limit) check their hosts and probe one another. */
+  'cluster.doctor': { params: { nodes: readonly string[] }; result: ClusterExamination };
 
   /** The state as the asked manager has it, at least as new as every acknowledged change; `state` is base64. */
   'cluster.snapshot': { params: Record<never, never>; result: ClusterSnapshot };

@@ -7,6 +7,7 @@
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { SwarmdError } from '../base/errors.ts';
+import { WIREGUARD_PORT } from '../model/doctor.ts';
 import type { CommandRunner } from './commands.ts';
 
 /** Another node of an encrypted network. */
@@ -21,7 +22,6 @@ export interface TunnelPeer {
 
 const DEVICE = 'swwg';
 const PROBE_DEVICE = 'swprobe1';
-const PORT = 51_820;
 /** What WireGuard adds to a packet over IPv6. */
 const OVERHEAD_BYTES = 80;
 
@@ -73,13 +73,13 @@ export class Wireguard {
     const lines = peers.flatMap(({ address, tunnel, key }) => [
       '[Peer]',
       `PublicKey = ${key}`,
-      `Endpoint = ${address.includes(':') ? `[${address}]` : address}:${PORT}`,
+      `Endpoint = ${address.includes(':') ? `[${address}]` : address}:${WIREGUARD_PORT}`,
       `AllowedIPs = ${tunnel}/128`,
     ]);
     const config = [
       '[Interface]',
       `PrivateKey = ${this.#privateKey}`,
-      `ListenPort = ${PORT}`,
+      `ListenPort = ${WIREGUARD_PORT}`,
       ...lines,
       '',
     ].join('\n');

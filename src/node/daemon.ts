@@ -23,6 +23,7 @@ import { entryByInit, entryByJoin, type Entry } from './entering.ts';
 import { folderError } from './folder-error.ts';
 import { forgetIdentity, readIdentity, saysLocked } from './identity.ts';
 import { type FolderLock, lockFolder } from './lock.ts';
+import { examineDaemonHost } from './member-doctor.ts';
 import { Member } from './member.ts';
 import { MetricsListener } from './metrics-listener.ts';
 import { becomeMember } from './membership.ts';
@@ -210,6 +211,9 @@ class Daemon implements RunningNode {
     switch (method) {
       case 'info':
         return this.#info();
+      case 'node.doctor':
+        parseParams(method, params);
+        return await (this.#member?.examine(signal) ?? examineDaemonHost(this.#options, signal));
       case 'node.init': {
         const asked = parseParams(method, params);
         return await this.#changeTo(asked.force, entryByInit(this.#options, asked));

@@ -18,6 +18,7 @@ import { eventsOf } from '../manager/api/events.ts';
 import { Manager } from '../manager/manager.ts';
 import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/own-containers.ts';
 import type { InfoView } from '../model/api.ts';
+import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
 import type { Figures } from '../model/metrics.ts';
 import type { ManagerPeer } from '../model/wire.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
@@ -33,7 +34,9 @@ import type { ConsensusSettings } from './consensus-messages.ts';
 import { ConsensusThread } from './consensus-thread.ts';
 import { type Credentials, forgetIdentity, type Identity, type Known, writeIdentity } from './identity.ts';
 import { type KeyLock, logKeysOf, UNLOCKED } from './key-file.ts';
-import { memberFigures, memberInfo, type MemberParts } from './member-view.ts';
+import { leaveGroup } from './leave-group.ts';
+import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
+import { memberFigures, memberInfo } from './member-view.ts';
 import type { Membership } from './membership.ts';
 import { ENDPOINT_METHOD } from './peer-links.ts';
 import { rootDigest } from '../pki/join-token.ts';
@@ -48,11 +51,6 @@ interface OpenHandlers extends RpcHandlers {
   readonly notifications: Record<string, RpcHandlers['notifications'][string]>;
 }
 
-/**
- * Where consensus threads reach one another when the cluster's port is the usual one: a port that swarms are used to
- * have open between nodes. Any free one where it is taken.
- */
-const CONSENSUS_PORT = 7946;
 const LOG_KEY_BYTES = 32;
 
 const clock = systemClock();
@@ -176,7 +174,12 @@ export class Member {
         clock,
         random,
         log: this.#log,
-        connect: (address, extra, signal) => this.#connect(address, extra, signal),
+        connect: (address, extra, signal) =>
+          this.#connect(
+            address,
+            withDoctorCalls(extra, () => this.#parts()),
+            signal,
+          ),
         openWatch: (address, token, signal) => openWatch(address, token, clock, signal),
         onManagers: (peers) => {
           this.#managers = peers;
@@ -419,8 +422,16 @@ export class Member {
     return memberFigures(this.#parts(), signal);
   }
 
-  #parts(): MemberParts {
+  /** The host checks and probes of `swarmd doctor`. */
+  examine(signal: AbortSignal): Promise<NodeExamination> {
+    return examineMember(this.#parts(), signal);
+  }
+
+  #parts(): DoctorParts {
     return {
+      options: this.#options,
+      log: this.#log,
+      consensusPort: this.#consensus?.port ?? null,
       identity: this.#identity,
       credentials: this.#credentials,
       advertised: this.advertised,
@@ -433,37 +444,13 @@ export class Member {
 
   /** Takes this node out of the group of managers, where it is in one. Throws FAILED_PRECONDITION without `force`. */
   async prepareToLeave(force: boolean): Promise<void> {
-    const voters = this.#manager?.status().members.filter((member) => member.voter).length ?? 0;
-    if (this.#manager !== null && !force) {
-      throw new SwarmdError(
-        'FAILED_PRECONDITION',
-        voters <= 1
-          ? 'You are attempting to leave the swarm on a node that is participating as a manager. It is the last manager: leaving erases all current state of the swarm. Use --force to ignore this message'
-          : `You are attempting to leave the swarm on a node that is participating as a manager. The quorum changes: ${voters} voters now. Use --force to ignore this message`,
-      );
-    }
-    if (this.#manager !== null && voters > 1) await this.#leaveGroup(this.#manager);
+    if (this.#manager !== null) await leaveGroup(this.#manager, this.nodeId, force, this.#log);
   }
 
   /** Stops tasks and member for good; nothing of it is left in the folder. */
   leave(): Promise<void> {
     this.#stopping ??= this.#leaveAndStop();
     return this.#stopping;
-  }
-
-  /** A manager that is cut off from the others can still be made to leave: they remove it when they are back. */
-  async #leaveGroup(manager: Manager): Promise<void> {
-    try {
-      await manager.leaveGroup(AbortSignal.timeout(30_000));
-    } catch (error) {
-      this.#log.warn(
-        'the node leaves without the other managers; remove it there with "swarmd node rm --force"',
-        {
-          node: this.nodeId,
-          error: errorMessage(error),
-        },
-      );
-    }
   }
 
   async #leaveAndStop(): Promise<void> {

@@ -11,8 +11,9 @@ import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Figures, Sample } from '../model/metrics.ts';
-import type { ManagerPeer } from '../model/wire.ts';
+import type { AssignedNetwork, ManagerPeer } from '../model/wire.ts';
 import { DnsServer } from '../dns/server.ts';
+import { VxlanProbe } from '../doctor/vxlan-probe.ts';
 import { IngressProxy } from '../ingress/proxy.ts';
 import { systemCommands } from '../network/commands.ts';
 import { OverlayNetworks } from '../network/driver.ts';
@@ -20,6 +21,7 @@ import { kernelNetworks } from '../network/kernel-networks.ts';
 import { KernelWatch } from '../network/kernel-watch.ts';
 import { kernelSession } from '../network/kernel-session.ts';
 import { kernelView } from '../network/netlink-view.ts';
+import { OverlayMonitor, unansweredPaths } from '../network/overlay-monitor.ts';
 import { Wireguard } from '../network/wireguard.ts';
 import { detectRung, type NetworkRung } from '../network/rung.ts';
 import { formatAddress } from '../rpc/address.ts';
@@ -57,16 +59,21 @@ const LEAVE_TIMEOUT_MS = 60_000;
 
 /** Runtimes, networks, names and ports of one node. */
 export class WorkerSide {
+  readonly vxlanProbe: VxlanProbe;
   readonly #dependencies: WorkerSideDependencies;
   readonly #identity: Identity;
   readonly #runtimes: readonly Runtime[];
   readonly #networks: OverlayNetworks;
+  readonly #rung: NetworkRung;
+  readonly #monitor: OverlayMonitor;
   readonly #dns: DnsServer;
   readonly #ingress: IngressProxy;
   readonly #agent: Agent;
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   /** Where the host's own DNS listener is; '' when there is none. */
   #dnsAddress = '';
+  /** Whether the engine has responded since the start. */
+  #hadEngine = false;
 
   /** Makes the parts and finds the network rung; starts nothing yet. */
   static async create(
@@ -168,6 +175,16 @@ export class WorkerSide {
         },
       },
     );
+    this.#rung = rung;
+    this.#monitor = new OverlayMonitor(nodeId, {
+      clock,
+      log: log.child({ part: 'network' }),
+      networks: () => this.#builtOverlays(),
+      isInformed: () => this.#agent.hearsManagers,
+      probe: unansweredPaths,
+    });
+    const dataPath = { nodeId, address: identity.dataPathAddress, mtu: rung.pathMtu };
+    this.vxlanProbe = new VxlanProbe(dataPath, systemCommands(), clock);
     this.#dns = new DnsServer(
       { host: options.dns, gateways: overlay },
       {
@@ -214,8 +231,10 @@ export class WorkerSide {
         describe: async () => {
           const certificateAuthority = dependencies.certificateAuthority();
           const goneContainers = this.#networks.containers?.gone ?? [];
+          const description = await describe();
+          this.#hadEngine ||= description.runtimes.includes('docker');
           return {
-            ...(await describe()),
+            ...description,
             ...(goneContainers.length === 0 ? {} : { goneContainers }),
             ...(certificateAuthority === null ? {} : { certificateAuthority }),
           };
@@ -236,7 +255,31 @@ export class WorkerSide {
     await this.#dns.start();
     const listener = this.#dns.status().find((status) => status.networkId === null);
     if (listener !== undefined) this.#dnsAddress = `${listener.host}:${listener.port}`;
+    if (this.#rung.rung === 'overlay') {
+      await this.vxlanProbe.clear();
+      this.#monitor.start();
+    }
     await this.#agent.start();
+  }
+
+  /** What `swarmd doctor` needs to know. `networks` are the overlay networks that are built here. */
+  diagnostics(): {
+    readonly rung: NetworkRung;
+    readonly networks: readonly AssignedNetwork[];
+    readonly hadEngine: boolean;
+    readonly isConnected: boolean;
+  } {
+    const isConnected = this.#agent.connected || this.#agent.hearsManagers;
+    return { rung: this.#rung, networks: this.#builtOverlays(), hadEngine: this.#hadEngine, isConnected };
+  }
+
+  #builtOverlays(): AssignedNetwork[] {
+    if (this.#rung.rung !== 'overlay') return [];
+    return this.#networks
+      .status()
+      .flatMap(({ networkId, state }) =>
+        state === 'ready' ? (this.#routing.networks.get(networkId) ?? []) : [],
+      );
   }
 
   /** Ends the worker; tasks keep running unless `stopTasks`. */
@@ -291,6 +334,7 @@ export class WorkerSide {
       ...this.#dns.status().map(({ state, error }) => (state === 'failed' ? error : '')),
       ...this.#networks.status().map(({ error }) => error),
       ...this.#networks.problems,
+      ...this.#monitor.warnings,
       stuckWarning(this.#agent.tasks()),
     ];
     return failed.filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
@@ -313,6 +357,8 @@ export class WorkerSide {
   }
 
   async #close(): Promise<void> {
+    await this.#monitor.close();
+    if (this.#rung.rung === 'overlay') await this.vxlanProbe.clear();
     await this.#ingress.close();
     await this.#dns.close();
     await this.#networks.close();

@@ -7,6 +7,7 @@ import type { Claims } from '../turns.ts';
 import { atMostOnce, type CallKey, callKey } from './once.ts';
 import { connectContainer, disconnectContainer } from './containers.ts';
 import { deployServices } from './deploy.ts';
+import { examineCluster } from './doctor.ts';
 import { explainServiceOf, explainTaskOf, forecastNodesOf, forecastService } from './forecasts.ts';
 import { findConfig, findNetwork, findSecret } from './lookup.ts';
 import {
@@ -44,6 +45,7 @@ export type LocalMethod =
   | 'node.join'
   | 'node.leave'
   | 'node.unlock'
+  | 'node.doctor'
   | 'cluster.snapshot';
 export type LeaderMethod = Exclude<ApiMethod, LocalMethod>;
 
@@ -60,6 +62,7 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'cluster.unlock-key': unlockKey,
   'cluster.rotate-root': rotateRoot,
   'cluster.certificate': apiCertificate,
+  'cluster.doctor': examineCluster,
   'node.list': (context) => listNodes(context),
   'node.inspect': (context, { ref }) => inspectNode(context, ref),
   'node.update': updateNode,

@@ -35,6 +35,7 @@ describe("swarmd's own API: its description", () => {
       'node.join',
       'node.leave',
       'node.unlock',
+      'node.doctor',
       'cluster.snapshot',
       'service.logs',
       'task.channel',

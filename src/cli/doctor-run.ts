@@ -1,0 +1,96 @@
+/** Runs `swarmd doctor` and prints its report. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { counted, listed } from '../doctor/core/checks.ts';
+import type { Finding } from '../doctor/core/findings.ts';
+import { diagnose, type LocalHost, type Report } from '../doctor/diagnose.ts';
+import type { CheckStatus } from '../model/doctor.ts';
+import type { SwarmdCommand } from './command.ts';
+import type { Outside } from './context.ts';
+import { engineHostFrom } from './daemon-flags.ts';
+import { dataDirOf, localSocketOf } from './data-dir.ts';
+import { hostOf, withApi } from './host.ts';
+import { printLine, styled } from './output.ts';
+import { readSavedOptions } from './saved-options.ts';
+
+/** From best to worst. */
+const STATUSES: readonly CheckStatus[] = ['ok', 'skipped', 'warning', 'fault'];
+const STYLES = { ok: 'green', skipped: 'bold', warning: 'yellow', fault: 'red' } as const;
+const STATUS_WIDTH = 9;
+
+/** Returns the exit code. */
+export async function runDoctor(
+  outside: Outside,
+  command: SwarmdCommand,
+  nodes: readonly string[],
+): Promise<number> {
+  const local = localHostOf(command, outside);
+  const report = await withApi(command, outside, (api) => diagnose(api, local, nodes, outside.interrupt));
+  outside.interrupt.throwIfAborted();
+  const findings = report.findings.map(sanitized);
+  const has = (level: CheckStatus): boolean => findings.some(({ status }) => status === level);
+  const host = printable(report.host);
+  if (command.opts()['format'] === 'json') {
+    const status = has('fault') ? 'fault' : has('warning') ? 'warning' : 'ok';
+    printLine(outside, JSON.stringify({ status, host, findings }));
+  } else printReport(outside, { host, findings });
+  return has('fault') ? 1 : 0;
+}
+
+/** Null unless the command talks to the daemon of this machine's data directory. */
+function localHostOf(command: SwarmdCommand, outside: Outside): LocalHost | null {
+  const host = hostOf(command, outside);
+  if (!host.startsWith('unix://')) return null;
+  const socket = localSocketOf(command, outside);
+  if (host !== `unix://${socket}`) return null;
+  const dataDir = dataDirOf(command, outside);
+  return {
+    isMember: existsSync(join(dataDir, 'identity.json')),
+    examine: async () => {
+      const { examineHost } = await import('../doctor/observe-host.ts');
+      const engineHost = engineHostFrom(undefined, outside, readSavedOptions(dataDir).engineHost, socket);
+      return await examineHost({ dataDir, engineHost }, outside.interrupt);
+    },
+  };
+}
+
+/** Control characters and direction overrides from other nodes are shown as escapes, so the terminal does not act on them. */
+function printable(text: string): string {
+  return text.replace(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+function sanitized({ id, status, nodes, peers, message, remedy }: Finding): Finding {
+  return {
+    id: printable(id),
+    status,
+    nodes: nodes.map(printable),
+    peers: peers.map(printable),
+    message: printable(message),
+    remedy: remedy.split('\n').map(printable).join('\n'),
+  };
+}
+
+/** The worst findings come last, next to the prompt. Of other hosts only the problems are shown. */
+function printReport(outside: Outside, { host, findings }: Report): void {
+  const shown = findings
+    .filter(({ status, nodes }) => status !== 'ok' || nodes.length === 0 || nodes.includes(host))
+    .toSorted((a, b) => STATUSES.indexOf(a.status) - STATUSES.indexOf(b.status));
+  const idWidth = Math.max(...shown.map(({ id }) => id.length)) + 2;
+  for (const { id, status, nodes, message, remedy } of shown) {
+    const subject = nodes.length === 0 ? '' : `${listed(nodes)}: `;
+    printLine(
+      outside,
+      `${styled(outside, STYLES[status], status.padEnd(STATUS_WIDTH))}${id.padEnd(idWidth)}${subject}${message}`,
+    );
+    for (const line of remedy === '' ? [] : remedy.split('\n'))
+      printLine(outside, `${' '.repeat(STATUS_WIDTH + 2)}${line}`);
+  }
+  const count = (level: CheckStatus): number => findings.filter(({ status }) => status === level).length;
+  printLine(
+    outside,
+    `\n${counted(count('fault'), 'fault')}, ${counted(count('warning'), 'warning')}, ${count('skipped')} skipped`,
+  );
+}
