@@ -7,8 +7,8 @@ export interface Addon {
   readonly loader: string;
   /** What that module exports, given an expression for the loaded addon. */
   exports(addon: string): string;
-  /** The package that holds the prebuilt file, and the file's path in it. */
-  file(arch: Architecture): readonly [packageName: string, path: string];
+  /** The package that holds the prebuilt file, and the file's path in it; null where there is none. */
+  file(arch: Architecture): readonly [packageName: string, path: string] | null;
 }
 
 export const addons: readonly Addon[] = [
@@ -25,7 +25,9 @@ export const addons: readonly Addon[] = [
     name: 'msgpackr-extract',
     loader: 'msgpackr-extract/index.js',
     exports: (addon) => addon,
-    file: (arch) => [`@msgpackr-extract/msgpackr-extract-linux-${arch}`, 'node.napi.glibc.node'],
+    // For arm64 it is published for musl only. It is an accelerator: msgpackr decodes in JavaScript without it.
+    file: (arch) =>
+      arch === 'x64' ? ['@msgpackr-extract/msgpackr-extract-linux-x64', 'node.napi.glibc.node'] : null,
   },
   {
     name: 'node-pty',

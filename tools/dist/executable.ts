@@ -33,7 +33,8 @@ const nodeOf = (arch: string): string => join(packageDirectory(`node-linux-${arc
 
 function assetsOf(bundle: Bundle, { arch, version }: Target): Map<string, string | Buffer> {
   const assets = new Map<string, string | Buffer>([
-    ['package.json', JSON.stringify({ version })],
+    // src/remote/binary.ts finds this text to read the version of an executable that it cannot run.
+    ['package.json', JSON.stringify({ name: 'swarmd', version })],
     ['loader.js', bundle.loader],
   ]);
   for (const [name, code] of bundle.chunks) assets.set(codeAsset(name), code);
@@ -41,8 +42,9 @@ function assetsOf(bundle: Bundle, { arch, version }: Target): Map<string, string
   for (const name of browserModules)
     assets.set(`browser/${name}`, readFileSync(fileURLToPath(import.meta.resolve(name))));
   for (const addon of addons) {
-    const [name, path] = addon.file(arch);
-    assets.set(addonAsset(addon.name), readFileSync(join(packageDirectory(name), path)));
+    const file = addon.file(arch);
+    if (file !== null)
+      assets.set(addonAsset(addon.name), readFileSync(join(packageDirectory(file[0]), file[1])));
   }
   return assets;
 }

@@ -14,7 +14,8 @@ export interface Manifest {
   readonly name: string;
   readonly version: string;
   readonly license?: string;
-  readonly description?: string;
+  /** The older form of `license`. */
+  readonly licenses?: readonly { readonly type: string }[];
 }
 
 /** The package.json in `directory`. */

@@ -13,6 +13,7 @@ const MFD_CLOEXEC = 1;
 
 /** The exports of the addon `name`. */
 export function loadAddon(name: string): unknown {
+  const code = new Uint8Array(getRawAsset(addonAsset(name)));
   const ffi = foreignFunctions();
   if (ffi === undefined) throw new Error(`cannot load ${name}: node:ffi is unavailable`);
   const { memfd_create: createMemoryFile } = new ffi.DynamicLibrary(null).getFunctions({
@@ -20,7 +21,7 @@ export function loadAddon(name: string): unknown {
   } as const);
   const fd = createMemoryFile(Buffer.from(`swarmd-${name}\0`), MFD_CLOEXEC);
   if (fd < 0) throw new Error(`cannot load ${name}: the system call memfd_create is denied or failed`);
-  writeFileSync(fd, new Uint8Array(getRawAsset(addonAsset(name))));
+  writeFileSync(fd, code);
   // The descriptor stays open: the linker knows libraries by path, and would return this one for a reused number.
   const module = { exports: {} };
   process.dlopen(module, `/proc/self/fd/${fd}`);
