@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmod, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -49,6 +49,39 @@ describe('folder lock', () => {
     assert.equal(await liveOwner(join(dataDir, 'swarmd.pid')), process.pid);
     await next.release();
     assert.deepEqual(await readdir(dataDir), []);
+  });
+
+  it('holds one number, and does not lock a copy of the directory', async () => {
+    const [original, copy] = [join(folder, 'original'), join(folder, 'copy')];
+    const lock = await lockFolder(original);
+    assert.equal(await readFile(join(original, 'swarmd.pid'), 'utf8'), `${process.pid}\n`);
+    await cp(original, copy, { recursive: true });
+    await (await lockFolder(copy)).release();
+    await lock.release();
+  });
+
+  it('respects a running daemon of version 0.1.0', async () => {
+    const started = (await readFile('/proc/self/stat', 'utf8')).replace(/^.*\) /, '').split(' ')[19];
+    await writeFile(join(folder, 'swarmd.pid'), `${process.pid} ${started}\n`);
+    await assert.rejects(lockFolder(folder), { code: 'LOCKED', details: { pid: process.pid } });
+  });
+
+  it('holds the guard that version 0.1.0 needs to remove it, yet does not depend on it', async () => {
+    const { dev, ino } = await stat(folder);
+    const guard = createServer();
+    const listen = (): Promise<unknown> =>
+      outcome(once(guard.listen(`\0swarmd-lock-${dev}-${ino}`), 'listening'));
+    const lock = await lockFolder(folder);
+    assert.equal(await listen(), 'EADDRINUSE');
+    await lock.release();
+    assert.deepEqual(await listen(), []);
+    try {
+      const unguarded = await lockFolder(folder);
+      await assert.rejects(lockFolder(folder), { code: 'LOCKED', details: { pid: process.pid } });
+      await unguarded.release();
+    } finally {
+      guard.close();
+    }
   });
 
   it('takes over from a dead process, from a reused pid, and from half a file', async () => {
