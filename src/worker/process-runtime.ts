@@ -24,7 +24,6 @@ import {
   type ProcessRecord,
   type ProcessRun,
   readExit,
-  readRecord,
   readRun,
   removeFolder,
   removePartialFolders,
@@ -38,6 +37,7 @@ import { LogRecorder } from './process-logs.ts';
 import { removeNamespace } from './process-network.ts';
 import { PortBook } from './process-port-book.ts';
 import { type PortRange, PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from './process-ports.ts';
+import { readRelocatedRecord } from './process-relocate.ts';
 import { killMembers, killSession, signalTask, STOP_POLL_MS, taskMembers } from './process-session.ts';
 import { isAlive } from './process-shim.ts';
 import { useOf } from './process-stats.ts';
@@ -123,7 +123,7 @@ export class ProcessRuntime implements Runtime {
 
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    if ((await readRecord(taskFolder(this.#root, task.id))) !== null) return;
+    if ((await readRelocatedRecord(taskFolder(this.#root, task.id))) !== null) return;
     const facts = await this.#begin();
     const hasNode = setup.networking.namespace === undefined;
     const { ports, fixed } = hasNode ? await this.#ports.take(task) : { ports: [], fixed: [] };
@@ -152,7 +152,7 @@ export class ProcessRuntime implements Runtime {
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const folder = taskFolder(this.#root, taskId);
-    const record = await readRecord(folder);
+    const record = await readRelocatedRecord(folder);
     if (record === null) {
       throw new SwarmdError('NOT_FOUND', `task ${taskId} has no folder on this node; it cannot be started`);
     }
@@ -169,7 +169,7 @@ export class ProcessRuntime implements Runtime {
 
   async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const folder = taskFolder(this.#root, taskId);
-    const [record, run] = [await readRecord(folder), await readRun(folder)];
+    const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
     if (record === null || run === null) return;
     const { clock } = this.#dependencies;
     const deadline = clock.monotonicMs() + record.stopGraceMs;
@@ -185,7 +185,7 @@ export class ProcessRuntime implements Runtime {
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const folder = taskFolder(this.#root, taskId);
-    const [record, run] = [await readRecord(folder), await readRun(folder)];
+    const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
     if (run !== null) await killSession(run, this.#dependencies.clock, signal);
     const watch = this.#watches.get(taskId);
     if (watch !== undefined) await this.#unwatch(taskId, watch);
@@ -200,7 +200,7 @@ export class ProcessRuntime implements Runtime {
   async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     signal.throwIfAborted();
     const folder = taskFolder(this.#root, taskId);
-    const record = await readRecord(folder);
+    const record = await readRelocatedRecord(folder);
     if (record === null) return null;
     const base = { taskId, ports: record.ports };
     const run = await readRun(folder);
@@ -295,7 +295,7 @@ export class ProcessRuntime implements Runtime {
   }
 
   async #held(taskId: TaskId): Promise<ProcessRecord> {
-    const record = await readRecord(taskFolder(this.#root, taskId));
+    const record = await readRelocatedRecord(taskFolder(this.#root, taskId));
     if (record !== null) return record;
     throw new SwarmdError('NOT_FOUND', `this node holds nothing of task ${taskId}`);
   }
@@ -326,7 +326,7 @@ export class ProcessRuntime implements Runtime {
       await removePartialFolders(this.#root);
       const ids = await listFolders(this.#root);
       for (const id of ids) {
-        const record = await readRecord(taskFolder(this.#root, id));
+        const record = await readRelocatedRecord(taskFolder(this.#root, id));
         if (record !== null) this.#ports.note(id, record.ports);
       }
       const secrets = await secretsRoot(this.#root);
@@ -340,7 +340,7 @@ export class ProcessRuntime implements Runtime {
     // Before the records: a task that is made meanwhile is in one or the other.
     const awaited = [...this.#awaited.values()];
     const records = await Promise.all(
-      (await listFolders(this.#root)).map((id) => readRecord(taskFolder(this.#root, id))),
+      (await listFolders(this.#root)).map((id) => readRelocatedRecord(taskFolder(this.#root, id))),
     );
     const used = [...awaited, ...records.map((record) => record?.downloads ?? [])];
     await removeDownloads(this.#downloads, new Set(used.flat()));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { hostname, tmpdir } from 'node:os';
@@ -60,6 +60,30 @@ describe('a process task', () => {
     await runtime.remove(task.id, signal());
     return { lines, code: state?.container.exitCode, error: state?.error };
   };
+
+  test('that was created before its data directory moved starts in the new place', async () => {
+    const dependencies = { clock: systemClock(), random: systemRandom(), log: silentLogger };
+    const [old, moved] = [join(folder, 'old'), join(folder, 'moved')];
+    const source = join(folder, 'show');
+    await writeFile(source, '#!/bin/sh\necho "$0 $PWD $HOME $TMPDIR"; touch "$TMPDIR/x"\n', { mode: 0o755 });
+    const isolated = isRoot ? { readOnly: true, hostname: 'own' } : {};
+    const task = makeTask({ container: { command: ['./show'], artifacts: [{ source }], ...isolated } });
+    const first = new ProcessRuntime({ dataDir: old, nodeId: 'n1' }, dependencies);
+    await first.create(task, plainSetup, signal());
+    await first.close();
+    await rename(old, moved);
+    const second = new ProcessRuntime({ dataDir: moved, nodeId: 'n1' }, dependencies);
+    await second.start(task.id, signal());
+    const request = { taskId: task.id, follow: true, tail: null, sinceMs: null };
+    const records = await Array.fromAsync(eachRecord(second.logs(request, signal())));
+    await second.remove(task.id, signal());
+    await second.close();
+    const at = join(moved, 'tasks', task.id);
+    assert.deepEqual(
+      records.map(({ line }) => line),
+      [`${at}/work/show ${at}/work ${at}/work ${at}/tmp`],
+    );
+  });
 
   test('leaves nothing behind when it cannot be made: it is tried again and again', async () => {
     const source = join(folder, 'large');
