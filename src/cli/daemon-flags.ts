@@ -1,4 +1,4 @@
-/** The flags that start a daemon, and the options they resolve to (flag, then environment, then default). */
+/** The flags that start a daemon, and the options they resolve to (flag, environment, file, saved, default). */
 import { join, resolve } from 'node:path';
 import type { LogLevel } from '../base/log.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
@@ -7,18 +7,20 @@ import type { ClusterSpec } from '../model/spec.ts';
 import type { NodeOptions } from '../node/types.ts';
 import { formatAddress, parseEndpoint } from '../rpc/address.ts';
 import { compact } from '../stack/reader.ts';
-import { UsageError, fullName, type SwarmdCommand } from './command.ts';
+import { UsageError, fullName, SwarmdCommand } from './command.ts';
+import { withConfigFlag } from './config-file.ts';
+import { type ConfigKey, configKeysOf, flagValueOf } from './config-file-values.ts';
 import type { Outside } from './context.ts';
 import { FlagReader, keyValues, unwrap } from './flag-values.ts';
-import { dataDirOf } from './data-dir.ts';
-import { readSavedOptions, type SavedOptions } from './saved-options.ts';
+import { configEntriesOf, dataDirOf } from './data-dir.ts';
+import { readSavedOptions, type SavedOptions, savedDefaults } from './saved-options.ts';
 
 /** Port of node-to-node traffic when none is given. */
 export const CLUSTER_PORT = 2377;
 
 /** Adds the flags that say where a node is: its folder and addresses. */
 export function withPlaceFlags(command: SwarmdCommand): SwarmdCommand {
-  return command
+  return withConfigFlag(command)
     .value('--data-dir <folder>', 'folder of identity, state and tasks (env SWARMD_DATA_DIR)')
     .value('--listen-addr <host:port>', `where other nodes connect (default: 0.0.0.0:${CLUSTER_PORT})`)
     .value('--advertise-addr <host:port>', 'how other nodes reach this one (default: found by itself)')
@@ -108,27 +110,89 @@ export function parseAddress(
   throw new UsageError(`--${flag}: ${address.reason}`, fullName(command));
 }
 
-/** What the flags and the environment say, with defaults. */
+/** The keys of the configuration file: the flags of `init`, which has those of every daemon and of a new cluster. */
+export function configKeys(): ReadonlyMap<string, ConfigKey> {
+  return configKeysOf(withClusterFlags(withDaemonFlags(new SwarmdCommand())));
+}
+
+/** Flags that have an environment variable, such as SWARMD_LISTEN_ADDR. */
+const IN_ENVIRONMENT: readonly string[] = [
+  ...['listen-addr', 'advertise-addr', 'socket', 'api-addr', 'metrics-addr', 'dns-addr'],
+  ...['engine-host', 'log-level', 'log-format'],
+];
+
+/** What a daemon is explicitly configured with. */
+export interface DaemonSettings {
+  /** For each flag its value on the command line, else in the environment, else in the configuration file. */
+  readonly flags: FlagReader;
+  /** The flags whose value comes from the file. */
+  readonly fromFile: readonly string[];
+}
+
+/** Merges the command line, the environment and the configuration file. */
+export function daemonSettingsOf(command: SwarmdCommand, outside: Outside): DaemonSettings {
+  const entries = configEntriesOf(command, outside);
+  const given = new FlagReader(command.opts());
+  const values: Record<string, unknown> = { ...command.opts() };
+  const fromFile: string[] = [];
+  for (const [name, key] of configKeys()) {
+    if (given.has(name)) continue;
+    const variable = IN_ENVIRONMENT.includes(name)
+      ? outside.env[`SWARMD_${name.toUpperCase().replaceAll('-', '_')}`]
+      : undefined;
+    const entry = entries.get(name);
+    if (variable) values[key.option.attributeName()] = variable;
+    else if (entry !== undefined) {
+      values[key.option.attributeName()] = flagValueOf(key, entry.value, outside.home);
+      fromFile.push(name);
+    }
+  }
+  return { flags: new FlagReader(values), fromFile };
+}
+
+/** The options of the daemon that a command starts. */
 export function nodeOptionsOf(command: SwarmdCommand, outside: Outside): NodeOptions {
-  const flags = new FlagReader(command.opts());
   const dataDir = dataDirOf(command, outside);
-  const listen = flags.text('listen-addr') ?? outside.env['SWARMD_LISTEN_ADDR'];
-  const advertise = flags.text('advertise-addr') ?? outside.env['SWARMD_ADVERTISE_ADDR'];
-  const saved = readSavedOptions(dataDir);
-  const dns = flags.text('dns-addr') ?? outside.env['SWARMD_DNS_ADDR'] ?? saved.dnsAddress;
-  const socket = flags.text('socket') ?? outside.env['SWARMD_SOCKET'] ?? saved.socket;
+  const { flags, fromFile } = daemonSettingsOf(command, outside);
+  const last = readSavedOptions(dataDir);
+  const saved = savedDefaults(last, fromFile);
+  const options = resolveOptions(command, outside, { dataDir, flags, saved, fromFile });
+  if (options.metrics === undefined) return options;
+  const isKnown = formatAddress(options.metrics.host, options.metrics.port) === last.metricsAddress;
+  return { ...options, metrics: { ...options.metrics, isKnown } };
+}
+
+/** Parses the settings, with what was saved and then the defaults for the rest. Throws UsageError. */
+export function resolveOptions(
+  command: SwarmdCommand,
+  outside: Outside,
+  {
+    dataDir,
+    flags,
+    saved,
+    fromFile,
+  }: DaemonSettings & { readonly dataDir: string; readonly saved: SavedOptions },
+): NodeOptions {
+  const listen = flags.text('listen-addr');
+  const advertise = flags.text('advertise-addr');
+  const dns = flags.text('dns-addr') ?? saved.dnsAddress;
+  const socket = flags.text('socket') ?? saved.socket;
   const keep = {
     ...saved.keep,
     ...keepOf(flags, 'images', 'imageMs'),
     ...keepOf(flags, 'volumes', 'volumeMs'),
   };
   const socketPath = socket === undefined ? join(dataDir, 'swarmd.sock') : resolve(outside.cwd, socket);
-  const engineHost = engineHostFrom(flags.text('engine-host'), outside, saved.engineHost, socketPath);
+  const engine = flags.text('engine-host');
+  // DOCKER_HOST is part of the environment, so it precedes the file.
+  const engineHost = fromFile.includes('engine-host')
+    ? engineHostFrom(undefined, outside, engine, socketPath)
+    : engineHostFrom(engine, outside, saved.engineHost, socketPath);
   const clusterSpec = clusterSpecOf(flags);
   const generic = flags.list('node-generic-resource');
   const offered = generic.length > 0 ? generic : (saved.genericResources ?? []);
   const api = apiAddressOf(command, outside, flags, saved);
-  const metrics = metricsAddressOf(command, outside, flags, saved);
+  const metrics = metricsAddressOf(command, flags, saved);
   return {
     ...(offered.length === 0
       ? {}
@@ -149,8 +213,8 @@ export function nodeOptionsOf(command: SwarmdCommand, outside: Outside): NodeOpt
     ...(Object.keys(keep).length === 0 ? {} : { keep }),
     ...(Object.keys(clusterSpec).length === 0 ? {} : { clusterSpec }),
     ...(outside.env['SWARMD_CGROUP'] === 'delegated' ? { hasDelegatedCgroup: true } : {}),
-    logLevel: (flags.text('log-level') ?? outside.env['SWARMD_LOG_LEVEL'] ?? 'info') as LogLevel,
-    logFormat: (flags.text('log-format') ?? outside.env['SWARMD_LOG_FORMAT']) === 'json' ? 'json' : 'text',
+    logLevel: (flags.text('log-level') ?? 'info') as LogLevel,
+    logFormat: flags.text('log-format') === 'json' ? 'json' : 'text',
   };
 }
 
@@ -169,7 +233,7 @@ function apiAddressOf(
   flags: FlagReader,
   saved: SavedOptions,
 ): NodeOptions['api'] {
-  const given = flags.text('api-addr') ?? outside.env['SWARMD_API_ADDR'] ?? saved.apiAddress;
+  const given = flags.text('api-addr') ?? saved.apiAddress;
   if (given === undefined || given === 'none') return undefined;
   const { host, port } = parseAddress(command, 'api-addr', given, API_PORT);
   const address = { host: host === '' ? '0.0.0.0' : host, port };
@@ -184,11 +248,10 @@ export const METRICS_PORT = 9323;
 
 function metricsAddressOf(
   command: SwarmdCommand,
-  outside: Outside,
   flags: FlagReader,
   saved: SavedOptions,
 ): NodeOptions['metrics'] {
-  const given = flags.text('metrics-addr') ?? outside.env['SWARMD_METRICS_ADDR'] ?? saved.metricsAddress;
+  const given = flags.text('metrics-addr') ?? saved.metricsAddress;
   if (given === undefined || given === 'none') return undefined;
   const { host: named, port } = parseAddress(command, 'metrics-addr', given, METRICS_PORT);
   if (port === 0) {
@@ -198,14 +261,14 @@ function metricsAddressOf(
     );
   }
   const host = named === '' ? '0.0.0.0' : named;
-  return { host, port, isKnown: formatAddress(host, port) === saved.metricsAddress };
+  return { host, port, isKnown: false };
 }
 
 /** The addresses that were given to a node that has some already. */
 export function moveOf(command: SwarmdCommand, outside: Outside): NonNullable<NodeOptions['move']> {
-  const flags = new FlagReader(command.opts());
-  const listen = flags.text('listen-addr') ?? outside.env['SWARMD_LISTEN_ADDR'];
-  const advertise = flags.text('advertise-addr') ?? outside.env['SWARMD_ADVERTISE_ADDR'];
+  const { flags } = daemonSettingsOf(command, outside);
+  const listen = flags.text('listen-addr');
+  const advertise = flags.text('advertise-addr');
   const dataPathAddress = flags.text('data-path-addr');
   return {
     ...(listen === undefined ? {} : { listen: listenOf(command, listen) }),

@@ -6,9 +6,10 @@ import { SwarmdError } from '../base/errors.ts';
 import { isOpen, OPEN_METRICS } from '../node/open-metrics.ts';
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../node/types.ts';
 import { fullName, type SwarmdCommand } from './command.ts';
+import { namedConfigPath } from './config-file.ts';
 import type { ApiConnection, BackgroundDaemon, Outside } from './context.ts';
-import { moveOf, nodeOptionsOf } from './daemon-flags.ts';
-import { enterBy, isIdle } from './idle-daemon.ts';
+import { daemonSettingsOf, moveOf, nodeOptionsOf } from './daemon-flags.ts';
+import { enterBy, findIdleDaemon } from './idle-daemon.ts';
 import { printError, printLine } from './output.ts';
 import { saveOptions } from './saved-options.ts';
 
@@ -38,32 +39,46 @@ export async function runDaemon(
   mode: StartMode,
   announce: Announce,
 ): Promise<number> {
-  const isMember = mode.kind === 'resume' || mode.kind === 'force-new-cluster';
-  const options = {
-    ...nodeOptionsOf(command, outside),
-    ...(isMember ? { move: moveOf(command, outside) } : {}),
-  };
-  if (mode.kind === 'init' || mode.kind === 'join') {
-    const api = outside.connect(`unix://${options.socketPath}`);
+  const { checkConfigFile } = await import('./config-file-check.ts');
+  checkConfigFile(command, outside);
+  const options = nodeOptionsOf(command, outside);
+  if (mode.kind === 'resume' || mode.kind === 'force-new-cluster')
+    return await start(outside, command, { ...options, move: moveOf(command, outside) }, mode, announce);
+  const enterIdleDaemon = async (): Promise<boolean> => {
+    const socketPath = await findIdleDaemon(outside, command, options);
+    if (socketPath === null) return false;
+    const api = outside.connect(`unix://${socketPath}`);
     try {
-      if (await isIdle(outside, api)) {
-        const info = await enterBy(api, command, options, mode, outside.interrupt);
-        const { nodeId, advertiseAddress: advertised } = info;
-        await announce(api, { nodeId, advertised, socketPath: options.socketPath });
-        return 0;
-      }
+      const { nodeId, advertiseAddress: advertised } = await enterBy(api, command, options, mode, outside);
+      await announce(api, { nodeId, advertised, socketPath });
+      return true;
     } finally {
       api.close();
     }
-  }
-  const isDetached = command.opts<{ detach?: boolean }>().detach === true;
+  };
+  if (await enterIdleDaemon()) return 0;
   try {
-    if (isDetached) return await runInBackground(outside, command, options, announce);
-    return await runHere(outside, options, mode, announce);
+    return await start(outside, command, options, mode, announce);
   } catch (error) {
-    if (isMember || !(error instanceof SwarmdError) || error.code !== 'LOCKED') throw error;
-    throw await memberError(outside, options, error);
+    const isLocked = error instanceof SwarmdError && error.code === 'LOCKED';
+    // A daemon that started at the same moment may have taken the lock first.
+    if ((isLocked || isDetached(command)) && (await enterIdleDaemon())) return 0;
+    throw isLocked ? await memberError(outside, options, error) : error;
   }
+}
+
+function isDetached(command: SwarmdCommand): boolean {
+  return command.opts<{ detach?: boolean }>().detach === true;
+}
+
+function start(
+  outside: Outside,
+  command: SwarmdCommand,
+  options: NodeOptions,
+  mode: StartMode,
+  announce: Announce,
+): Promise<number> {
+  return (isDetached(command) ? runInBackground : runHere)(outside, command, options, mode, announce);
 }
 
 /** Who makes or enters a cluster where the daemon is in one looks for this rather than for its folder. */
@@ -90,12 +105,14 @@ async function memberError(
 
 async function runHere(
   outside: Outside,
+  command: SwarmdCommand,
   options: NodeOptions,
   mode: StartMode,
   announce: Announce,
 ): Promise<number> {
+  const { fromFile } = daemonSettingsOf(command, outside);
   const node = await outside.startNode(options, mode);
-  saveOptions(options);
+  saveOptions(options, fromFile);
   // The command that started this one in the background tells; what it tells (a token) is not for the log.
   if (outside.env[BACKGROUND] !== undefined) return untilEnded(outside, node);
   const api = outside.connect(`unix://${node.socketPath}`);
@@ -109,13 +126,15 @@ async function runHere(
   }
   printLine(
     outside,
-    `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: ${again(options)}`,
+    `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: swarmd daemon ${placeArgs(command, outside, options).join(' ')}`,
   );
   return untilEnded(outside, node);
 }
 
-function again(options: NodeOptions): string {
-  return `swarmd daemon --data-dir ${options.dataDir}`;
+/** The flags that make another process use the same data directory and configuration file. */
+function placeArgs(command: SwarmdCommand, outside: Outside, { dataDir }: NodeOptions): string[] {
+  const config = namedConfigPath(command, outside);
+  return ['--data-dir', dataDir, ...(config === undefined ? [] : ['--config', config])];
 }
 
 /** Waits for the daemon to end; a signal stops it in order. */
@@ -140,24 +159,26 @@ export async function untilEnded(
 }
 
 /** The command line of this command without --detach. */
-function backgroundArgs(command: SwarmdCommand, options: NodeOptions): string[] {
+function backgroundArgs(command: SwarmdCommand, outside: Outside, options: NodeOptions): string[] {
   const args: string[] = [];
   for (const option of command.options) {
     const value: unknown = command.opts()[option.attributeName()];
     const name = option.long ?? '';
-    if (name === '--detach' || name === '--no-detach' || name === '--data-dir') continue;
+    if (['--detach', '--no-detach', '--data-dir', '--config'].includes(name)) continue;
     if (typeof value === 'string') args.push(name, value);
     else if (Array.isArray(value)) for (const item of value as string[]) args.push(name, item);
-    else if (value === true && !option.negate) args.push(name);
+    // `--no-autolock` overrides the configuration file.
+    else if (value === !option.negate) args.push(name);
   }
   const words = fullName(command).split(' ').slice(1);
-  return [...words, '--data-dir', options.dataDir, ...args, ...command.args];
+  return [...words, ...placeArgs(command, outside, options), ...args, ...command.args];
 }
 
 async function runInBackground(
   outside: Outside,
   command: SwarmdCommand,
   options: NodeOptions,
+  mode: StartMode,
   announce: Announce,
 ): Promise<number> {
   const logFile = join(options.dataDir, 'swarmd.log');
@@ -166,8 +187,8 @@ async function runInBackground(
     if (await answers(outside, api)) {
       throw new SwarmdError('LOCKED', `a daemon already runs with the data folder ${options.dataDir}`);
     }
-    const daemon = outside.startBackground(backgroundArgs(command, options), logFile);
-    const info = await untilAnswer(outside, api, daemon, logFile);
+    const daemon = outside.startBackground(backgroundArgs(command, outside, options), logFile);
+    const info = await untilAnswer(outside, api, daemon, logFile, mode);
     const { nodeId, advertiseAddress: advertised } = info;
     await announce(api, { nodeId, advertised, socketPath: options.socketPath });
     printLine(outside, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
@@ -196,6 +217,7 @@ async function untilAnswer(
   api: ApiConnection,
   daemon: BackgroundDaemon,
   logFile: string,
+  mode: StartMode,
 ): Promise<{ nodeId: string; advertiseAddress: string }> {
   const deadline = outside.clock.monotonicMs() + START_MS;
   for (;;) {
@@ -207,7 +229,9 @@ async function untilAnswer(
       );
     }
     try {
-      return await api.call('info', {}, { signal: outside.interrupt });
+      const info = await api.call('info', {}, { signal: outside.interrupt });
+      // A daemon started by init or join answers only as a member; any other answer is from another daemon.
+      if (mode.kind === 'resume' || info.nodeId !== '') return info;
     } catch (error) {
       outside.interrupt.throwIfAborted();
       if (!(error instanceof SwarmdError)) throw error;

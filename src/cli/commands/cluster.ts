@@ -3,11 +3,14 @@ import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { InfoView } from '../../model/api.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { withConfigFile } from '../config-file.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../daemon-flags.ts';
 import { runDaemon } from '../daemon-run.ts';
+import { configEntriesOf } from '../data-dir.ts';
 import { withApi, withConnectionFlags } from '../host.ts';
-import { printInspect, printLine } from '../output.ts';
+import { inheritedFlags } from '../inherited-flags.ts';
+import { printError, printInspect, printLine } from '../output.ts';
 import { printUnlockKey } from '../unlock-key.ts';
 
 export function registerInit(program: SwarmdCommand, run: Run): void {
@@ -64,6 +67,12 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
         fullName(self),
       );
     }
+    if (configEntriesOf(self, outside).has('label')) {
+      printError(
+        outside,
+        'warning: a node that joins ignores "label" in its configuration file; run `swarmd node update --label-add` on a manager',
+      );
+    }
     const remote = parseAddress(self, 'join', args[0] ?? '', CLUSTER_PORT);
     return runDaemon(outside, self, { kind: 'join', token, remote }, async (api) => {
       const info = await api.call('info', {}, { signal: outside.interrupt });
@@ -72,8 +81,10 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
   });
 }
 
+/** Also gives the program the daemon's configuration file, by which every command finds the daemon. */
 export function registerDaemon(program: SwarmdCommand, run: Run): void {
   const { outside } = run;
+  withConfigFile(program, outside);
   const command = program
     .sub('daemon', 'run this node again from its data folder, or without a cluster')
     .helpGroup(helpGroups.cluster);
@@ -92,8 +103,8 @@ export function registerDaemon(program: SwarmdCommand, run: Run): void {
         return;
       }
       printLine(outside, 'This machine is in no cluster yet. Make one, or enter one:\n');
-      const { dataDir } = self.opts<{ dataDir?: string }>();
-      const where = dataDir === undefined ? '' : ` --data-dir ${dataDir}`;
+      const { dataDir, config } = inheritedFlags(self);
+      const where = (dataDir ? ` --data-dir ${dataDir}` : '') + (config ? ` --config ${config}` : '');
       printLine(outside, `    swarmd init${where}`);
       printLine(outside, `    swarmd join${where} --token TOKEN HOST:PORT\n`);
       printLine(outside, `Docker's commands do it too: docker -H unix://${node.socketPath} swarm init\n`);

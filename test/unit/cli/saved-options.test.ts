@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, it } from 'node:test';
@@ -40,4 +40,45 @@ it('a missing or damaged file counts as nothing saved', () => {
   assert.deepEqual(readSavedOptions(folder), {});
   writeFileSync(join(folder, 'daemon.json'), '{"engineHost": 7, "socket": "/x"}');
   assert.deepEqual(readSavedOptions(folder), { socket: '/x' });
+});
+
+it('the file states its format, and a newer one is refused as newer', () => {
+  saveOptions(options);
+  assert.match(readFileSync(join(folder, 'daemon.json'), 'utf8'), /"format": 1,/);
+  writeFileSync(join(folder, 'daemon.json'), '{"format": 2}');
+  assert.throws(() => readSavedOptions(folder), /daemon\.json was written by a newer swarmd/);
+});
+
+function pathsIn(dataDir: string): unknown[] {
+  const { socket, apiCertificates } = readSavedOptions(dataDir);
+  return [socket, apiCertificates];
+}
+
+it('paths inside the data directory follow it, and others stay', () => {
+  const [before, moved] = [join(folder, 'a'), join(folder, 'b')];
+  mkdirSync(before);
+  const api = { host: '::', port: 1, files: { cert: `${before}-certs/cert.pem`, key: '', ca: '' } };
+  saveOptions({ ...options, dataDir: before, socketPath: join(before, 'run/api.sock'), api });
+  renameSync(before, moved);
+  assert.deepEqual(pathsIn(moved), [join(moved, 'run/api.sock'), `${before}-certs`]);
+});
+
+it('paths that version 0.1.0 saved follow a directory that was copied or moved', () => {
+  const [before, copy, sockets] = [join(folder, 'old'), join(folder, 'copy'), join(folder, 'sockets')];
+  for (const path of [join(before, 'tls'), sockets]) mkdirSync(path, { recursive: true });
+  const write = (dataDir: string, socket: string): void =>
+    writeFileSync(
+      join(dataDir, 'daemon.json'),
+      JSON.stringify({ socket, apiCertificates: join(before, 'tls') }),
+    );
+  write(before, join(before, 'swarmd.sock'));
+  cpSync(before, copy, { recursive: true });
+  assert.deepEqual(pathsIn(before), [join(before, 'swarmd.sock'), join(before, 'tls')]);
+  assert.deepEqual(pathsIn(copy), [join(copy, 'swarmd.sock'), join(copy, 'tls')]);
+  rmSync(before, { recursive: true });
+  assert.deepEqual(pathsIn(copy), [join(copy, 'swarmd.sock'), join(copy, 'tls')]);
+  for (const chosen of [join(sockets, 'swarmd.sock'), '/run/not-created-yet/swarmd.sock']) {
+    write(copy, chosen);
+    assert.deepEqual(pathsIn(copy), [chosen, join(copy, 'tls')]);
+  }
 });
