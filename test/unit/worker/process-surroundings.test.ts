@@ -78,10 +78,10 @@ describe('a process task', () => {
     const records = await Array.fromAsync(eachRecord(second.logs(request, signal())));
     await second.remove(task.id, signal());
     await second.close();
-    const at = join(moved, 'tasks', task.id);
+    const [work, tmp] = ['work', 'tmp'].map((name) => join(moved, 'tasks', task.id, name));
     assert.deepEqual(
       records.map(({ line }) => line),
-      [`${at}/work/show ${at}/work ${at}/work ${at}/tmp`],
+      [`${work}/show ${work} ${work} ${tmp}`],
     );
   });
 
