@@ -186,6 +186,11 @@ function infoText(info: InfoView): string {
       ],
     );
   }
+  if (info.featureLevel !== undefined) {
+    const { cluster, supported } = info.featureLevel;
+    const ofCluster = cluster === undefined ? '' : `cluster at level ${cluster}, `;
+    lines.push(['Features:', `${ofCluster}this swarmd supports level ${supported}`]);
+  }
   const { connections, violations, frames } = info.refused;
   if (connections + violations + frames > 0)
     lines.push([
