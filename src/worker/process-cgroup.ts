@@ -1,8 +1,9 @@
 /**
  * Limits of process tasks through cgroups, version 1 or 2.
  *
- * Layout: `<unit>/task-<id>` beside `<unit>/daemon` in a systemd unit with delegation, otherwise `swarmd/<id>` below
- * the root of each hierarchy. A task stays where it was started, so both places are searched.
+ * Layout: `<unit>/processes/task-<id>` and `<unit>/daemon` in a systemd unit with delegation, otherwise `swarmd/<id>`
+ * below the root of each hierarchy. A task stays where it was started, so both places are searched. The level between
+ * unit and task pins the unit's controllers: systemd tries to disable them when it starts the unit.
  * Invariants: with delegation nothing is created outside the unit's cgroup; a limit that could not be set is named in
  * the returned note and never keeps a task from running.
  */
@@ -106,7 +107,7 @@ export class TaskCgroups {
       const group = isDelegated ? this.#inUnit(controller, taskId) : this.#inRoot(controller, taskId);
       if (group === null) throw new Error(`systemd did not delegate the ${controller} controller to swarmd`);
       // Not a recursive mkdir, which never returns where the kernel allows no directories.
-      if (!isDelegated) await createGroup(dirname(group));
+      await createGroup(dirname(group));
       await this.#enable(controller, dirname(group));
       await createGroup(group);
       await writeFile(join(group, 'cgroup.procs'), String(pid));
@@ -173,9 +174,9 @@ export class TaskCgroups {
   /** Version 2: enables a controller for the children of `parent`. */
   async #enable(controller: Controller, parent: string): Promise<void> {
     if (this.#version === 1) return;
-    if (this.#layout.membership === null) await enableController(this.#layout.root, controller);
-    else await moveProcessesToLeaf(parent);
-    await enableController(parent, controller);
+    const top = dirname(parent);
+    if (this.#layout.membership !== null) await moveProcessesToLeaf(top);
+    for (const group of [top, parent]) await enableController(group, controller);
   }
 
   #existing(controllers: readonly Controller[], taskId: string): string[] {
@@ -185,7 +186,7 @@ export class TaskCgroups {
 
   #inUnit(controller: Controller, taskId: string): string | null {
     const unit = unitCgroup(this.#layout.membership ?? '', this.#version === 2 ? '' : controller);
-    return unit === null ? null : join(this.#hierarchy(controller), unit, `task-${taskId}`);
+    return unit === null ? null : join(this.#hierarchy(controller), unit, 'processes', `task-${taskId}`);
   }
 
   #inRoot(controller: Controller, taskId: string): string {

@@ -41,6 +41,7 @@ function delegatedV2(processes = ''): TaskCgroups {
     'cgroup.controllers': 'cpu memory pids',
     'cgroup.subtree_control': '',
     [`${UNIT}/cgroup.subtree_control`]: '',
+    [`${UNIT}/processes/cgroup.subtree_control`]: '',
     [`${UNIT}/cgroup.procs`]: processes,
   });
   return new TaskCgroups({ root, membership: `0::/${UNIT}\n` });
@@ -78,7 +79,7 @@ test('limits that cannot be set are named', async () => {
 test("with delegation, the daemon moves to a leaf and nothing outside the unit's cgroup changes", async () => {
   const cgroups = delegatedV2('7\n');
   assert.equal(await cgroups.apply('t1', 42, limits), '');
-  assert.deepEqual(read(`${UNIT}/task-t1`, ...V2_FILES, 'cgroup.procs'), [...V2_VALUES, '42']);
+  assert.deepEqual(read(`${UNIT}/processes/task-t1`, ...V2_FILES, 'cgroup.procs'), [...V2_VALUES, '42']);
   assert.deepEqual(read(`${UNIT}/daemon`, 'cgroup.procs'), ['7']);
   assert.deepEqual(read('', 'cgroup.subtree_control'), ['']);
   assert.equal(existsSync(join(root, 'swarmd')), false);
@@ -86,17 +87,20 @@ test("with delegation, the daemon moves to a leaf and nothing outside the unit's
 
 test('an adopted task gets back the limits that a restart of the unit erased', async () => {
   const cgroups = delegatedV2();
-  create({ [`${UNIT}/task-t1/cgroup.procs`]: '42' });
+  create({ [`${UNIT}/processes/task-t1/cgroup.procs`]: '42' });
   assert.equal(await cgroups.restore('t1', limits), '');
-  assert.deepEqual(read(`${UNIT}/task-t1`, ...V2_FILES), V2_VALUES);
-  assert.deepEqual(read(UNIT, 'cgroup.subtree_control'), ['+pids']);
+  assert.deepEqual(read(`${UNIT}/processes/task-t1`, ...V2_FILES), V2_VALUES);
+  assert.deepEqual(read(UNIT, 'cgroup.subtree_control', 'processes/cgroup.subtree_control'), [
+    '+pids',
+    '+pids',
+  ]);
 });
 
 test('a task that was started without delegation is used and removed where it is', async () => {
   const cgroups = delegatedV2();
   create({ 'swarmd/t1/memory.events': 'oom 1\noom_kill 1\n' });
   assert.equal(await cgroups.restore('t1', limits), '');
-  assert.equal(existsSync(join(root, UNIT, 'task-t1')), false);
+  assert.equal(existsSync(join(root, UNIT, 'processes/task-t1')), false);
   assert.deepEqual(cgroups.joinFiles('t1'), [join(root, 'swarmd/t1/cgroup.procs')]);
   assert.deepEqual([await cgroups.wasOutOfMemory('t1'), await cgroups.wasOutOfMemory('t2')], [true, false]);
   rmSync(join(root, 'swarmd/t1/memory.events'));
@@ -111,7 +115,10 @@ test('version 1 uses the delegated controllers, and names the others', async () 
     await cgroups.apply('t1', 42, { memoryBytes: 4096, pids: 9 }),
     'limits not enforced on this node: pids: systemd did not delegate the pids controller to swarmd',
   );
-  assert.deepEqual(read(`memory/${UNIT}/task-t1`, 'memory.limit_in_bytes', 'cgroup.procs'), ['4096', '42']);
+  assert.deepEqual(read(`memory/${UNIT}/processes/task-t1`, 'memory.limit_in_bytes', 'cgroup.procs'), [
+    '4096',
+    '42',
+  ]);
   assert.deepEqual(readdirSync(join(root, 'pids'), { recursive: true }), [
     'system.slice',
     'system.slice/tasks',
