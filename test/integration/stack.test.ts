@@ -9,6 +9,9 @@ import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { LocalCluster, publishedPort } from './lib/cluster.ts';
 
+/** A pattern for the name by which the quickstart refers to the program under test. */
+const PROGRAM = RegExp.escape(process.env['SWARMD_TEST_BINARY'] || 'npx swarmd');
+
 const HELLO = join(projectFolder, 'examples/hello/compose.yml');
 
 async function text(port: number): Promise<string> {
@@ -147,9 +150,13 @@ describe('the quickstart', () => {
       const output = (): string => node.log().split('Everything runs.').at(-1) ?? '';
       const before = node.log().length;
       await node.start('quickstart');
-      await waitFor('the address', () => /Everything runs\.[^]*npx swarmd/.test(node.log().slice(before)), {
-        timeoutMs: 20_000,
-      });
+      await waitFor(
+        'the address',
+        () => new RegExp(`Everything runs\\.[^]*${PROGRAM}`).test(node.log().slice(before)),
+        {
+          timeoutMs: 20_000,
+        },
+      );
       const port = Number(/http:\/\/127\.0\.0\.1:(\d+)/.exec(output())?.[1]);
       await answersFromAll(port);
       const { clusterId } = await node.call('info', {});
@@ -167,11 +174,10 @@ describe('the quickstart', () => {
     const node = cluster.daemon('proposed', { SWARMD_ENGINE_HOST: 'none' });
     await node.start('quickstart');
     try {
-      const prefix = `${RegExp.escape(process.env['SWARMD_TEST_BINARY'] || 'npx swarmd')} `;
-      await waitFor('the commands', () => new RegExp(`${prefix}.* --help`).test(node.log()), {
+      await waitFor('the commands', () => new RegExp(`${PROGRAM} .* --help`).test(node.log()), {
         timeoutMs: 20_000,
       });
-      const proposed = [...node.log().matchAll(new RegExp(`^ +${prefix}(.+)$`, 'gm'))].map((match) =>
+      const proposed = [...node.log().matchAll(new RegExp(`^ +${PROGRAM} (.+)$`, 'gm'))].map((match) =>
         (match[1] ?? '').split(' '),
       );
       assert.ok(proposed.length >= 5);
