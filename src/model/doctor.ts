@@ -5,7 +5,8 @@
  * picture shows which end of a pair is at fault.
  */
 
-/** UDP port of the WireGuard tunnel under encrypted networks. */
+/** Device and UDP port of the WireGuard tunnel under encrypted networks. */
+export const WIREGUARD_DEVICE = 'swwg';
 export const WIREGUARD_PORT = 51_820;
 /**
  * Where consensus threads reach one another when the cluster's port is the usual one: a port that swarms usually have

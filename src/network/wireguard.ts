@@ -7,7 +7,7 @@
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { SwarmdError } from '../base/errors.ts';
-import { WIREGUARD_PORT } from '../model/doctor.ts';
+import { WIREGUARD_DEVICE as DEVICE, WIREGUARD_PORT } from '../model/doctor.ts';
 import type { CommandRunner } from './commands.ts';
 
 /** Another node of an encrypted network. */
@@ -20,7 +20,6 @@ export interface TunnelPeer {
   readonly key: string;
 }
 
-const DEVICE = 'swwg';
 const PROBE_DEVICE = 'swprobe1';
 /** What WireGuard adds to a packet over IPv6. */
 const OVERHEAD_BYTES = 80;

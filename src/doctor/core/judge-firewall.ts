@@ -1,6 +1,6 @@
 /** PURE: which traffic of swarmd a host's firewall drops, and the commands that allow it. */
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
-import { type Check, type Firewall, WIREGUARD_PORT } from '../../model/doctor.ts';
+import { type Check, type Firewall, WIREGUARD_DEVICE, WIREGUARD_PORT } from '../../model/doctor.ts';
 import { check, shellWord } from './checks.ts';
 import type { HostFacts } from './host-facts.ts';
 import { drops, type Packet, type RuleSet } from './rule-set.ts';
@@ -41,6 +41,24 @@ export function allowCommand({ tool, chain }: Firewall, { port, protocol }: Port
     default:
       return `${tool} -I INPUT ${from('-s')}-p ${protocol} --dport ${port} -j ACCEPT`;
   }
+}
+
+/** The command that allows VXLAN inside the WireGuard tunnel, where it runs over IPv6 between addresses of the tunnel. */
+export function allowTunnelCommand({ tool, chain }: Firewall): string {
+  switch (tool) {
+    case 'ufw':
+      return `ufw allow in on ${WIREGUARD_DEVICE} to any port ${DATA_PATH_PORT} proto udp`;
+    case 'firewalld':
+      return trustCommand(WIREGUARD_DEVICE);
+    case 'nftables':
+      return `${nftInsert(chain)} iifname ${WIREGUARD_DEVICE} udp dport ${DATA_PATH_PORT} accept`;
+    default:
+      return `${tool.replace('ip', 'ip6')} -I INPUT -i ${WIREGUARD_DEVICE} -p udp --dport ${DATA_PATH_PORT} -j ACCEPT`;
+  }
+}
+
+function trustCommand(device: string): string {
+  return `firewall-cmd --permanent --zone=trusted --add-interface=${device} && firewall-cmd --reload`;
 }
 
 function nftInsert(chain: readonly string[]): string {
@@ -116,8 +134,9 @@ function blockedPorts(facts: HostFacts, ruleSets: readonly RuleSet[]): Check[] {
     blocking(ruleSets, inbound(facts, port)).map(({ firewall }) => {
       // VXLAN has no authentication, so it must not be opened to everybody.
       const command = allowCommand(firewall, port, port.port === DATA_PATH_PORT ? subnet : '');
+      const tunnel = port.port === WIREGUARD_PORT ? [allowTunnelCommand(firewall)] : [];
       const message = `${firewall.tool} drops incoming ${portName(port)} (${port.purpose})`;
-      return check(ID, port.status, message, [command, ...persistenceNote(firewall)].join('\n'));
+      return check(ID, port.status, message, [command, ...tunnel, ...persistenceNote(firewall)].join('\n'));
     }),
   );
 }
@@ -147,11 +166,9 @@ function blockedTasks({ member, engine }: HostFacts, ruleSets: readonly RuleSet[
   ];
 }
 
-const TRUST_BRIDGES = 'firewall-cmd --permanent --zone=trusted --add-interface=sw+ && firewall-cmd --reload';
-
 function allowDns({ tool, chain }: Firewall): string[] {
   if (tool === 'ufw') return ['ufw allow in on sw+ to any port 53'];
-  if (tool === 'firewalld') return [TRUST_BRIDGES];
+  if (tool === 'firewalld') return [trustCommand('sw+')];
   return ['udp', 'tcp'].map((protocol) =>
     tool === 'nftables'
       ? `${nftInsert(chain)} iifname '"sw*"' ${protocol} dport 53 accept`
@@ -160,6 +177,6 @@ function allowDns({ tool, chain }: Firewall): string[] {
 }
 
 function allowForwarding({ tool, chain }: Firewall): string[] {
-  if (tool === 'firewalld') return [TRUST_BRIDGES];
+  if (tool === 'firewalld') return [trustCommand('sw+')];
   return ['iifname', 'oifname'].map((device) => `${nftInsert(chain)} ${device} '"sw*"' accept`);
 }

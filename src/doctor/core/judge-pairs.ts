@@ -10,7 +10,14 @@ import {
 import { VXLAN_OVERHEAD_BYTES } from '../../network/plan-state.ts';
 import { check, counted, listed, shellWord } from './checks.ts';
 import { blame, type Finding, finding } from './findings.ts';
-import { allowCommand, persistenceNote, type Port, portName, VXLAN_PORT } from './judge-firewall.ts';
+import {
+  allowCommand,
+  allowTunnelCommand,
+  persistenceNote,
+  type Port,
+  portName,
+  VXLAN_PORT,
+} from './judge-firewall.ts';
 
 /** A node with whatever was measured on it. */
 export interface Site {
@@ -52,22 +59,21 @@ export function judgePairs(sites: readonly Site[]): Finding[] {
   );
   const frames = measuredPairs(sites);
   const blocked = frames.filter(({ arrived }) => arrived === 0);
+  const open = frames.filter(({ arrived }) => arrived > 0);
+  const narrow = open.filter(({ sent, arrived }) => arrived < sent);
   return [
-    ...judgeConnections('cluster', connections),
-    ...judgeConnections('consensus', connections),
-    ...orElse(
-      blockedPort('cluster.port.vxlan', 'fault', blocked, () => VXLAN_PORT),
-      'cluster.port.vxlan',
-      frames,
-      {
-        ok: `${portName(VXLAN_PORT)} is open`,
-        skipped: 'fewer than two examined nodes build overlay networks',
-      },
-    ),
+    ...judgeConnections('cluster', connections, narrow),
+    ...judgeConnections('consensus', connections, narrow),
+    ...judgeVxlan(frames, blocked),
     ...judgeOverlay(true, overlay, []),
     ...judgeOverlay(false, overlay, blocked),
-    ...judgeMtu(frames.filter(({ arrived }) => arrived > 0)),
+    ...judgeMtu(open, narrow),
   ];
+}
+
+/** Whether a pair of the two nodes is among `pairs`, in either direction. */
+function isAmong(pairs: readonly Pair[], a: Site, b: Site): boolean {
+  return pairs.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
 }
 
 /** The failures; without any, one finding that says how many pairs passed. */
@@ -99,17 +105,20 @@ function blamed<P extends Pair>(
   });
 }
 
-function blockedPort<P extends Pair>(
-  id: string,
-  status: CheckStatus,
-  failed: readonly P[],
-  portOf: (pair: P) => Port,
-  detail: (pair: P) => string = () => '',
-): Finding[] {
-  return blamed(id, failed, (pairs, end, peers) => {
-    const port = portOf(pairs[0]);
-    const message = `${portName(port)} ${end === 'to' ? 'is not reached from' : 'does not get through to'} ${peers}`;
-    return [status, `${message}${detail(pairs[0])}`, openPort(pairs, port)];
+function blockedText(port: Port, end: 'from' | 'to', peers: string): string {
+  return `${portName(port)} ${end === 'to' ? 'is not reached from' : 'does not get through to'} ${peers}`;
+}
+
+function judgeVxlan(probed: readonly Pair[], blocked: readonly Pair[]): Finding[] {
+  const id = 'cluster.port.vxlan';
+  const failures = blamed(id, blocked, (pairs, end, peers) => [
+    'fault',
+    blockedText(VXLAN_PORT, end, peers),
+    openPort(pairs, VXLAN_PORT),
+  ]);
+  return orElse(failures, id, probed, {
+    ok: `${portName(VXLAN_PORT)} is open`,
+    skipped: 'fewer than two examined nodes build overlay networks',
   });
 }
 
@@ -137,19 +146,28 @@ function openPort(pairs: readonly Pair[], port: Port): string[] {
   return [...lines, `Allow ${portName(port)} from ${senders} to ${receivers}: check ${places}.`];
 }
 
+/** `narrow`: pairs that lose full-sized packets. */
 function judgeConnections(
   purpose: ConnectionProbe['purpose'],
   all: readonly (Pair & ConnectionProbe)[],
+  narrow: readonly Pair[],
 ): Finding[] {
   const id = `cluster.port.${purpose}`;
   const probes = all.filter((probe) => probe.purpose === purpose);
   const isCluster = purpose === 'cluster';
-  const unreachable = blockedPort(
-    id,
-    isCluster ? 'fault' : 'warning',
-    probes.filter(({ outcome }) => outcome === 'unreachable'),
-    ({ port }) => ({ port, protocol: 'tcp' }),
-    ({ error }) => ` (${error})${isCluster ? '' : '; consensus falls back to the cluster port'}`,
+  const failed = probes.filter(({ outcome }) => outcome === 'unreachable');
+  const unreachable = [...Map.groupBy(failed, ({ port }) => port)].flatMap(([number, group]) =>
+    blamed(id, group, (pairs, end, peers) => {
+      const port: Port = { port: number, protocol: 'tcp' };
+      const effect = isCluster ? '' : '; consensus falls back to the cluster port';
+      // A TLS handshake needs full-sized packets.
+      const isExplained = pairs.every(({ from, to }) => isAmong(narrow, from, to));
+      return [
+        isCluster ? 'fault' : 'warning',
+        `${blockedText(port, end, peers)} (${pairs[0].error})${effect}`,
+        isExplained ? ['Repair cluster.mtu first.'] : openPort(pairs, port),
+      ];
+    }),
   );
   const rejected = blamed(
     id,
@@ -176,9 +194,6 @@ function judgeOverlay(
     ? ['cluster.port.wireguard', 'encrypted network']
     : ['cluster.overlay', 'overlay network'];
   const probes = all.filter((probe) => probe.encrypted === encrypted);
-  const blockedKeys = new Set(
-    blocked.flatMap(({ from, to }) => [from.nodeId + to.nodeId, to.nodeId + from.nodeId]),
-  );
   // A round trip fails from both ends, so each pair is reported once.
   const silent = probes.filter(({ replied }) => !replied);
   const undirected = silent.flatMap(({ from, to }) => [
@@ -187,8 +202,8 @@ function judgeOverlay(
   ]);
   const failures = firstEnds(undirected).map(([site, others]) => {
     const peers = others.map(({ name }) => name);
-    const isExplained = others.every(({ nodeId }) => blockedKeys.has(site.nodeId + nodeId));
-    const remedy = isExplained ? ['Repair cluster.port.vxlan.'] : openBothWays(site, others, encrypted);
+    const isExplained = others.every((other) => isAmong(blocked, site, other));
+    const remedy = isExplained ? ['Repair cluster.port.vxlan first.'] : openBothWays(site, others, encrypted);
     const message = `${networks}s do not connect it with ${listed(peers)}`;
     return finding(check(id, 'fault', message, remedy.join('\n')), [site.name], peers);
   });
@@ -218,9 +233,16 @@ function openBothWays(site: Site, others: readonly Site[], encrypted: boolean): 
   return [
     `Allow ${portName(port)} between these nodes in both directions, in their firewalls and in any security group.`,
     ...openPort(suspect, port),
-    ...(encrypted ? [`Inside the tunnel, allow ${portName(VXLAN_PORT)} over IPv6 on the device swwg.`] : []),
+    ...(encrypted ? [site, ...others].flatMap(openTunnel) : []),
     'If the port is open, "swarmd node ls" shows networks that a node could not create.',
   ];
+}
+
+function openTunnel({ name, examination }: Site): string[] {
+  const firewall = examination?.firewalls?.[portName(VXLAN_PORT)];
+  return firewall === undefined
+    ? []
+    : [`On ${name}, for VXLAN inside the tunnel:`, `  ${allowTunnelCommand(firewall)}`];
 }
 
 interface MeasuredPair extends Pair {
@@ -239,9 +261,8 @@ function measuredPairs(sites: readonly Site[]): MeasuredPair[] {
   );
 }
 
-function judgeMtu(pairs: readonly MeasuredPair[]): Finding[] {
+function judgeMtu(pairs: readonly MeasuredPair[], narrow: readonly MeasuredPair[]): Finding[] {
   const id = 'cluster.mtu';
-  const narrow = pairs.filter(({ sent, arrived }) => arrived < sent);
   const failures = blamed(id, narrow, (group, end, peers) => {
     const fits = Math.min(...group.map(({ arrived }) => arrived));
     const sent = Math.min(...group.map((pair) => pair.sent));
