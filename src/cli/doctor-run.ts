@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { counted, listed } from '../doctor/core/checks.ts';
 import type { Finding } from '../doctor/core/findings.ts';
 import { diagnose, type LocalHost, type Report } from '../doctor/diagnose.ts';
+import { DEFAULT_DATA_DIR } from '../install/paths.ts';
 import type { CheckStatus } from '../model/doctor.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
-import { engineHostFrom } from './daemon-flags.ts';
+import { daemonSettingsOf, engineHostFrom } from './daemon-flags.ts';
 import { dataDirOf, localSocketOf } from './data-dir.ts';
 import { hostOf, withApi } from './host.ts';
 import { printLine, styled } from './output.ts';
@@ -46,9 +47,16 @@ function localHostOf(command: SwarmdCommand, outside: Outside): LocalHost | null
   const dataDir = dataDirOf(command, outside);
   return {
     isMember: existsSync(join(dataDir, 'identity.json')),
+    hasDaemonOfRoot: !outside.isRoot && existsSync(DEFAULT_DATA_DIR),
     examine: async () => {
       const { examineHost } = await import('../doctor/observe-host.ts');
-      const engineHost = engineHostFrom(undefined, outside, readSavedOptions(dataDir).engineHost, socket);
+      const configured = daemonSettingsOf(command, outside).flags.text('engine-host');
+      const engineHost = engineHostFrom(
+        undefined,
+        outside,
+        configured ?? readSavedOptions(dataDir).engineHost,
+        socket,
+      );
       return await examineHost({ dataDir, engineHost }, outside.interrupt);
     },
   };

@@ -21,6 +21,8 @@ export interface LocalHost {
   examine(): Promise<NodeExamination>;
   /** Whether its data directory belongs to a member of a cluster. */
   readonly isMember: boolean;
+  /** Whether root has a data directory here, which this user cannot look into. */
+  readonly hasDaemonOfRoot: boolean;
 }
 
 export interface Report {
@@ -56,8 +58,8 @@ export async function diagnose(
     if (local === null || nodes.length > 0) throw error;
     return hostReport(judgeAbsentDaemon(error, local), await local.examine());
   }
-  // The daemon says best why it cannot look up nodes.
-  if (nodes.length > 0) await api.call('node.inspect', { ref: nodes[0] as string }, { signal });
+  if (nodes.length > 0 && info.role !== 'manager')
+    throw new SwarmdError('NOT_A_MANAGER', 'only a manager can examine other nodes');
   const [own, rest] = await Promise.all([
     request('node.doctor', {}, DAEMON_TIMEOUT_MS),
     info.role === 'manager'
@@ -104,11 +106,18 @@ function hostReport(daemon: Check, examination: NodeExamination | null): Report 
   };
 }
 
-function judgeAbsentDaemon(error: SwarmdError, { isMember }: LocalHost): Check {
+function judgeAbsentDaemon(error: SwarmdError, { isMember, hasDaemonOfRoot }: LocalHost): Check {
   if (error.code === 'PERMISSION_DENIED')
     return check(DAEMON, 'skipped', `${error.message}; the cluster was not checked`, 'sudo swarmd doctor');
   if (!['ENOENT', 'ECONNREFUSED'].includes(systemErrorCode(error.cause) ?? ''))
     return check(DAEMON, 'fault', error.message, "Read the daemon's log, then: systemctl restart swarmd");
+  if (!isMember && hasDaemonOfRoot)
+    return check(
+      DAEMON,
+      'skipped',
+      "only root can check this machine's daemon and cluster",
+      'sudo swarmd doctor',
+    );
   if (!isMember)
     return check(DAEMON, 'ok', 'no daemon runs for this data directory, and it belongs to no cluster');
   const remedy = 'systemctl start swarmd\nWithout the service: swarmd daemon';

@@ -102,7 +102,10 @@ async function examine(
     }
     const error = errors.get(node) ?? examinations.errors.get(node);
     if (error === undefined) return { kind: 'disconnected', nodeId };
-    if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return { kind: 'unsupported', nodeId };
+    // This is how a node rejects a method that it does not know; `doctor.clock` has no argument that could be invalid.
+    const isUnknown =
+      clock === undefined && error instanceof SwarmdError && error.code === 'INVALID_ARGUMENT';
+    if (isUnknown) return { kind: 'unsupported', nodeId };
     return { kind: 'failed', nodeId, error: errorMessage(error) };
   };
   return { nodes: nodes.map(resultOf), omitted };

@@ -26,7 +26,7 @@ function daemon(responses: Readonly<Record<string, unknown>>): ApiClient['call']
 }
 
 function local(isMember: boolean): LocalHost {
-  return { isMember, examine: async () => anExamination('here', { checks: [DISK] }) };
+  return { isMember, hasDaemonOfRoot: false, examine: async () => anExamination('here', { checks: [DISK] }) };
 }
 
 async function summary(
@@ -48,6 +48,8 @@ test('without a daemon the local host is checked; that is a fault only for a mem
   const absent = { info: new SwarmdError('UNAVAILABLE', 'cannot connect', { cause: { code: 'ENOENT' } }) };
   assert.deepEqual(await summary(absent, local(false)), ['ok host.daemon', 'ok host.disk']);
   assert.deepEqual(await summary(absent, local(true)), ['fault host.daemon', 'ok host.disk']);
+  const user = { ...local(false), hasDaemonOfRoot: true };
+  assert.deepEqual(await summary(absent, user), ['skipped host.daemon', 'ok host.disk']);
   const denied = { info: new SwarmdError('PERMISSION_DENIED', 'no permission') };
   assert.deepEqual(await summary(denied, local(true)), ['skipped host.daemon', 'ok host.disk']);
   await assert.rejects(summary(absent, null), { code: 'UNAVAILABLE' });

@@ -48,7 +48,7 @@ async function setUp(count: number, respond: (nodeId: string, method: string) =>
 
 test('old, hanging and garbling nodes are reported, and the others are examined', async () => {
   const { run, calls } = await setUp(4, (nodeId, method) => {
-    if (nodeId === 'n1') throw new SwarmdError('NOT_FOUND', 'this node serves no such call');
+    if (nodeId === 'n1') throw new SwarmdError('INVALID_ARGUMENT', 'this node serves no such call');
     if (nodeId === 'n2') throw new SwarmdError('TIMEOUT', 'timed out');
     return nodeId === 'n3' && method === 'doctor.examine' ? { checks: 7 } : undefined;
   });
