@@ -98,7 +98,9 @@ function readText(path: string): string {
   const bytes = readFileSync(path);
   const mark = bytes.toString('hex', 0, 2);
   const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8';
-  return new TextDecoder(encoding).decode(bytes).replaceAll(/\r\n?/g, '\n');
+  const text = new TextDecoder(encoding).decode(bytes).replaceAll(/\r\n?/g, '\n');
+  // Text pasted from a web page has no-break spaces where YAML needs spaces: before a key and after its colon.
+  return text.replaceAll(/^[- \u00A0]*(?:[^\s:]+:\u00A0)?/gm, (start) => start.replaceAll('\u00A0', ' '));
 }
 
 /** An error that starts with `file:line:`. */

@@ -154,6 +154,7 @@ describe('values in the configuration file', () => {
       text.replaceAll('\n', ' \r\n'),
       text.replaceAll('\n', '\r'),
       `---\n${text}`,
+      text.replaceAll(' ', '\u00A0'),
     ];
     for (const content of [...forms, utf16, Buffer.from(utf16).swap16()]) {
       writeFileSync(file, content);
