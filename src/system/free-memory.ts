@@ -5,20 +5,47 @@
  * its objects were removed. It could be told to give back each large block at once, but then changes of large objects take
  * twice as long.
  */
-import { foreignFunctions } from './library.ts';
+import { readFileSync } from 'node:fs';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { foreignFunctions, systemLibrary } from './library.ts';
 
 /** Time between two looks, milliseconds. */
 export const RELEASE_INTERVAL_MS = 300_000;
 /** Memory of the process from which it is worth a tenth of a second, bytes. */
 export const RELEASE_FROM_BYTES = 512 * 1024 * 1024;
 
-/** Gives free memory back now and then, where there is much, until the returned function is called. */
+/** Time after the daemon's start at which the garbage of that start is collected, milliseconds. */
+export const STARTUP_COLLECTION_MS = 10_000;
+/** Largest heap that is collected then, bytes: the pause grows with the heap. */
+export const STARTUP_COLLECTION_BYTES_MAX = 48 * 1024 * 1024;
+
+/** Gives free memory back once after the start, and later where there is much, until the returned function is called. */
 export function releaseRegularly(): () => void {
+  const afterStart = setTimeout(() => {
+    if (getHeapStatistics().used_heap_size > STARTUP_COLLECTION_BYTES_MAX) return;
+    shrinkHeap();
+    releaseFreeMemory();
+    unmapProgramPages();
+  }, STARTUP_COLLECTION_MS);
+  afterStart.unref();
   const timer = setInterval(() => {
     if (process.memoryUsage.rss() >= RELEASE_FROM_BYTES) releaseFreeMemory();
   }, RELEASE_INTERVAL_MS);
   timer.unref();
-  return () => clearInterval(timer);
+  return () => {
+    clearTimeout(afterStart);
+    clearInterval(timer);
+  };
+}
+
+/** Collects garbage and shrinks this thread's heap. Loading code grows the young generation, which V8 keeps for minutes. */
+export function shrinkHeap(): void {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as (options: object) => void;
+  // Code caches fit only the flags that they were made with.
+  setFlagsFromString('--no-expose-gc');
+  collect({ type: 'major', flavor: 'last-resort' });
 }
 
 /** Gives free memory back; false where the C library cannot be asked to. */
@@ -32,5 +59,23 @@ export function releaseFreeMemory(): boolean {
   } catch {
     // Another C library than glibc.
     return false;
+  }
+}
+
+const MADV_DONTNEED = 4;
+
+/**
+ * Drops this process's references to the pages of its program file; those still in use fault in again from the page cache.
+ * The kernel spares mapped code when memory is short, and a start touches far more of Node than a running daemon needs.
+ */
+export function unmapProgramPages(): void {
+  const library = systemLibrary();
+  if (library === null) return;
+  for (const mapping of readFileSync('/proc/self/smaps', 'utf8').split(/\n(?=[\da-f]+-)/)) {
+    const [, start, end, path] = /^([\da-f]+)-([\da-f]+) r-[x-]p \S+ \S+ \d+ +(.*)/.exec(mapping) ?? [];
+    // Anonymous pages are private changes, such as the linker's relocations, which would be lost.
+    if (path !== process.execPath || !/^Anonymous: +0 kB$/m.test(mapping)) continue;
+    const address = BigInt(`0x${start}`);
+    library.functions.madvise(address, BigInt(`0x${end}`) - address, MADV_DONTNEED);
   }
 }

@@ -1,7 +1,9 @@
 /** Free memory goes back to the system. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { releaseFreeMemory } from '../../../src/system/free-memory.ts';
+import { getHeapStatistics } from 'node:v8';
+import { releaseFreeMemory, shrinkHeap, unmapProgramPages } from '../../../src/system/free-memory.ts';
 import { systemLibrary } from '../../../src/system/library.ts';
 
 test('what the C library keeps of freed memory goes back to the system', (t) => {
@@ -21,4 +23,25 @@ test('what the C library keeps of freed memory goes back to the system', (t) => 
   const released = before - process.memoryUsage.rss();
   if (last !== undefined) functions.free(last);
   assert.ok(released > 50_000_000, `${released} bytes went back`);
+});
+
+test('a heap that garbage has grown shrinks', () => {
+  const garbage = Array.from({ length: 1_000_000 }, (_, index) => ({ index }));
+  const before = getHeapStatistics().total_physical_size;
+  garbage.length = 0;
+  shrinkHeap();
+  const released = before - getHeapStatistics().total_physical_size;
+  assert.ok(released > 20_000_000, `${released} bytes were released`);
+});
+
+test('pages of the program file are unmapped, and the program goes on', (t) => {
+  if (systemLibrary() === null) return t.skip('no library here');
+  const mappedKb = () => Number(/RssFile:\s+(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]);
+  // Locale data and the code that reads it: a part of Node that is not needed again until the end of this test.
+  const format = () => new Intl.NumberFormat('de').format(1234.5);
+  format();
+  const before = mappedKb();
+  unmapProgramPages();
+  assert.ok(mappedKb() < before);
+  assert.equal(format(), '1.234,5');
 });
