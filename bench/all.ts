@@ -8,6 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
 const benchmarks: readonly string[] = [
+  'executable',
   'startup',
   'memory',
   'worker',

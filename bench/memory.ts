@@ -1,5 +1,5 @@
 /**
- * What an idle one-node cluster holds in memory, and how soon the command line answers; beside them Docker's.
+ * What an idle one-node cluster holds in memory; beside it Docker's.
  *
  * `node bench/memory.ts [--runs 3] [--idle-seconds 30] [--services 0,100]`. Memory is VmRSS of /proc after the idle
  * time, and of it what is not mapped files. With root and a container engine everything runs on a host of its own;
@@ -8,19 +8,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import type { Engine } from '../test/e2e/lib/engine.ts';
-import type { ExecResult } from '../test/e2e/lib/processes.ts';
-import { thisMachine } from '../test/support/needs.ts';
-import {
-  type BenchBed,
-  canRunEngine,
-  enginePid,
-  forgetCompiledCode,
-  openEngineBed,
-  openPlainBed,
-} from './lib/bed.ts';
+import { type BenchBed, canRunEngine, enginePid, openEngineBed, openPlainBed } from './lib/bed.ts';
 import {
   memoryOf,
-  msText,
   print,
   printHeading,
   printTable,
@@ -107,45 +97,6 @@ async function measureEngine(engine: Engine, rows: Rows, options: Options): Prom
   }
 }
 
-/** Runs a command `runs` times; milliseconds from its start to its end. */
-async function timeCommand(runs: number, command: () => Promise<ExecResult>): Promise<string> {
-  const samples: number[] = [];
-  for (let run = 0; run < runs; run++) {
-    const startedMs = performance.now();
-    const { code, stderr } = await command();
-    if (code !== 0) throw new Error(`a command failed with exit code ${code}: ${stderr}`);
-    samples.push(performance.now() - startedMs);
-  }
-  return msText(spreadOf(samples));
-}
-
-async function measureCommands(bed: BenchBed, runs: number): Promise<void> {
-  const daemon = bed.daemon('commands');
-  await daemon.start('init', ...bed.initFlags);
-  const rows: string[][] = [['command line', 'time']];
-  const first = async (): Promise<ExecResult> => {
-    forgetCompiledCode(bed);
-    return await daemon.cli(['--version']);
-  };
-  rows.push(['swarmd --version, first start of this checkout', await timeCommand(runs, first)]);
-  await daemon.cli(['service', 'ls']);
-  rows.push(['swarmd --version', await timeCommand(runs, () => daemon.cli(['--version']))]);
-  rows.push(['swarmd service ls', await timeCommand(runs, () => daemon.cli(['service', 'ls']))]);
-  await daemon.stop();
-  const { engine } = bed;
-  if (engine !== null && thisMachine.hasCommand('docker')) {
-    await initSwarm(engine);
-    const docker = (...args: string[]): Promise<ExecResult> =>
-      bed.place.exec(['docker', '--host', `unix://${engine.socketPath}`, ...args]);
-    rows.push(['docker --version', await timeCommand(runs, () => docker('--version'))]);
-    rows.push(['docker service ls', await timeCommand(runs, () => docker('service', 'ls'))]);
-    await leaveSwarm(engine);
-  }
-  const bare = (): Promise<ExecResult> => bed.place.exec([process.execPath, '-e', '0']);
-  rows.push(['node -e 0, which swarmd cannot go below', await timeCommand(runs, bare)]);
-  printTable(rows);
-}
-
 async function main(options: Options): Promise<void> {
   printHeading(`memory: after ${options.idleMs / 1_000} s idle; medians (least..most)`);
   const withEngine = canRunEngine('swarmd is measured with the process runtime, and Docker is left out');
@@ -155,8 +106,6 @@ async function main(options: Options): Promise<void> {
     await measureSwarmd(bed, rows, options);
     if (bed.engine !== null) await measureEngine(bed.engine, rows, options);
     printTable(rows);
-    print();
-    await measureCommands(bed, options.runs * 3);
     print();
   } finally {
     bed.close();
