@@ -7,8 +7,8 @@
 import type { Option } from 'commander';
 import type { SwarmdCommand } from './command.ts';
 
-/** Kinds of names that the cluster knows. */
-export const nameKinds = ['service', 'node', 'network', 'secret', 'config', 'stack'] as const;
+/** Kinds of names that the cluster knows, and the user's contexts. */
+export const nameKinds = ['service', 'node', 'network', 'secret', 'config', 'stack', 'context'] as const;
 export type NameKind = (typeof nameKinds)[number];
 
 export interface Candidate {

@@ -2,10 +2,12 @@
  * What a command works with. Everything outside the program (terminal, environment, clock, daemon) is injected, so
  * that every command runs in a test against a fake.
  */
+import type { Readable, Writable } from 'node:stream';
 import type { Clock } from '../base/clock.ts';
 import type { ApiClient } from '../model/api.ts';
 import type { TerminalSize } from '../model/task-io.ts';
 import type { NodeOptions, RunningNode, StartMode } from '../node/types.ts';
+import type { SshSettings } from '../remote/ssh.ts';
 
 /** Where a command prints. */
 export interface Terminal {
@@ -30,7 +32,23 @@ export interface Typing {
   close(): void;
 }
 
-export type ApiConnection = ApiClient & { close(): void };
+export type ApiConnection = ApiClient & {
+  /** Over ssh: authenticates now instead of at the first call. */
+  logIn?(signal: AbortSignal): Promise<void>;
+  close(): void;
+};
+
+/** A daemon and what is needed to reach it. */
+export interface Endpoint {
+  /** A unix://, tcp:// or ssh:// address. */
+  readonly host: string;
+  /** Directory of the client's certificates, for tcp://. */
+  readonly certPath?: string;
+  /** The setting that gave `certPath`, for messages. */
+  readonly certPathSource?: string;
+  /** ssh fails instead of prompting. */
+  readonly neverPrompts?: true;
+}
 
 /** A daemon started in the background. */
 export interface BackgroundDaemon {
@@ -52,10 +70,10 @@ export interface Outside {
   readonly executable: string | null;
   /** Aborts at SIGINT, SIGTERM or SIGUSR2; the details of its reason name the `signal`. */
   readonly interrupt: AbortSignal;
-  connect(host: string): ApiConnection;
-  /** GET of Docker's API, answered by the engine of the daemon at `host`. */
+  connect(endpoint: Endpoint | string): ApiConnection;
+  /** GET of Docker's API, answered by the engine of the daemon at `endpoint`. */
   askEngine(
-    host: string,
+    endpoint: Endpoint,
     path: string,
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
@@ -64,6 +82,9 @@ export interface Outside {
   /** Runs this program again in a session of its own, its output appended to `logFile`. */
   startBackground(args: readonly string[], logFile: string): BackgroundDaemon;
   readStdin(): Promise<Uint8Array>;
+  /** Standard input and output as byte streams with back-pressure. */
+  openStdio(): { readonly input: Readable; readonly output: Writable };
+  sshSettings(): SshSettings;
   openTyping(): Typing;
   /** The next line typed; '' when there is none. */
   readLine(): Promise<string>;

@@ -1,26 +1,64 @@
-/** Which daemon a command talks to: `--host`, SWARMD_HOST, or the socket of the data folder. */
-import type { SwarmdCommand } from './command.ts';
-import type { ApiConnection, Outside } from './context.ts';
+/**
+ * Which daemon a command talks to. The first of these decides: `--host` or `--context`, `--data-dir`, SWARMD_HOST,
+ * SWARMD_CONTEXT, SWARMD_DATA_DIR, the current context, the daemon of this machine.
+ */
+import { fullName, type SwarmdCommand, UsageError } from './command.ts';
+import { DEFAULT_CONTEXT, findContext, readContexts } from './context-store.ts';
+import type { ApiConnection, Endpoint, Outside } from './context.ts';
 import { localSocketOf } from './data-dir.ts';
 import { inheritedFlags } from './inherited-flags.ts';
 
-/** Adds `--host` and `--data-dir` to a command, so that they may also stand after its name. */
+/** Adds `--host`, `--context` and `--data-dir` to a command, so that they may also stand after its name. */
 export function withConnectionFlags(command: SwarmdCommand, names = '-H, --host <address>'): SwarmdCommand {
   return command
-    .value(names, 'daemon to talk to: unix:///path/swarmd.sock or tcp://host:port (env SWARMD_HOST)')
+    .value(names, 'daemon to talk to: ssh://user@host, tcp://host:port or unix:///path (env SWARMD_HOST)')
+    .value('--context <context>', 'daemon to talk to, by the name of a context (env SWARMD_CONTEXT)')
     .value('--data-dir <folder>', "the daemon's data folder (env SWARMD_DATA_DIR)");
+}
+
+/** The setting that selects the daemon. */
+export type Selection =
+  | { readonly source: '--host' | 'SWARMD_HOST'; readonly host: string }
+  | { readonly source: '--context' | 'SWARMD_CONTEXT' | 'current' | 'data-dir'; readonly context: string };
+
+/** Finds the setting that decides; reads the stored contexts only if no flag or variable does. */
+export function selectionOf(command: SwarmdCommand, outside: Outside): Selection {
+  const given = inheritedFlags(command);
+  const host = given['host'] ?? given['H'] ?? '';
+  const context = given['context'] ?? '';
+  if (host !== '' && context !== '')
+    throw new UsageError('give either --host or --context', fullName(command));
+  if (host !== '') return { source: '--host', host };
+  if (context !== '') return { source: '--context', context };
+  const local = { source: 'data-dir', context: DEFAULT_CONTEXT } as const;
+  if (given['dataDir'] !== undefined) return local;
+  const { SWARMD_HOST = '', SWARMD_CONTEXT = '', SWARMD_DATA_DIR = '' } = outside.env;
+  if (SWARMD_HOST !== '') return { source: 'SWARMD_HOST', host: SWARMD_HOST };
+  if (SWARMD_CONTEXT !== '') return { source: 'SWARMD_CONTEXT', context: SWARMD_CONTEXT };
+  return SWARMD_DATA_DIR === '' ? { source: 'current', context: readContexts(outside).current } : local;
+}
+
+/** The daemon that a command talks to. */
+export function endpointOf(command: SwarmdCommand, outside: Outside): Endpoint {
+  const selection = selectionOf(command, outside);
+  if ('host' in selection) {
+    const { host } = selection;
+    const certPath = outside.env['SWARMD_CERT_PATH'] ?? '';
+    return certPath === '' ? { host } : { host, certPath, certPathSource: 'SWARMD_CERT_PATH' };
+  }
+  if (selection.context === DEFAULT_CONTEXT) return { host: `unix://${localSocketOf(command, outside)}` };
+  const { name, host, certPath } = findContext(readContexts(outside), selection.context);
+  return certPath === undefined ? { host } : { host, certPath, certPathSource: `context "${name}"` };
 }
 
 /** The address of the daemon's API. */
 export function hostOf(command: SwarmdCommand, outside: Outside): string {
-  const given = inheritedFlags(command);
-  const host = given['host'] ?? given['H'];
-  if (host !== undefined && host !== '') return host;
-  const fromEnvironment = outside.env['SWARMD_HOST'];
-  // A data folder given for this command is nearer than an address set for all.
-  if (given['dataDir'] === undefined && fromEnvironment !== undefined && fromEnvironment !== '')
-    return fromEnvironment;
-  return `unix://${localSocketOf(command, outside)}`;
+  return endpointOf(command, outside).host;
+}
+
+/** Whether the daemon is reached over the network, and so may be on another machine. */
+export function isRemote({ host }: Endpoint): boolean {
+  return /^(ssh|tcp):\/\//.test(host);
 }
 
 /** Calls `work` with a connection to the daemon and closes it. */
@@ -29,8 +67,10 @@ export async function withApi<T>(
   outside: Outside,
   work: (api: ApiConnection) => Promise<T>,
 ): Promise<T> {
-  const api = outside.connect(hostOf(command, outside));
+  const api = outside.connect(endpointOf(command, outside));
   try {
+    // ssh's prompts must be over before a command reads the terminal or starts a timer.
+    await api.logIn?.(outside.interrupt);
     return await work(api);
   } finally {
     api.close();

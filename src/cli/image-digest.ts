@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../model/spec.ts';
 import { STACK_IMAGE_LABEL } from '../stack/service.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
-import { hostOf } from './host.ts';
+import { endpointOf } from './host.ts';
 import { printError } from './output.ts';
 
 /** Longest wait for a registry. */
@@ -95,7 +95,7 @@ async function askRegistry(
   const timer = outside.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
   const signal = AbortSignal.any([outside.interrupt, timeout.signal]);
   const ask = (path: string, headers: Readonly<Record<string, string>> = {}) =>
-    outside.askEngine(hostOf(command, outside), path, headers, signal);
+    outside.askEngine(endpointOf(command, outside), path, headers, signal);
   try {
     const local = await ask(`/images/${image}/json`);
     // Without an engine at hand nothing can be said; what was made here is in no registry.

@@ -1,31 +1,33 @@
 /** The real outside world: terminal, environment, signals, processes. The only file of the CLI that reads `process`. */
 import { spawn } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { homedir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { askEngine, type ClientCertificates, connectApi } from '../http/client.ts';
 import { folderError } from '../node/folder-error.ts';
 import { makeFolder } from '../node/make-folder.ts';
+import { type SshSettings, sshSettingsOf } from '../remote/ssh.ts';
 import { executable, selfCommand, version } from '../system/program.ts';
+import { Connections } from './connections.ts';
 import type { BackgroundDaemon, Outside, Terminal, Typing } from './context.ts';
-import { retryChanges } from './retry.ts';
 import { BACKGROUND, RESTART_SIGNAL } from './daemon-run.ts';
 
-/** The process's own surroundings. `close` takes the signal handlers away. */
+/** The process's own surroundings. `close` removes the signal handlers and ends ssh connections. */
 export function realOutside(): { readonly outside: Outside; close(): void } {
   const interrupt = new AbortController();
   const signals = ['SIGINT', 'SIGTERM', RESTART_SIGNAL] as const;
+  const sshSettings = (): SshSettings => sshSettingsOf(process.env, hasControllingTerminal());
+  const connections = new Connections(sshSettings);
   const close = (): void => {
     for (const signal of signals) process.off(signal, onSignal);
+    connections.close();
   };
   const onSignal = (signal: NodeJS.Signals): void => {
     // A second signal is for the impatient: the default handler ends the process.
-    close();
+    for (const one of signals) process.off(one, onSignal);
     interrupt.abort(new SwarmdError('CANCELLED', 'interrupted', { details: { signal } }));
   };
   for (const signal of signals) process.on(signal, onSignal);
@@ -40,10 +42,10 @@ export function realOutside(): { readonly outside: Outside; close(): void } {
     version,
     executable,
     interrupt: interrupt.signal,
-    askEngine: (host, path, headers, signal) =>
-      askEngine(host, path, headers, signal, clientCertificates(host)),
-    connect: (host) =>
-      retryChanges(connectApi(host, clientCertificates(host)), { clock: systemClock(), newKey: randomUUID }),
+    askEngine: connections.askEngine,
+    connect: connections.connect,
+    sshSettings,
+    openStdio: () => ({ input: process.stdin, output: process.stdout }),
     startNode: async (options, mode) => {
       // The daemon is most of the program: commands that only talk to one start faster without it.
       const { startNode } = await import('../node/daemon.ts');
@@ -170,18 +172,12 @@ function isPortOpen(port: number): Promise<boolean> {
   });
 }
 
-/** The files of SWARMD_CERT_PATH, for a daemon on TCP. */
-function clientCertificates(host: string): ClientCertificates | undefined {
-  const folder = process.env['SWARMD_CERT_PATH'];
-  if (folder === undefined || folder === '' || !host.startsWith('tcp://')) return undefined;
-  const read = (file: string): string => {
-    try {
-      return readFileSync(join(folder, file), 'utf8');
-    } catch (cause) {
-      throw new SwarmdError('INVALID_ARGUMENT', `SWARMD_CERT_PATH: ${join(folder, file)} cannot be read`, {
-        cause,
-      });
-    }
-  };
-  return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') };
+/** Whether ssh can prompt: it uses the controlling terminal, wherever the standard streams lead. */
+function hasControllingTerminal(): boolean {
+  try {
+    closeSync(openSync('/dev/tty', 'r'));
+    return true;
+  } catch {
+    return false;
+  }
 }

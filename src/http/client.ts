@@ -1,5 +1,6 @@
-/** The typed client of swarmd's own API, over the daemon's unix socket (or plain TCP to a trusted address). */
-import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
+/** The typed client of swarmd's own API, over the daemon's unix socket, TCP or a tunnel. */
+import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
+import type { Duplex } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type {
@@ -16,6 +17,8 @@ import { CHANNEL_METHOD, CHANNEL_PROTOCOL, errorFrom, SocketChannel } from './so
 import { parseTarget, type Target } from './target.ts';
 import { API_PREFIX, LOGS_METHOD } from './wire.ts';
 
+export { parseTarget };
+
 /** What a client shows a daemon that serves the API over TCP, and whom it trusts. PEM texts. */
 export interface ClientCertificates {
   readonly ca: string;
@@ -23,12 +26,21 @@ export interface ClientCertificates {
   readonly key: string;
 }
 
+/** Opens connections to a daemon by other means than its address, such as through ssh. */
+export interface Dialer {
+  dial(): Promise<Duplex>;
+}
+
+/** How connections are made where a plain socket is not enough. */
+export type Transport = ClientCertificates | Dialer;
+
 // An import of these modules reads all that they export, and loads a WebSocket and `fetch` that no command needs.
 const { request, Agent: PlainAgent } = process.getBuiltinModule('node:http');
 const { request: secureRequest, Agent: SecureAgent } = process.getBuiltinModule('node:https');
 
-/** With an agent connections are kept; without, each request has its own. */
-type Door = Target & Partial<ClientCertificates> & { readonly agent?: Agent };
+/** The options of a request that say where it goes. Only an `agent` keeps connections between requests. */
+type Route = (Target | Pick<RequestOptions, 'createConnection'>) &
+  Partial<ClientCertificates> & { readonly agent?: Agent | false };
 
 /** Time for which an unused connection is kept, milliseconds: far below that after which the daemon closes it. */
 const KEPT_MS = 1_000;
@@ -38,17 +50,17 @@ const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
 const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
 
 /**
- * A client for the daemon at `host`: `unix:///path/to.sock`, a plain path, or `tcp://host:port`.
+ * A client for the daemon at `host`: `unix:///path/to.sock`, a plain path, or `tcp://host:port`; with a dialer, any name.
  * Throws INVALID_ARGUMENT for another form. Calls that follow each other closely use the same connections: a busy daemon
  * takes one new connection a turn, so that changes on new ones would each be committed alone.
  */
-export function connectApi(host: string, certificates?: ClientCertificates): ApiClient & { close(): void } {
-  const target = { ...parseTarget(host), ...certificates };
-  const agent = new (certificates === undefined ? PlainAgent : SecureAgent)({
+export function connectApi(host: string, transport?: Transport): ApiClient & { close(): void } {
+  const target = routeTo(host, transport);
+  const agent = new (target.cert === undefined ? PlainAgent : SecureAgent)({
     keepAlive: true,
     timeout: KEPT_MS,
   });
-  const kept = { ...target, agent };
+  const kept = 'createConnection' in target ? target : { ...target, agent };
   let answeredMs = 0;
   const stop = new AbortController();
   return {
@@ -77,25 +89,37 @@ export function connectApi(host: string, certificates?: ClientCertificates): Api
   };
 }
 
+function routeTo(host: string, transport: Transport | undefined): Route {
+  if (transport === undefined || !('dial' in transport))
+    return { ...parseTarget(host), ...transport, agent: false };
+  return {
+    createConnection: (_options, done) => {
+      const fail = done as (error: unknown) => void;
+      transport.dial().then((connection) => done(null, connection), fail);
+      return undefined;
+    },
+  };
+}
+
 /** Asks the daemon's engine, through the part of Docker's API that the daemon passes on. */
 export async function askEngine(
   host: string,
   path: string,
   headers: Readonly<Record<string, string>>,
   signal: AbortSignal,
-  certificates?: ClientCertificates,
+  transport?: Transport,
 ): Promise<{ readonly status: number; readonly body: unknown }> {
   const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-    const options = { ...parseTarget(host), ...certificates, path, headers, signal, agent: false as const };
-    const call = (certificates === undefined ? request : secureRequest)(options, resolve);
-    call.on('error', (error) => reject(signal.aborted ? aborted(signal) : connectionError(host, error)));
+    const options = { ...routeTo(host, transport), path, headers, signal };
+    const call = (options.cert === undefined ? request : secureRequest)(options, resolve);
+    onFailure(call, host, signal, reject);
     call.end();
   });
   return { status: answer.statusCode ?? 0, body: await readJson(answer, host, signal) };
 }
 
 async function* logs(
-  target: Door,
+  target: Route,
   host: string,
   params: ServiceLogsParams,
   signal: AbortSignal,
@@ -115,7 +139,7 @@ async function* logs(
 
 /** Asks for the connection itself; it ends with `signal`. */
 async function openChannel(
-  target: Door,
+  target: Route,
   host: string,
   params: TaskChannelParams,
   signal: AbortSignal,
@@ -124,13 +148,13 @@ async function openChannel(
     const headers = { connection: 'Upgrade', upgrade: CHANNEL_PROTOCOL };
     const path = `${API_PREFIX}/${CHANNEL_METHOD}`;
     const send = target.cert === undefined ? request : secureRequest;
-    const call = send({ ...target, method: 'POST', path, headers, signal, agent: false as const });
+    const call = send({ ...target, method: 'POST', path, headers, signal });
     call.on('upgrade', (_answer, socket, head) => resolve(new SocketChannel(socket, head)));
     call.on('response', (answer) => {
       answer.resume();
       reject(errorOf(null, answer.statusCode ?? 0));
     });
-    call.on('error', (error) => reject(signal.aborted ? aborted(signal) : connectionError(host, error)));
+    onFailure(call, host, signal, reject);
     call.end();
   });
   const onAbort = (): void => channel.destroy();
@@ -172,7 +196,7 @@ async function* readChunks(
 }
 
 function post(
-  target: Door,
+  target: Route,
   host: string,
   method: string,
   params: unknown,
@@ -187,13 +211,26 @@ function post(
       path: `${API_PREFIX}/${method}`,
       headers,
       signal,
-      agent: target.agent ?? false,
     };
     const send = target.cert === undefined ? request : secureRequest;
     const call: ClientRequest = send(options, resolve);
-    call.on('error', (error) => reject(signal.aborted ? aborted(signal) : connectionError(host, error)));
+    onFailure(call, host, signal, reject);
     call.end(body);
   });
+}
+
+function onFailure(
+  call: ClientRequest,
+  host: string,
+  signal: AbortSignal,
+  reject: (error: SwarmdError) => void,
+): void {
+  call.on('error', (error) => reject(signal.aborted ? aborted(signal) : connectionError(host, error)));
+  // Node reports an abort only once the request has a connection, and a dialer may take long to supply one.
+  const onAbort = (): void => reject(aborted(signal));
+  signal.addEventListener('abort', onAbort, { once: true });
+  call.once('socket', () => signal.removeEventListener('abort', onAbort));
+  call.once('error', () => signal.removeEventListener('abort', onAbort));
 }
 
 function aborted(signal: AbortSignal): SwarmdError {
@@ -230,6 +267,7 @@ function errorOf(body: unknown, status: number): SwarmdError {
 }
 
 function connectionError(host: string, error: unknown): SwarmdError {
+  if (error instanceof SwarmdError) return error;
   const code = systemErrorCode(error);
   if (code === 'ENOENT' || code === 'ECONNREFUSED') {
     return new SwarmdError(

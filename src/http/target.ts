@@ -11,7 +11,7 @@ export function parseTarget(host: string): Target {
   if (tcp === null) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `the host ${host} is not understood; give unix:///path/to/swarmd.sock`,
+      `the host ${host} is not understood; give unix:///path/to/swarmd.sock, ssh://user@host or tcp://host:port`,
     );
   }
   return { host: (tcp[1] as string).replace(/^\[|\]$/g, ''), port: Number(tcp[2]) };

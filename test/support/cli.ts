@@ -1,4 +1,5 @@
 /** Runs the command line in this process, against the fake API. */
+import { PassThrough, Readable } from 'node:stream';
 import { ManualClock } from '../../src/base/clock.ts';
 import { main } from '../../src/cli/main.ts';
 import type { Outside, Typing } from '../../src/cli/context.ts';
@@ -61,14 +62,16 @@ export class TestCli {
       version: '0.0.0-test',
       executable: this.executable,
       interrupt: this.interrupt.signal,
-      connect: (host) => {
-        this.hosts.push(host);
+      connect: (endpoint) => {
+        this.hosts.push(typeof endpoint === 'string' ? endpoint : endpoint.host);
         return this.api;
       },
       askEngine: (_host, path, headers) => Promise.resolve(this.askEngine(path, headers)),
       startNode: this.startNode,
       startBackground: this.startBackground,
       readStdin: async () => Buffer.from(this.stdin),
+      openStdio: () => ({ input: Readable.from([]), output: new PassThrough() }),
+      sshSettings: () => ({ connectMs: 1_000, prompts: 'forbidden' }),
       openTyping: () => this.typing,
       readLine: async () => this.stdin.split('\n')[0] ?? '',
       isPortFree: async (port) => !this.takenPorts.has(port),

@@ -3,8 +3,9 @@ import { readProgramFile } from '../../system/program.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { fullName, helpGroups, UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { type Candidate, type NameKind, wantedAt } from '../complete.ts';
+import { DEFAULT_CONTEXT, readContexts } from '../context-store.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { withApi } from '../host.ts';
+import { endpointOf } from '../host.ts';
 import { listConfigs } from '../lookup.ts';
 import { naturalCompare, printLine } from '../output.ts';
 
@@ -59,8 +60,9 @@ async function candidatesAt(
 
 /** The daemon that the line names is the one to ask. */
 function takeConnection(program: SwarmdCommand, line: string): void {
-  for (const [, flag, value] of line.matchAll(/\s(-H|--host|--data-dir)[ =](\S+)(?=\s)/g)) {
+  for (const [, flag, value] of line.matchAll(/\s(-H|--host|--context|--data-dir)[ =](\S+)(?=\s)/g)) {
     if (flag === '--data-dir') program.setOptionValue('dataDir', value);
+    else if (flag === '--context') program.setOptionValue('context', value);
     // `service create --host` is a line of a hosts file.
     else if (flag === '-H' || !/\sservice\s+create\s/.test(line)) program.setOptionValue('host', value);
   }
@@ -75,7 +77,7 @@ async function namesOf(
   const timer = outside.clock.setTimer(NAMES_MS, () => bound.abort());
   const signal = AbortSignal.any([outside.interrupt, bound.signal]);
   try {
-    const names = await withApi(program, outside, (api) => listNames(api, of, signal));
+    const names = of === 'context' ? contextNames(outside) : await clusterNames(outside, program, of, signal);
     return [...new Set(names)]
       .sort(naturalCompare)
       .map((name) => ({ value: `${prefix}${name}${suffix}`, text: of }));
@@ -87,7 +89,28 @@ async function namesOf(
   }
 }
 
-async function listNames(api: ApiConnection, kind: NameKind, signal: AbortSignal): Promise<string[]> {
+type ClusterKind = Exclude<NameKind, 'context'>;
+
+function contextNames(outside: Outside): string[] {
+  return [DEFAULT_CONTEXT, ...readContexts(outside).contexts.map(({ name }) => name)];
+}
+
+async function clusterNames(
+  outside: Outside,
+  program: SwarmdCommand,
+  kind: ClusterKind,
+  signal: AbortSignal,
+): Promise<string[]> {
+  // A password prompt in the middle of a command line would be worse than no completion.
+  const api = outside.connect({ ...endpointOf(program, outside), neverPrompts: true });
+  try {
+    return await listNames(api, kind, signal);
+  } finally {
+    api.close();
+  }
+}
+
+async function listNames(api: ApiConnection, kind: ClusterKind, signal: AbortSignal): Promise<string[]> {
   const named = (objects: readonly { readonly spec: { readonly name: string } }[]): string[] =>
     objects.map(({ spec }) => spec.name);
   const all = { stack: null };

@@ -1,3 +1,65 @@
-import type { Run, SwarmdCommand } from '../command.ts';
+/** `context`: names for daemons, and the hidden command that serves `ssh://` addresses on the far side. */
+import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
+import { rejectRemoteDaemon } from '../local-only.ts';
+import type * as actions from './context-actions.ts';
 
-export function registerContext(_program: SwarmdCommand, _run: Run): void {}
+type Action = keyof typeof actions;
+
+export function registerContext(program: SwarmdCommand, run: Run): void {
+  const group = program.sub(
+    'context',
+    'names for daemons on other machines: create, ls, use, show, inspect, update, rm',
+  );
+  group.helpGroup(helpGroups.cluster);
+  const does = (action: Action, command: SwarmdCommand): void => {
+    command.run(run, async (args, self) =>
+      (await import('./context-actions.ts'))[action](run.outside, self, args),
+    );
+  };
+  does(
+    'create',
+    withFields(group.sub('create <name>', 'create a context')).value('--from <context>', 'copy this context'),
+  );
+  does(
+    'list',
+    group
+      .sub('ls', 'list contexts')
+      .alias('list')
+      .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
+      .flag('-q, --quiet', 'names only'),
+  );
+  does('use', group.sub('use <context>', 'select the context for later commands; "default" is this machine'));
+  does('show', group.sub('show', 'print the name of the context in effect'));
+  does(
+    'inspect',
+    group
+      .sub('inspect [context...]', 'show contexts in full')
+      .value('-f, --format <format>', 'json or a template such as "{{.Host}}"'),
+  );
+  does('update', withFields(group.sub('update <context>', 'change a context')));
+  does(
+    'remove',
+    group
+      .sub('rm <context...>', 'remove contexts')
+      .alias('remove')
+      .flag('-f, --force', 'even the current one'),
+  );
+  registerDialStdio(program, run);
+  program.hook('preAction', (_program, command) => rejectRemoteDaemon(command as SwarmdCommand, run.outside));
+}
+
+function withFields(command: SwarmdCommand): SwarmdCommand {
+  return command
+    .value('-H, --host <address>', 'the daemon: ssh://user@host, tcp://host:port or unix:///path')
+    .value('--cert-path <path>', 'for tcp://, the directory that `swarmd api-cert` wrote')
+    .value('--description <text>', 'a note shown by `context ls`');
+}
+
+function registerDialStdio(program: SwarmdCommand, run: Run): void {
+  const command = program.command('dial-stdio', { hidden: true }) as SwarmdCommand;
+  command
+    .description('serve the local daemon on standard input and output, for ssh:// addresses')
+    .argument('[path]', "the daemon's socket")
+    .showFailures()
+    .run(run, async ([path], self) => (await import('./dial-stdio.ts')).dialStdio(run.outside, self, path));
+}

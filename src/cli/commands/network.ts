@@ -5,11 +5,11 @@ import type { NetworkSpec } from '../../model/spec.ts';
 import { FlagReader, keyValues, unwrap } from '../flag-values.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { parseDurationMs } from '../../stack/quantities.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, Endpoint, Outside } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { compact } from '../../stack/reader.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../filters.ts';
-import { hostOf, withApi, withConnectionFlags } from '../host.ts';
+import { endpointOf, withApi, withConnectionFlags } from '../host.ts';
 import { forEachRef, withNearestName } from '../lookup.ts';
 import { taskName } from '../rows.ts';
 import {
@@ -320,7 +320,7 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
       withApi(self, run.outside, async (api) => {
         const options = { signal: run.outside.interrupt };
         const { nodeId } = await api.call('info', {}, options);
-        const id = await containerId(run.outside, hostOf(self, run.outside), container);
+        const id = await containerId(run.outside, endpointOf(self, run.outside), container);
         const place = { ref, node: nodeId, container: id };
         const address = self.opts<{ ip?: string }>().ip ?? null;
         if (verb === 'connect') await api.call('network.connect', { ...place, address }, options);
@@ -332,9 +332,9 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
 }
 
 /** The id of a container of the daemon's engine, by name or the beginning of its id. */
-async function containerId(outside: Outside, host: string, ref: string): Promise<string> {
+async function containerId(outside: Outside, endpoint: Endpoint, ref: string): Promise<string> {
   const path = `/containers/${encodeURIComponent(ref)}/json`;
-  const { status, body } = await outside.askEngine(host, path, {}, outside.interrupt);
+  const { status, body } = await outside.askEngine(endpoint, path, {}, outside.interrupt);
   const { Id: id, message } = (body ?? {}) as { Id?: string; message?: string };
   if (status === 200 && id !== undefined) return id;
   if (status === 404) throw new SwarmdError('NOT_FOUND', `there is no container "${ref}" on this node`);

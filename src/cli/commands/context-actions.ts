@@ -1,0 +1,182 @@
+/** What the `context` commands do. Each returns its exit code. */
+import { resolve } from 'node:path';
+import { SwarmdError } from '../../base/errors.ts';
+import { parseTarget } from '../../http/client.ts';
+import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
+import { printable } from '../../remote/text.ts';
+import { readClientCertificates } from '../client-certificates.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
+import {
+  DEFAULT_CONTEXT,
+  findContext,
+  type NamedContext,
+  readContexts,
+  writeContexts,
+} from '../context-store.ts';
+import type { Outside } from '../context.ts';
+import { localSocketOf } from '../data-dir.ts';
+import { selectionOf } from '../host.ts';
+import { forEachRef } from '../lookup.ts';
+import { type Column, naturalCompare, printError, printInspect, printLine, printList } from '../output.ts';
+
+const NAME = /^[a-zA-Z0-9][\w.+-]{0,63}$/;
+
+const columns: readonly Column[] = [
+  ['NAME', 'Name', ({ Name, Current }) => (Current === true ? `${Name} *` : String(Name))],
+  ['DESCRIPTION', 'Description'],
+  ['HOST', 'Host'],
+];
+
+interface Fields {
+  readonly host?: string;
+  readonly certPath?: string;
+  readonly description?: string;
+}
+
+export function create(outside: Outside, command: SwarmdCommand, [name = '']: readonly string[]): number {
+  if (!NAME.test(name)) {
+    const rule = 'use up to 64 letters, digits and "_.+-", beginning with a letter or digit';
+    throw new SwarmdError('INVALID_ARGUMENT', `invalid context name "${printable(name)}": ${rule}`);
+  }
+  const store = readContexts(outside);
+  if (name === DEFAULT_CONTEXT || store.contexts.some((context) => context.name === name))
+    throw new SwarmdError('ALREADY_EXISTS', `context "${name}" already exists`);
+  const { from, ...fields } = command.opts<Fields & { from?: string }>();
+  if (from === undefined && fields.host === undefined)
+    throw new UsageError(
+      'give the address of the daemon, such as --host ssh://user@host',
+      fullName(command),
+      1,
+    );
+  const base = from === undefined ? { host: '', description: '' } : contextNamed(outside, command, from);
+  const context = withChanges(outside, { ...base, name }, fields);
+  writeContexts(outside, { ...store, contexts: [...store.contexts, context] });
+  printLine(outside, name);
+  return 0;
+}
+
+export function update(outside: Outside, command: SwarmdCommand, [name = '']: readonly string[]): number {
+  rejectDefault(name, 'changed');
+  const fields = command.opts<Fields>();
+  if ((fields.host ?? fields.certPath ?? fields.description) === undefined)
+    throw new UsageError(
+      'nothing to change; give --host, --cert-path or --description',
+      fullName(command),
+      1,
+    );
+  const store = readContexts(outside);
+  const changed = withChanges(outside, findContext(store, name), fields);
+  const contexts = store.contexts.map((context) => (context.name === name ? changed : context));
+  writeContexts(outside, { ...store, contexts });
+  printLine(outside, name);
+  return 0;
+}
+
+export function list(outside: Outside, command: SwarmdCommand): number {
+  const current = nameInEffect(outside, command);
+  const stored = readContexts(outside).contexts.toSorted((a, b) => naturalCompare(a.name, b.name));
+  const rows = [contextNamed(outside, command, DEFAULT_CONTEXT), ...stored].map(
+    ({ name, description, host }) => ({
+      Name: name,
+      Current: name === current,
+      Description: printable(description).replaceAll('\n', ' '),
+      Host: host,
+    }),
+  );
+  printList(outside, rows, columns, command.opts(), 'Name');
+  warnIfOverridden(outside, command);
+  return 0;
+}
+
+export function use(outside: Outside, command: SwarmdCommand, [name = '']: readonly string[]): number {
+  const store = readContexts(outside);
+  if (name !== DEFAULT_CONTEXT) findContext(store, name);
+  writeContexts(outside, { ...store, current: name });
+  printLine(outside, name);
+  printError(outside, `Current context is now "${name}"`);
+  warnIfOverridden(outside, command);
+  return 0;
+}
+
+export function show(outside: Outside, command: SwarmdCommand): number {
+  printLine(outside, nameInEffect(outside, command));
+  return 0;
+}
+
+export async function inspect(
+  outside: Outside,
+  command: SwarmdCommand,
+  names: readonly string[],
+): Promise<number> {
+  const found: NamedContext[] = [];
+  const exitCode = await forEachRef(
+    names.length === 0 ? [nameInEffect(outside, command)] : names,
+    async (name) => void found.push(contextNamed(outside, command, name)),
+    (error) => printError(outside, `Error: ${error.message}`),
+  );
+  printInspect(outside, found, command.opts<{ format?: string }>().format);
+  return exitCode;
+}
+
+export function remove(outside: Outside, command: SwarmdCommand, names: readonly string[]): Promise<number> {
+  const removeOne = async (name: string): Promise<void> => {
+    rejectDefault(name, 'removed');
+    const store = readContexts(outside);
+    const removed = findContext(store, name);
+    const isCurrent = store.current === name;
+    if (isCurrent && command.opts<{ force?: boolean }>().force !== true)
+      throw new SwarmdError(
+        'FAILED_PRECONDITION',
+        `context "${name}" is in use; select another, or give --force`,
+      );
+    const contexts = store.contexts.filter((context) => context !== removed);
+    writeContexts(outside, { current: isCurrent ? DEFAULT_CONTEXT : store.current, contexts });
+    printLine(outside, name);
+  };
+  return forEachRef(names, removeOne, (error) => printError(outside, `Error: ${error.message}`));
+}
+
+function contextNamed(outside: Outside, command: SwarmdCommand, name: string): NamedContext {
+  if (name !== DEFAULT_CONTEXT) return findContext(readContexts(outside), name);
+  return {
+    name,
+    description: 'the daemon of this machine',
+    host: `unix://${localSocketOf(command, outside)}`,
+  };
+}
+
+function nameInEffect(outside: Outside, command: SwarmdCommand): string {
+  const selection = selectionOf(command, outside);
+  return 'context' in selection ? selection.context : DEFAULT_CONTEXT;
+}
+
+function warnIfOverridden(outside: Outside, command: SwarmdCommand): void {
+  const { source } = selectionOf(command, outside);
+  if (source === 'current' || source.startsWith('--')) return;
+  const setting = source === 'data-dir' ? 'the data directory (SWARMD_DATA_DIR or --data-dir)' : source;
+  printError(outside, `Warning: ${setting} overrides the current context`);
+}
+
+function rejectDefault(name: string, verb: string): void {
+  if (name === DEFAULT_CONTEXT)
+    throw new SwarmdError('INVALID_ARGUMENT', `the default context cannot be ${verb}`);
+}
+
+/** Validates the changes. Paths become absolute, because a context is used from any directory. */
+function withChanges(outside: Outside, before: NamedContext, fields: Fields): NamedContext {
+  const host = fields.host === undefined ? before.host : checkedHost(outside, fields.host);
+  const context = { name: before.name, description: fields.description ?? before.description, host };
+  const isTcp = host.startsWith('tcp://');
+  const given = fields.certPath ?? (isTcp ? before.certPath : undefined) ?? '';
+  if (given === '') return context;
+  if (!isTcp) throw new SwarmdError('INVALID_ARGUMENT', '--cert-path applies only to a tcp:// host');
+  const certPath = resolve(outside.cwd, given);
+  if (fields.certPath !== undefined) readClientCertificates(certPath, '--cert-path');
+  return { ...context, certPath };
+}
+
+function checkedHost(outside: Outside, host: string): string {
+  if (isSshUrl(host)) return parseSshAddress(host).url;
+  const target = parseTarget(host);
+  return 'socketPath' in target ? `unix://${resolve(outside.cwd, target.socketPath)}` : host;
+}
