@@ -182,5 +182,6 @@ export function nodeRow(node: NodeView, selfId: string): Row {
             ? 'Reachable'
             : 'Unreachable',
     EngineVersion: node.description.engineVersion,
+    Version: node.description.swarmdVersion,
   };
 }

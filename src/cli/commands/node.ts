@@ -1,4 +1,4 @@
-/** `node ls`, `node inspect`, `node update`, `node ps` and `node rm`. */
+/** The `node` commands; `add` and `upgrade` are implemented in files of their own. */
 import type { NodeView } from '../../model/api.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import { FlagReader, keyValues } from '../flag-values.ts';
@@ -18,11 +18,13 @@ import { printTasks, withListFlags, withTaskFlags } from './service-view.ts';
 export function registerNode(program: SwarmdCommand, run: Run): void {
   const node = program.sub(
     'node',
-    'the machines of the cluster: ls, inspect, update, promote, demote, ps, rm',
+    'the machines of the cluster: ls, add, inspect, update, upgrade, promote, demote, ps, rm',
   );
   registerList(node, run);
+  registerAdd(node, run);
   registerInspect(node, run);
   registerUpdate(node, run);
+  registerUpgrade(node, run);
   registerRole(node, run, 'promote', 'manager');
   registerRole(node, run, 'demote', 'worker');
   registerPs(node, run);
@@ -30,7 +32,7 @@ export function registerNode(program: SwarmdCommand, run: Run): void {
 }
 
 /** `self` is the node that answers. */
-async function inspectNode(outside: Outside, api: ApiConnection, ref: string): Promise<NodeView> {
+export async function inspectNode(outside: Outside, api: ApiConnection, ref: string): Promise<NodeView> {
   const options = { signal: outside.interrupt };
   if (ref === 'self') {
     const { nodeId } = await api.call('info', {}, options);
@@ -46,6 +48,46 @@ async function inspectNode(outside: Outside, api: ApiConnection, ref: string): P
       nodes.map((node) => node.description.hostname),
     );
   }
+}
+
+function withRolloutFlags(command: SwarmdCommand): SwarmdCommand {
+  command
+    .list(
+      '--binary <path>',
+      'executable to install, one for each architecture (default: this one, or swarmd-linux-ARCH beside it)',
+    )
+    .value('--timeout <duration>', 'how long to wait for a node to be ready (default: 2m)');
+  return withConnectionFlags(command);
+}
+
+function registerAdd(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('add', 'install swarmd on a host over ssh and join it to the cluster')
+    .argument('<ssh://user@host>', 'the host; the user is root or has passwordless sudo')
+    .flag('--manager', 'join as a manager')
+    .value('--advertise-addr <host:port>', 'how other nodes reach it (default: detected)')
+    .value('--listen-addr <host:port>', 'where it listens for other nodes (default: 0.0.0.0:2377)')
+    .value(
+      '--data-path-addr <address>',
+      'its address for traffic between tasks (default: the advertised one)',
+    )
+    .oneOf('--availability <state>', 'may it run tasks?', ['active', 'pause', 'drain'])
+    .value('--node-data-dir <directory>', 'its data directory (default: /var/lib/swarmd)')
+    .value('--engine-host <address>', 'its Docker Engine, or "none" (default: /var/run/docker.sock)');
+  withRolloutFlags(command).run(run, async ([url = ''], self) =>
+    (await import('./node-add.ts')).addNode(run.outside, self, url),
+  );
+}
+
+function registerUpgrade(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('upgrade', 'install a new version on nodes over ssh: workers first, the leader last; no task moves')
+    .argument('[node...]', 'names or ids (default: all)')
+    .list('--ssh <node=address>', 'how to reach a node that `node add` did not add: web1=ssh://root@web1')
+    .flag('--dry-run', 'show the order and check the hosts; nothing is changed');
+  withRolloutFlags(command).run(run, async (refs, self) =>
+    (await import('./node-upgrade.ts')).upgradeNodes(run.outside, self, refs),
+  );
 }
 
 /** `node promote` and `node demote`: several nodes, one after the other. */
@@ -81,10 +123,19 @@ async function setRole(
 }
 
 function registerList(parent: SwarmdCommand, run: Run): void {
-  withListFlags(parent.sub('ls', 'list nodes').alias('list')).run(run, (_args, command) => {
+  const list = parent
+    .sub('ls', 'list nodes')
+    .alias('list')
+    .flag('--versions', "add a column with each node's swarmd version");
+  withListFlags(list).run(run, (_args, command) => {
     const { outside } = run;
     return withApi(command, outside, async (api) => {
-      const options = command.opts<{ filter: string[]; format?: string; quiet?: boolean }>();
+      const options = command.opts<{
+        filter: string[];
+        format?: string;
+        quiet?: boolean;
+        versions?: boolean;
+      }>();
       const signal = outside.interrupt;
       const [nodes, info] = await Promise.all([
         api.call('node.list', {}, { signal }),
@@ -110,7 +161,8 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         )
         .sort((a, b) => naturalCompare(a.description.hostname, b.description.hostname));
       const rows = listed.map((node) => nodeRow(node, info.nodeId));
-      printList(outside, rows, nodeColumns, options);
+      const extra = options.versions === true ? [['VERSION', 'Version'] as const] : [];
+      printList(outside, rows, [...nodeColumns, ...extra], options);
       if (options.format === undefined && options.quiet !== true) printWarnings(outside, listed);
       return 0;
     });

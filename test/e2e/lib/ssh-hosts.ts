@@ -1,0 +1,153 @@
+/**
+ * Test hosts that look like fresh servers, and a laptop that reaches them with ssh.
+ *
+ * Each server has its own /etc, /usr/local, /var/lib and home directories, no systemd, no checkout and no Node, and runs
+ * sshd for three users: root, `admin` (passwordless sudo) and `guest` (no sudo).
+ */
+import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { projectFolder } from '../../support/imports.ts';
+import { builtBinary } from '../../support/swarmd-command.ts';
+import { waitFor } from '../../support/wait.ts';
+import type { Host, TestBed } from './hosts.ts';
+import { type ExecOptions, type ExecResult, execChecked, type TestProcess } from './processes.ts';
+
+const SERVER_SCRIPT = `
+set -e
+mkdir -p "$FOLDER/layers" "$FOLDER/usr-local" "$FOLDER/var-lib" /run/sshd
+mount -t tmpfs tmpfs "$FOLDER/layers"
+mkdir "$FOLDER/layers/upper" "$FOLDER/layers/work"
+mount -t overlay overlay -o "lowerdir=/etc,upperdir=$FOLDER/layers/upper,workdir=$FOLDER/layers/work" /etc
+rm -rf /etc/swarmd /etc/resolv.conf /etc/docker/*
+cp "$FOLDER/resolv.conf" /etc/resolv.conf
+echo "127.0.1.1 $(hostname)" >>/etc/hosts
+mount --bind "$FOLDER/usr-local" /usr/local
+mount --bind "$FOLDER/var-lib" /var/lib
+for path in /run/systemd /run/sudo "$PROJECT/src" "$PROJECT/bin"; do
+  [ ! -d "$path" ] || mount -t tmpfs tmpfs "$path"
+done
+for path in "$NODE" /usr/bin/node; do [ ! -f "$path" ] || mount --bind /dev/null "$path"; done
+mkdir -p "$FOLDER/home/root" "$FOLDER/home/admin" "$FOLDER/home/guest"
+sed -i '/^\\(root\\|admin\\|guest\\):/d' /etc/passwd /etc/shadow
+for user in root:0 admin:61001 guest:61002; do
+  name=\${user%:*} id=\${user#*:}
+  echo "$name:x:$id:$id::$FOLDER/home/$name:/bin/bash" >>/etc/passwd
+  echo "$name:*:20000::::::" >>/etc/shadow
+  chown "$id" "$FOLDER/home/$name"
+done
+echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin`;
+
+/** The machine from which the user works. */
+export class Laptop {
+  /** The executable that it runs. */
+  binary = builtBinary();
+  readonly host: Host;
+  readonly #env: Readonly<Record<string, string>>;
+
+  constructor(host: Host) {
+    const { folder } = host;
+    this.host = host;
+    this.#env = {
+      PATH: `${join(folder, 'bin')}:/usr/bin:/bin`,
+      ...{ HOME: folder, XDG_CONFIG_HOME: '', SSH_AUTH_SOCK: '' },
+      ...{ SWARMD_HOST: '', SWARMD_CONTEXT: '', SWARMD_DATA_DIR: '', DOCKER_HOST: '' },
+    };
+  }
+
+  /** Runs a program without a controlling terminal, so that ssh never prompts whoever runs the tests. */
+  async exec(argv: readonly string[], options: ExecOptions = {}): Promise<ExecResult> {
+    const env = { ...this.#env, ...options.env };
+    return await this.host.exec(['setsid', '--wait', ...argv], { timeoutMs: 180_000, ...options, env });
+  }
+
+  async cli(args: readonly string[], options?: ExecOptions): Promise<ExecResult> {
+    return await this.exec([this.binary, ...args], options);
+  }
+
+  /** Runs a swarmd command that must succeed; returns its standard output. */
+  async run(...args: readonly string[]): Promise<string> {
+    return checked(args, await this.cli(args));
+  }
+
+  /** Runs a shell command as root on `server`, through its sshd. */
+  async ssh(server: Host, script: string): Promise<string> {
+    return checked([script], await this.exec(['ssh', `root@${server.address}`, script]));
+  }
+
+  /** Starts a swarmd command that runs until it is stopped. */
+  follow(args: readonly string[], name: string): TestProcess {
+    return this.host.spawn([this.binary, ...args], name, { env: this.#env });
+  }
+}
+
+function checked(args: readonly string[], { code, stdout, stderr }: ExecResult): string {
+  if (code !== 0) throw new Error(`${args.join(' ')}: exit code ${code}\n${stdout}${stderr}`);
+  return stdout;
+}
+
+export function sshUrl(server: Host, user = 'root'): string {
+  return `ssh://${user}@${server.address}`;
+}
+
+/** How often someone has authenticated to a server. */
+export function loginCount(server: Host): number {
+  return readFileSync(join(server.folder, 'sshd.log'), 'utf8').match(/^Accepted /gm)?.length ?? 0;
+}
+
+/** Turns the hosts of `bed` into servers and its client into a laptop that knows their host keys. */
+export async function setUpSsh(bed: TestBed): Promise<Laptop> {
+  const { folder } = bed.client;
+  const ssh = (await execChecked(['sh', '-c', 'command -v ssh'])).trim();
+  await createKey(join(folder, 'id'));
+  const config = [`IdentityFile ${folder}/id`, `UserKnownHostsFile ${folder}/known_hosts`];
+  writeFileSync(join(folder, 'ssh_config'), `${config.join('\n')}\n`);
+  // ssh finds ~/.ssh through the user database, not through HOME.
+  mkdirSync(join(folder, 'bin'));
+  writeFileSync(join(folder, 'bin/ssh'), `#!/bin/sh\nexec ${ssh} -F ${folder}/ssh_config "$@"\n`, {
+    mode: 0o755,
+  });
+  await Promise.all(bed.hosts.map((server) => startServer(server, folder)));
+  return new Laptop(bed.client);
+}
+
+async function createKey(path: string): Promise<void> {
+  await execChecked(['ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', path]);
+}
+
+async function startServer(server: Host, laptopFolder: string): Promise<void> {
+  const { folder, address } = server;
+  await server.run(['sh', '-c', SERVER_SCRIPT], {
+    env: { FOLDER: folder, PROJECT: projectFolder, NODE: process.execPath },
+  });
+  await createKey(join(folder, 'host_key'));
+  appendFileSync(
+    join(laptopFolder, 'known_hosts'),
+    `${address} ${readFileSync(join(folder, 'host_key.pub'), 'utf8')}`,
+  );
+  copyFileSync(join(laptopFolder, 'id.pub'), join(folder, 'authorized_keys'));
+  const config = [
+    ...[
+      `ListenAddress ${address}`,
+      `HostKey ${folder}/host_key`,
+      `AuthorizedKeysFile ${folder}/authorized_keys`,
+    ],
+    ...['PidFile none', 'StrictModes no', 'UsePAM no', 'KbdInteractiveAuthentication no'],
+  ];
+  writeFileSync(join(folder, 'sshd_config'), `${config.join('\n')}\n`);
+  const sshd = server.spawn(['/usr/sbin/sshd', '-D', '-e', '-f', join(folder, 'sshd_config')], 'sshd');
+  await waitFor(
+    `sshd on ${server.name}`,
+    () => existsSync(sshd.logPath) && sshd.output().includes('Server listening'),
+  );
+}
+
+/** Writes a copy of the executable that reports `version`, which must be as long as the real one. */
+export function copyWithVersion(path: string, version: string): string {
+  const bytes = readFileSync(builtBinary());
+  const found = /\{"name":"swarmd","version":"(\d[^"]*)"\}/d.exec(bytes.toString('latin1'));
+  const [start = 0, end = 0] = found?.indices?.[1] ?? [];
+  if (end - start !== version.length) throw new Error(`cannot replace version ${found?.[1]} with ${version}`);
+  bytes.write(version, start);
+  writeFileSync(path, bytes, { mode: 0o755 });
+  return path;
+}
