@@ -22,7 +22,7 @@ export interface InstallContext {
 
 /** The directories in which the service finds its commands. */
 const COMMAND_PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
-/** Longer than systemd's default timeouts for a stop and a start together. */
+/** Longer than the unit's timeouts for a stop and a start together. */
 const COMMAND_TIMEOUT_MS = 300_000;
 
 /** Runs a command without a shell and returns its output. Rejects with RUNTIME unless it exits with 0. */

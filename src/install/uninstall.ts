@@ -33,11 +33,11 @@ export async function uninstall(options: UninstallOptions, context: InstallConte
   const files = installedFiles(override === 'shipped');
   for (const path of files) await onPath(path, () => access(dirname(path), constants.W_OK));
 
-  if (state?.isLoaded === true) {
+  if (state?.isActive === true) {
     context.report(`Stopping ${UNIT_NAME}`);
     await systemd.controlUnit('stop', context.signal);
-    await systemd.controlUnit('disable');
   }
+  if (state?.isLoaded === true) await systemd.controlUnit('disable');
   if (options.purge) await purge(context);
   for (const path of files) {
     await onPath(path, async () => {

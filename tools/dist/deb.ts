@@ -76,9 +76,21 @@ async function dataEntries({ binary, version, licenses }: DebOptions): Promise<E
     entry(CONFIG_FILE, configTemplate()),
     entry('/usr/share/doc/swarmd/copyright', readProgramFile('packaging/deb/copyright')),
     entry('/usr/share/doc/swarmd/third-party-licenses.gz', compress(licenses)),
+    entry('/usr/share/doc/swarmd/changelog.gz', compress(debianChangelog(version))),
     entry('/usr/share/doc/swarmd/NEWS.gz', compress(readProgramFile('CHANGELOG.md'))),
     entry('/usr/share/lintian/overrides/swarmd', readProgramFile('packaging/deb/lintian-overrides')),
   ];
+}
+
+/** One entry in Debian's format, dated SOURCE_DATE_EPOCH or now. */
+function debianChangelog(version: string): string {
+  const epoch = process.env['SOURCE_DATE_EPOCH'];
+  const date = epoch === undefined ? new Date() : new Date(Number(epoch) * 1000);
+  return [
+    `swarmd (${debianVersion(version)}) unstable; urgency=medium\n`,
+    '  * The changes are listed in NEWS.gz.\n',
+    ` -- ${maintainer()}  ${date.toUTCString().replace('GMT', '+0000')}\n`,
+  ].join('\n');
 }
 
 function generateManPage(version: string): string {
