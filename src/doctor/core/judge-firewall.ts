@@ -178,5 +178,7 @@ function allowDns({ tool, chain }: Firewall): string[] {
 
 function allowForwarding({ tool, chain }: Firewall): string[] {
   if (tool === 'firewalld') return [trustCommand('sw+')];
-  return ['iifname', 'oifname'].map((device) => `${nftInsert(chain)} ${device} '"sw*"' accept`);
+  // From outside, only published ports and replies may enter a bridge.
+  const matches = [`iifname '"sw*"'`, `oifname '"sw*"' ct status dnat`, `oifname '"sw*"' ct state established,related`];
+  return matches.map((match) => `${nftInsert(chain)} ${match} accept`);
 }
