@@ -44,9 +44,36 @@ const ETHERNET_MTU = 1500;
 const PROBE_DEVICE = 'swprobe0';
 /** The highest identifier a VXLAN can have: none that is allocated. */
 const PROBE_VNI = 16_777_215;
+const PROBE_ATTEMPTS_MAX = 3;
 
-/** Finds the rung by trying to make a VXLAN device. Rejects only with CANCELLED. */
+/**
+ * Finds the rung by trying to create a VXLAN device. The result holds until the daemon stops, so the probes are repeated
+ * if a command timed out: on a busy host at boot that says nothing about the kernel.
+ */
 export async function detectRung(
+  facts: RungFacts,
+  commands: CommandRunner,
+  signal: AbortSignal,
+): Promise<NetworkRung> {
+  let timeouts = 0;
+  const counting: CommandRunner = (argv, options) =>
+    commands(argv, options).catch((error: unknown) => {
+      if (error instanceof SwarmdError && error.code === 'TIMEOUT') timeouts++;
+      throw error;
+    });
+  for (let attempt = 1; attempt < PROBE_ATTEMPTS_MAX; attempt++) {
+    timeouts = 0;
+    try {
+      const rung = await probeRung(facts, counting, signal);
+      if (timeouts === 0) return rung;
+    } catch (error) {
+      if (timeouts === 0) throw error;
+    }
+  }
+  return await probeRung(facts, commands, signal);
+}
+
+async function probeRung(
   facts: RungFacts,
   commands: CommandRunner,
   signal: AbortSignal,

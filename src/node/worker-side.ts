@@ -86,7 +86,9 @@ export class WorkerSide {
     const hasEngine = options.engineHost !== null && options.runtimes.includes('docker');
     const isRoot = process.getuid?.() === 0;
     const facts = { isRoot, hasEngine, address: identity.dataPathAddress, vxlanPort: DATA_PATH_PORT };
-    const rung = await detectRung(facts, commands, AbortSignal.timeout(20_000));
+    // Each command has its own timeout. A deadline for all of them would end the daemon on a host that is merely slow.
+    const { signal } = new AbortController();
+    const rung = await detectRung(facts, commands, signal);
     if (rung.rung !== 'overlay' && hasEngine) {
       dependencies.log.warn('task networks stay on this node: published ports lead through its address', {
         reason: rung.reason,
@@ -95,7 +97,6 @@ export class WorkerSide {
     if (rung.missing.length > 0) {
       dependencies.log.info('the kernel lacks something for services', { missing: rung.missing });
     }
-    const signal = AbortSignal.timeout(20_000);
     const wireguard = rung.rung === 'overlay' ? await Wireguard.detect(commands, signal) : null;
     return new WorkerSide(options, identity, dependencies, environment, { ...rung, wireguard });
   }

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SwarmdError } from '../../../src/base/errors.ts';
+import type { CommandRunner } from '../../../src/network/commands.ts';
+import { detectRung, type NetworkRung } from '../../../src/network/rung.ts';
+
+/** Probes a host on which every command succeeds, except that `slow` times out the first `times` times. */
+function detect(slow: string, times: number): Promise<NetworkRung> {
+  let left = times;
+  const commands: CommandRunner = async (argv) => {
+    if (argv.join(' ').startsWith(slow) && left-- > 0) throw new SwarmdError('TIMEOUT', 'too slow');
+    return { exitCode: 0, stdout: '[]', stderr: '' };
+  };
+  const facts = { isRoot: true, hasEngine: true, address: '192.0.2.1', vxlanPort: 4790 };
+  return detectRung(facts, commands, new AbortController().signal);
+}
+
+test('a command that is slow at boot costs the node no network feature', async () => {
+  const complete = await detect('nft', 0);
+  assert.deepEqual([complete.rung, complete.missing], ['overlay', []]);
+  for (const slow of ['nft', 'ip link add', 'ip -j addr'])
+    assert.deepEqual(await detect(slow, 2), complete, slow);
+});
+
+test('an nft that always hangs leaves the node running without rules for services', async () => {
+  const { rung, features, missing } = await detect('nft', Infinity);
+  assert.deepEqual([rung, features, missing], ['overlay', null, ['no rules for services: too slow']]);
+});
