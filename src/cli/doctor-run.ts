@@ -30,7 +30,7 @@ export async function runDoctor(
   outside.interrupt.throwIfAborted();
   const findings = report.findings.map(sanitized);
   const has = (level: CheckStatus): boolean => findings.some(({ status }) => status === level);
-  const host = printable(report.host);
+  const host = escaped(report.host);
   if (command.opts()['format'] === 'json') {
     const status = has('fault') ? 'fault' : has('warning') ? 'warning' : 'ok';
     printLine(outside, JSON.stringify({ status, host, findings }));
@@ -63,7 +63,7 @@ function localHostOf(command: SwarmdCommand, outside: Outside): LocalHost | null
 }
 
 /** Control characters and direction overrides from other nodes are shown as escapes, so the terminal does not act on them. */
-function printable(text: string): string {
+function escaped(text: string): string {
   return text.replace(
     /[\p{Cc}\p{Bidi_Control}]/gu,
     (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -72,12 +72,12 @@ function printable(text: string): string {
 
 function sanitized({ id, status, nodes, peers, message, remedy }: Finding): Finding {
   return {
-    id: printable(id),
+    id: escaped(id),
     status,
-    nodes: nodes.map(printable),
-    peers: peers.map(printable),
-    message: printable(message),
-    remedy: remedy.split('\n').map(printable).join('\n'),
+    nodes: nodes.map(escaped),
+    peers: peers.map(escaped),
+    message: escaped(message),
+    remedy: remedy.split('\n').map(escaped).join('\n'),
   };
 }
 

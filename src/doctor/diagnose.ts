@@ -9,7 +9,7 @@ import type { Check, NodeExamination } from '../model/doctor.ts';
 import { parseAddress } from '../rpc/address.ts';
 import { check } from './core/checks.ts';
 import { type Finding, finding } from './core/findings.ts';
-import { type ClusterFacts, judgeCluster } from './core/judge-cluster.ts';
+import { type ClusterFacts, judgeCluster, withUniqueNames } from './core/judge-cluster.ts';
 
 /** Time the daemon has to respond to `swarmd doctor` about itself, milliseconds. */
 export const DAEMON_TIMEOUT_MS = 15_000;
@@ -72,8 +72,8 @@ export async function diagnose(
   const advertised = parseAddress(info.advertiseAddress);
   const address = advertised.ok ? advertised.value.host : '';
   const host =
-    examination?.hostname ??
     rest.nodes?.find(({ id }) => id === info.nodeId)?.description.hostname ??
+    examination?.hostname ??
     address;
   const facts = { ...rest, own: examination === null ? null : { nodeId: info.nodeId, address, examination } };
   return {
@@ -165,17 +165,18 @@ async function askLeader(
   // The list comes second, so that it shows a node that went down during the run.
   const listing =
     error?.code === 'NO_LEADER' ? { value: null, error } : await request('node.list', {}, DAEMON_TIMEOUT_MS);
-  const { value: nodes } = listing;
-  if (nodes === null) {
+  if (listing.value === null) {
     const remedy = 'Start the managers that are down, and open the ports between them.';
     return {
-      nodes,
+      nodes: null,
       cluster: null,
       notes: [check(id, 'fault', `the cluster was not checked: ${listing.error.message}`, remedy)],
     };
   }
+  const nodes = withUniqueNames(listing.value);
   if (error === null) return { nodes, cluster, notes: [] };
-  if (error.code === 'NOT_FOUND' && error.message.includes('cluster.doctor')) {
+  // The code depends on whether the request was forwarded.
+  if (error.message.includes('no API method cluster.doctor')) {
     const message = 'the leader runs a version without doctor, so the other nodes were not checked';
     return { nodes, cluster, notes: [check(id, 'skipped', message, 'Upgrade the managers.')] };
   }

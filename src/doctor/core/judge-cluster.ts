@@ -30,6 +30,19 @@ export interface ClusterFacts {
   readonly cluster: ClusterExamination | null;
 }
 
+/** Adds the id to host names that several nodes share. */
+export function withUniqueNames(nodes: readonly NodeView[]): NodeView[] {
+  const sharing = Map.groupBy(nodes, ({ description }) => description.hostname);
+  return nodes.map((node) => {
+    const { id, description } = node;
+    if (sharing.get(description.hostname)?.length === 1) return node;
+    return {
+      ...node,
+      description: { ...description, hostname: `${description.hostname} (${id.slice(0, 12)})` },
+    };
+  });
+}
+
 export function judgeCluster(facts: ClusterFacts): Finding[] {
   const sites = sitesOf(facts);
   const hosts = sites.flatMap(({ name, examination }) =>
@@ -48,19 +61,16 @@ export function judgeCluster(facts: ClusterFacts): Finding[] {
 /** Sorted by name. The leader's results replace those of the daemon that was asked. */
 function sitesOf({ own, nodes, cluster }: ClusterFacts): Site[] {
   const sites = new Map<string, Site>();
-  const sharing = Map.groupBy(nodes ?? [], ({ description }) => description.hostname);
-  for (const { id, description, status } of nodes ?? []) {
-    const isUnique = sharing.get(description.hostname)?.length === 1;
-    const name = isUnique ? description.hostname : `${description.hostname} (${id.slice(0, 12)})`;
-    sites.set(id, { nodeId: id, name, address: status.address });
-  }
+  for (const { id, description, status } of nodes ?? [])
+    sites.set(id, { nodeId: id, name: description.hostname, address: status.address });
   if (own !== null) {
-    // A manager that is down has a finding of its own.
+    // A node that is not ready has a finding of its own.
     const isUp = (nodeId: string): boolean =>
       !nodes?.some(({ id, status }) => id === nodeId && status.state !== 'ready');
     const connections = own.examination.connections.filter(({ nodeId }) => isUp(nodeId));
+    const overlay = own.examination.overlay.filter(({ nodeId }) => isUp(nodeId));
     const site = sites.get(own.nodeId) ?? { ...own, name: own.examination.hostname };
-    sites.set(own.nodeId, { ...site, examination: { ...own.examination, connections } });
+    sites.set(own.nodeId, { ...site, examination: { ...own.examination, connections, overlay } });
   }
   for (const { nodeId, examination, vxlan, networkMtu } of examined(cluster)) {
     const site = sites.get(nodeId);
@@ -113,7 +123,9 @@ function judgeNode({ description, status, spec }: NodeView, result: NodeResult |
 
 function judgeVersions(nodes: readonly NodeView[]): Finding {
   const id = 'cluster.versions';
-  const byVersion = [...Map.groupBy(nodes, ({ description }) => description.swarmdVersion)];
+  // A node that has never connected has no version yet.
+  const known = nodes.filter(({ description }) => description.swarmdVersion !== '');
+  const byVersion = [...Map.groupBy(known, ({ description }) => description.swarmdVersion)];
   if (byVersion.length === 1) return finding(check(id, 'ok', `every node runs swarmd ${byVersion[0]?.[0]}`));
   const parts = byVersion.map(
     ([version, group]) => `${version} on ${listed(group.map((one) => one.description.hostname))}`,

@@ -179,6 +179,10 @@ function allowDns({ tool, chain }: Firewall): string[] {
 function allowForwarding({ tool, chain }: Firewall): string[] {
   if (tool === 'firewalld') return [trustCommand('sw+')];
   // From outside, only published ports and replies may enter a bridge.
-  const matches = [`iifname '"sw*"'`, `oifname '"sw*"' ct status dnat`, `oifname '"sw*"' ct state established,related`];
+  const matches = [
+    `iifname '"sw*"'`,
+    `oifname '"sw*"' ct status dnat`,
+    `oifname '"sw*"' ct state established,related`,
+  ];
   return matches.map((match) => `${nftInsert(chain)} ${match} accept`);
 }

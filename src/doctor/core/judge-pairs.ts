@@ -146,6 +146,12 @@ function openPort(pairs: readonly Pair[], port: Port): string[] {
   return [...lines, `Allow ${portName(port)} from ${senders} to ${receivers}: check ${places}.`];
 }
 
+/** A manager that has not examined itself in this run may simply be down. */
+function unlessStopped(pairs: readonly Pair[]): string[] {
+  const names = new Set(pairs.filter(({ to }) => to.examination === undefined).map(({ to }) => to.name));
+  return names.size === 0 ? [] : [`Make sure that swarmd runs on ${listed([...names])}.`];
+}
+
 /** `narrow`: pairs that lose full-sized packets. */
 function judgeConnections(
   purpose: ConnectionProbe['purpose'],
@@ -165,7 +171,7 @@ function judgeConnections(
       return [
         isCluster ? 'fault' : 'warning',
         `${blockedText(port, end, peers)} (${pairs[0].error})${effect}`,
-        isExplained ? ['Repair cluster.mtu first.'] : openPort(pairs, port),
+        isExplained ? ['Repair cluster.mtu first.'] : [...unlessStopped(pairs), ...openPort(pairs, port)],
       ];
     }),
   );

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { diagnose, type LocalHost } from '../../../src/doctor/diagnose.ts';
+import { leaderRefusal } from '../../../src/manager/group-refusals.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import type { Check } from '../../../src/model/doctor.ts';
 import { aNode } from '../../support/builders.ts';
@@ -67,6 +68,22 @@ test('a daemon of 0.1.0 is reported as not checked; its host is checked only if 
   assert.deepEqual(await summary(old, local(true)), ['skipped host.daemon', 'ok host.disk', ...cluster]);
   const worker = { info: info('worker'), 'node.doctor': new SwarmdError('NOT_A_MANAGER', 'not a manager') };
   assert.deepEqual(await summary(worker, null), ['skipped host.daemon', 'skipped cluster.nodes']);
+});
+
+test('a leader of 0.1.0 behind a newer manager is no fault, and equal host names are told apart', async () => {
+  const refusal = new SwarmdError('NOT_FOUND', 'there is no API method cluster.doctor');
+  const call = daemon({
+    info: info('manager'),
+    'node.doctor': anExamination('a', { checks: [DISK] }),
+    'node.list': [aNode('a'), aNode('b', { description: aNode('a').description })],
+    'cluster.doctor': leaderRefusal(refusal, 'cluster.doctor', { nodes: [] }),
+  });
+  const { host, findings } = await diagnose({ call }, null, [], AbortSignal.timeout(30_000));
+  assert.deepEqual(
+    findings.filter(({ status }) => status !== 'ok').map(({ status, id }) => `${status} ${id}`),
+    ['skipped cluster.leader'],
+  );
+  assert.deepEqual([host, findings.find(({ id }) => id === DISK.id)?.nodes], ['a (a)', ['a (a)']]);
 });
 
 test('a manager without a leader still reports what it cannot reach', async () => {
