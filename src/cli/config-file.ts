@@ -4,7 +4,7 @@
  * Every command may need the file to find the daemon, and must start fast: the YAML parser is loaded before a command
  * runs, and only if a file has more than comments. Reading is synchronous after that.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { assert } from '../base/assert.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
@@ -95,6 +95,8 @@ function hasSettings(text: string): boolean {
 
 /** UTF-8, or UTF-16 with a byte order mark; the decoder drops the mark. */
 function readText(path: string): string {
+  // The file is read more than once, and a pipe would seem empty the second time.
+  if (statSync(path).isFIFO()) throw new Error('it is a pipe; save its content to a file');
   const bytes = readFileSync(path);
   const mark = bytes.toString('hex', 0, 2);
   const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8';

@@ -9,7 +9,6 @@ import { fullName, type SwarmdCommand } from './command.ts';
 import { namedConfigPath } from './config-file.ts';
 import type { ApiConnection, BackgroundDaemon, Outside } from './context.ts';
 import { daemonSettingsOf, moveOf, nodeOptionsOf } from './daemon-flags.ts';
-import { enterBy, findIdleDaemon } from './idle-daemon.ts';
 import { printError, printLine } from './output.ts';
 import { saveOptions } from './saved-options.ts';
 
@@ -44,6 +43,7 @@ export async function runDaemon(
   const options = nodeOptionsOf(command, outside);
   if (mode.kind === 'resume' || mode.kind === 'force-new-cluster')
     return await start(outside, command, { ...options, move: moveOf(command, outside) }, mode, announce);
+  const { enterBy, findIdleDaemon } = await import('./idle-daemon.ts');
   const enterIdleDaemon = async (): Promise<boolean> => {
     const socketPath = await findIdleDaemon(outside, command, options);
     if (socketPath === null) return false;

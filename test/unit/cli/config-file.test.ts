@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -194,9 +195,11 @@ describe('values in the configuration file', () => {
     });
   }
 
-  it('are refused in a file that is not a map, or that is named and missing', async () => {
+  it('are refused in a file that is not a map, is a pipe, or is named and missing', async () => {
     writeFileSync(file, 'log-level=debug\n');
     assert.match((await cli.run('daemon')).stderr, /swarmd\.yml:1: expected lines of the form "key: value"/);
+    execFileSync('mkfifo', [join(directory, 'pipe')]);
+    assert.match((await cli.run('daemon', '--config', 'pipe')).stderr, /pipe: it is a pipe; save/);
     const { exitCode, stderr } = await cli.run('daemon', '--config', 'none.yml');
     assert.match(stderr, /cannot read the configuration file .*none\.yml: ENOENT/);
     assert.equal(exitCode, 125);
