@@ -1,5 +1,7 @@
 /** What a member says of itself: for `swarmd info`, and in figures. */
+import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Manager } from '../manager/manager.ts';
+import { clusterLevel } from '../manager/state/feature-levels.ts';
 import type { InfoView } from '../model/api.ts';
 import type { Figures, Sample } from '../model/metrics.ts';
 import type { ManagerPeer } from '../model/wire.ts';
@@ -31,6 +33,10 @@ export function memberInfo(parts: MemberParts): Omit<InfoView, 'version' | 'data
     advertiseAddress: parts.advertised,
     managers: managers.map(({ nodeId, address }) => ({ nodeId, address })),
     dnsAddress: parts.worker?.dnsAddress ?? '',
+    featureLevel: {
+      supported: SUPPORTED_FEATURE_LEVEL,
+      ...(manager === null ? {} : { cluster: clusterLevel(manager.stateMachine.store) }),
+    },
     refused: {
       connections: counters.clientsRefused,
       violations: counters.protocolViolations,

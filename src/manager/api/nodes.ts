@@ -14,6 +14,7 @@ import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
+import { levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from './root-trust.ts';
 import type { StateView } from '../state/view.ts';
 import { type ApiContext, commit, commitLatest, outOfSequence } from './commit.ts';
@@ -165,6 +166,7 @@ export function inspectCluster(view: StateView): ClusterView {
     spec,
     nodes: view.count('node'),
     managers,
+    featureLevel: levelOf(cluster),
     rootCertificatePem,
     ...(next === undefined ? {} : { rootRotation: { waitingFor } }),
   };
