@@ -1,4 +1,5 @@
 /** The objects a simulated cluster begins with, and those of nodes that join later. */
+import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import type { Random } from '../../src/base/random.ts';
 import { type ClusterId, type ConfigId, newId, type NodeId } from '../../src/model/ids.ts';
 import { firstActions } from '../../src/manager/first-state.ts';
@@ -42,7 +43,7 @@ export function createNode(id: string, hostname: string, member: RaftMember | nu
       id: id as NodeId,
       meta: NEW_META,
       spec: { labels: {}, role: member === null ? 'worker' : 'manager', availability: 'active' },
-      description: unknownDescription(hostname),
+      description: unknownDescription(hostname, SUPPORTED_FEATURE_LEVEL),
       status: { state: 'unknown', message: 'starting', address: hostname },
       attachments: [],
       rpcAddress: `${hostname}:2377`,

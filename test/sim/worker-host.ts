@@ -3,6 +3,7 @@
  *
  * Invariant: the engine and what reached the disk outlive the agent; everything else of it is gone after a crash.
  */
+import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { NodeId, TaskId } from '../../src/model/ids.ts';
 import type { NodeDescription } from '../../src/model/objects.ts';
@@ -126,6 +127,7 @@ export class WorkerHost {
       engineLabels: {},
       plugins: [],
       swarmdVersion: 'sim',
+      featureLevel: SUPPORTED_FEATURE_LEVEL,
       networkRung: 'host-ports',
     };
   }

@@ -1,0 +1,124 @@
+/**
+ * The interface that a version declares in its source, as lists of facts. A later version must keep every fact.
+ *
+ * The imports here are the only place where the comparison depends on today's layout.
+ */
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { SwarmdCommand } from '../../../src/cli/command.ts';
+import { makeProgram } from '../../../src/cli/program.ts';
+import * as client from '../../../src/http/client.ts';
+import type { Decoder } from '../../../src/http/docker/go-json.ts';
+import * as dockerSchema from '../../../src/http/docker/schema.ts';
+import { metricDefinitions } from '../../../src/model/metrics.ts';
+import type { KeyTable } from '../../../src/stack/reader.ts';
+import * as composeKeys from '../../../src/stack/service-keys.ts';
+import { TestCli } from '../../support/cli.ts';
+import { projectFolder } from '../../support/imports.ts';
+import { importFrom } from '../../support/release.ts';
+
+/** Facts by the part of the interface that they describe. */
+export type Facts = Readonly<Record<string, readonly string[]>>;
+
+const current = { makeProgram, TestCli, client, dockerSchema, metricDefinitions, composeKeys };
+type Modules = typeof current;
+
+/** The facts of this checkout. */
+export function currentInterface(): Facts {
+  return factsOf(projectFolder, current);
+}
+
+/** The facts of a tree with the release's layout. */
+export async function releasedInterface(tree: string): Promise<Facts> {
+  return factsOf(tree, {
+    makeProgram: (await importFrom<Modules>(tree, 'src/cli/program.ts')).makeProgram,
+    TestCli: (await importFrom<Modules>(tree, 'test/support/cli.ts')).TestCli,
+    metricDefinitions: (await importFrom<Modules>(tree, 'src/model/metrics.ts')).metricDefinitions,
+    client: await importFrom(tree, 'src/http/client.ts'),
+    dockerSchema: await importFrom(tree, 'src/http/docker/schema.ts'),
+    composeKeys: await importFrom(tree, 'src/stack/service-keys.ts'),
+  });
+}
+
+/** The facts of `before` that `after` lacks, each with its part. */
+export function missingFacts(before: Facts, after: Facts): string[] {
+  return Object.entries(before).flatMap(([part, facts]) =>
+    [...new Set(facts).difference(new Set(after[part]))].map((fact) => `${part}: ${fact}`),
+  );
+}
+
+function factsOf(tree: string, modules: Modules): Facts {
+  const source = globSync('src/**/*.ts', { cwd: tree })
+    .map((path) => readFileSync(join(tree, path), 'utf8'))
+    .join('\n');
+  const find = (pattern: RegExp): string[] => [...new Set(source.match(pattern))];
+  const manifest = JSON.parse(readFileSync(join(tree, 'package.json'), 'utf8')) as Record<string, object>;
+  const fieldNames = find(/\b[A-Z]\w*(?=: )/g);
+  return {
+    commands: commandFacts(
+      modules.makeProgram({ outside: new modules.TestCli().outside(), exitCode: 0 }),
+      'swarmd',
+    ),
+    environment: find(/\bSWARMD_[A-Z_]+/g),
+    metrics: Object.entries(modules.metricDefinitions).map(
+      ([name, { type, labels }]) => `${type} ${name}{${labels.join()}}`,
+    ),
+    compose: [...composeFacts(modules.composeKeys), ...find(/(?<=')x-[a-z-]+(?=')/g)],
+    'docker requests': Object.values<Decoder<unknown>>(modules.dockerSchema).flatMap((decoder) =>
+      requestFacts(decoder.type, (value) => decoder.read(value, { struct: '', path: [] }), fieldNames),
+    ),
+    package: ['scripts', 'bin'].flatMap((key) =>
+      Object.keys(manifest[key] ?? {}).map((name) => `${key} ${name}`),
+    ),
+    client: [...Object.keys(modules.client), ...Object.keys(modules.client.connectApi('unix:///unused'))],
+  };
+}
+
+function commandFacts(command: SwarmdCommand, path: string): string[] {
+  const operands = command.registeredArguments;
+  const fewest = operands.filter(({ required }) => required).length;
+  const most = operands.length + (operands.at(-1)?.variadic ? 1 : 0);
+  return [
+    ...Array.from({ length: most - fewest + 1 }, (_, more) => `${path} takes ${fewest + more} arguments`),
+    ...command.aliases().map((alias) => `${path} has the alias ${alias}`),
+    ...command.options.flatMap(({ long, short, required, mandatory, argChoices = [] }) => [
+      `${path} ${long}${required ? ' VALUE' : ''}`,
+      ...(mandatory ? [] : [`${path} runs without ${long}`]),
+      ...(short === undefined ? [] : [`${path} ${short} is ${long}`]),
+      ...argChoices.map((choice) => `${path} ${long} ${choice}`),
+    ]),
+    ...(command.commands as SwarmdCommand[]).flatMap((sub) => commandFacts(sub, `${path} ${sub.name()}`)),
+  ];
+}
+
+function composeFacts(tables: Readonly<Record<string, object>>): string[] {
+  return Object.entries<Partial<KeyTable>>(tables).flatMap(([name, { known = [], ignored = {} }]) => [
+    ...known.map((key) => `${name} reads ${key}`),
+    ...[...known, ...Object.keys(ignored)].map((key) => `${name} accepts ${key}`),
+  ]);
+}
+
+/** Decoders hide their fields. A field is known if a wrong value in it is rejected, and the error names its type. */
+function requestFacts(
+  path: string,
+  read: (value: unknown) => unknown,
+  fieldNames: readonly string[],
+): string[] {
+  const wrong = Symbol('wrong');
+  const typeAt = (value: unknown): string | undefined => {
+    try {
+      read(value);
+      return undefined;
+    } catch (error) {
+      return /of type (\S+)$/.exec((error as Error).message)?.[1];
+    }
+  };
+  const descend = (suffix: string, wrap: (value: unknown) => unknown): string[] =>
+    requestFacts(`${path}${suffix}`, (value) => read(wrap(value)), fieldNames);
+  const type = typeAt(wrong);
+  if (type === undefined) return [];
+  if (type.startsWith('[]') && typeAt([]) === undefined) return descend('[]', (value) => [value]);
+  if (type.startsWith('map[')) return descend('.*', (value) => ({ key: value }));
+  if (typeAt({}) !== undefined) return [`${path} ${type}`];
+  return [path, ...fieldNames.flatMap((name) => descend(`.${name}`, (value) => ({ [name]: value })))];
+}

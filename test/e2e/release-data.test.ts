@@ -1,0 +1,164 @@
+/**
+ * What the release stored opens whole: a data directory, a locked one, a saved snapshot and worker records. And back:
+ * the release opens the directory again after this version ran on it.
+ * @needs hosts release
+ */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { globSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { silentLogger } from '../../src/base/log.ts';
+import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
+import type { StoreContents } from '../../src/manager/state/store.ts';
+import { readState } from '../../src/node/ended-certificate.ts';
+import { readIdentity } from '../../src/node/identity.ts';
+import { WorkerStore } from '../../src/worker/worker-store.ts';
+import { commandOf, importFrom, releaseTree } from '../support/release.ts';
+import { swarmdCommand } from '../support/swarmd-command.ts';
+import { waitFor } from '../support/wait.ts';
+import { Daemon } from './lib/daemon.ts';
+import { makeTestBed } from './lib/hosts.ts';
+import { restartWith, startRichRelease, stopForRestart } from './lib/rich-state.ts';
+
+const tree = releaseTree();
+const releaseCodec = await importFrom<{ decodeCheckpoint: typeof decodeCheckpoint }>(
+  tree,
+  'src/manager/state/codec.ts',
+);
+const releaseWorker = await importFrom<{ WorkerStore: typeof WorkerStore }>(
+  tree,
+  'src/worker/worker-store.ts',
+);
+
+const bed = await makeTestBed({ hosts: 1 });
+after(() => bed.remove());
+const { manager, engine } = await startRichRelease(bed);
+const snapshot = join(bed.folder, 'saved');
+
+/** Every object by `TABLE ID`. */
+type Objects = Readonly<Record<string, object>>;
+
+/** The state as the daemon's own version reads it. */
+async function objectsOf(daemon: Daemon): Promise<Objects> {
+  const decode = daemon.command === swarmdCommand ? decodeCheckpoint : releaseCodec.decodeCheckpoint;
+  const contents = decode(Buffer.from((await daemon.call('cluster.snapshot', {})).state, 'base64'));
+  assert.ok(contents.ok);
+  return flatten(contents.value);
+}
+
+/** Omits what a node reports again at each start. */
+function flatten({ tables, outcomes = [] }: StoreContents): Objects {
+  const node = tables.node.map(
+    ({ meta: _meta, status: _status, description: _description, ...rest }) => rest,
+  );
+  return Object.fromEntries(
+    Object.entries({ ...tables, node, outcome: outcomes }).flatMap(([table, objects]) =>
+      objects.map((object) => [`${table} ${object.id}`, object]),
+    ),
+  );
+}
+
+async function runningNow(): Promise<unknown> {
+  const containers = await engine.callJson<{ Id: string }[]>({ method: 'GET', path: '/containers/json' });
+  return [manager.taskProcesses(), containers.map(({ Id }) => Id)];
+}
+
+/** Rewrites a large config until the log is long enough for a snapshot and a compaction. */
+async function fillLog(): Promise<void> {
+  const data = randomBytes(900_000).toString('base64');
+  await manager.call('config.create', { spec: { name: 'large', labels: {}, data } });
+  for (let round = 0; !manager.log().includes('raft snapshot saved'); round++) {
+    assert.ok(round < 200, 'the release took no snapshot');
+    const { meta } = await manager.call('config.inspect', { ref: 'large' });
+    await manager.call('config.update', {
+      ref: 'large',
+      version: meta.version,
+      labels: { round: `${round}` },
+    });
+  }
+}
+
+let written: Objects;
+let processes: unknown;
+
+before(async () => {
+  await fillLog();
+  // Tasks and a secret in entries after the snapshot.
+  await manager.run('service', 'scale', '-d', 'shop_web=4');
+  await manager.waitForRunning('shop_web', 4);
+  await manager.call('secret.create', { spec: { name: 'late', labels: {}, data: 'eA==' } });
+  written = await objectsOf(manager);
+  processes = await runningNow();
+  await manager.run('snapshot', 'save', snapshot);
+  await stopForRestart(manager);
+});
+
+test('the release wrote every kind of object, and a compacted log with entries after its snapshot', async () => {
+  assert.deepEqual(
+    [...new Set(Object.keys(written).map((key) => key.split(' ')[0]))],
+    'cluster node service task network secret config credential volume outcome'.split(' '),
+  );
+  const { stdout } = await manager.attempt('log', 'inspect', '--format', 'json');
+  const log = [JSON.parse(stdout)].flat()[0] as {
+    firstIndex: number;
+    lastIndex: number;
+    snapshot: { index: number };
+  };
+  assert.ok(log.firstIndex > 1 && log.lastIndex > log.snapshot.index, stdout);
+});
+
+test('worker records of the release read the same', async () => {
+  const expected = await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load();
+  assert.equal(expected.tasks.length, 5);
+  assert.deepEqual(await new WorkerStore(manager.dataDir, silentLogger).load(), expected);
+});
+
+test('the data directory of the release opens whole, and its tasks are adopted', async () => {
+  await restartWith(manager, swarmdCommand);
+  assert.deepEqual(await objectsOf(manager), written);
+  assert.deepEqual(await runningNow(), processes);
+  assert.match(await manager.run('service', 'logs', 'shop_web'), /hello/);
+});
+
+test('a change of one label fails the comparison', async () => {
+  const { id, meta } = await manager.call('secret.inspect', { ref: 'late' });
+  await manager.call('secret.update', { ref: id, version: meta.version, labels: { other: 'label' } });
+  assert.notDeepEqual((await objectsOf(manager))[`secret ${id}`], written[`secret ${id}`]);
+});
+
+test('the release opens what this version wrote, and adopts its tasks', async () => {
+  await manager.run('service', 'scale', '-d', 'shop_web=5');
+  await manager.waitForRunning('shop_web', 5);
+  const [objects, running] = [await objectsOf(manager), manager.taskProcesses()];
+  await restartWith(manager, commandOf(tree));
+  assert.deepEqual(await objectsOf(manager), objects);
+  assert.deepEqual(manager.taskProcesses(), running);
+  assert.deepEqual(globSync('**/*.corrupt', { cwd: manager.dataDir }), []);
+});
+
+test('a data directory that the release locked opens whole with its key', async () => {
+  await manager.run('swarm', 'update', '--autolock');
+  await waitFor('the log to be encrypted', () => manager.log().includes('log is encrypted'));
+  const { unlockKey } = await manager.call('cluster.unlock-key', { rotate: false });
+  const objects = await objectsOf(manager);
+  await restartWith(manager, swarmdCommand, unlockKey ?? '');
+  assert.deepEqual(await objectsOf(manager), objects);
+  await manager.stop();
+});
+
+test('a snapshot that the release saved restores whole', async () => {
+  const restored = new Daemon(manager.place, 'restored');
+  const flags = ['--listen-addr', '127.0.0.1:0', '--advertise-addr', '127.0.0.1', '--availability', 'drain'];
+  const { code, stderr } = await restored.attempt('snapshot', 'restore', snapshot, ...flags);
+  assert.equal(code, 0, stderr);
+  // Read from the disk: once a daemon runs, it replaces the tasks of the old manager, which is lost to this cluster.
+  const known = await readIdentity(restored.dataDir);
+  assert.ok(known !== null);
+  const objects = flatten((await readState(restored.dataDir, known, silentLogger)).contents());
+  const withoutNodes = (all: Objects): unknown[] =>
+    Object.entries(all).filter(([key]) => !key.startsWith('node '));
+  assert.deepEqual(withoutNodes(objects), withoutNodes(written));
+  await restored.start('daemon', '--engine-host', 'none', '--dns-addr', '127.0.0.1:0');
+  assert.equal((await restored.call('node.list', {})).length, 2);
+});

@@ -1,0 +1,149 @@
+/**
+ * The cluster feature level with real daemons of three versions: the release, this one, and a copy of this one that
+ * supports the next level, with a new table and a new use of configs.
+ * @needs release
+ */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import type { Daemon } from '../e2e/lib/daemon.ts';
+import { projectFolder } from '../support/imports.ts';
+import { commandOf, editedCopy, releaseTree } from '../support/release.ts';
+import { swarmdCommand as current } from '../support/swarmd-command.ts';
+import { waitFor } from '../support/wait.ts';
+import { addressOf, LocalCluster, NODE_FLAGS, waitUntilReady } from './lib/cluster.ts';
+
+const cluster = new LocalCluster();
+after(() => cluster.remove());
+
+const NEW_FEATURE = `{ name: 'the label "next"', level: 2, isUsedBy: (action) => action.object?.spec.labels?.next !== undefined }`;
+const released = commandOf(releaseTree());
+const next = commandOf(
+  editedCopy(projectFolder, join(cluster.place.folder, 'next'), [
+    ['SUPPORTED_FEATURE_LEVEL: number = 1', 'SUPPORTED_FEATURE_LEVEL: number = 2'],
+    ['] as const satisfies TableName[]', "'novelty'] as const"],
+    ['    volume: 1,', 'volume: 1, novelty: 2,'],
+    ['  features: [],', `features: [${NEW_FEATURE}],`],
+    // Replicas of different versions compare their digests many times during the test.
+    ['CHECK_INTERVAL_MS = 10_000', 'CHECK_INTERVAL_MS = 50'],
+  ]),
+);
+const TOO_NEW = /written by a newer swarmd \(feature level 2; this swarmd supports up to level 1\)/;
+
+const [m1, m2, m3] = [cluster.daemon('m1'), cluster.daemon('m2'), cluster.daemon('m3')];
+
+function running(daemon: Daemon, command: readonly string[]): Daemon {
+  daemon.command = command;
+  return daemon;
+}
+
+async function joinArguments(role: 'manager' | 'worker'): Promise<string[]> {
+  const tokens = await m1.call('cluster.tokens', { rotate: null });
+  return ['join', ...NODE_FLAGS, '--token', tokens[role], await addressOf(m1)];
+}
+
+async function restart(daemon: Daemon, command: readonly string[]): Promise<void> {
+  await daemon.stop();
+  await running(daemon, command).start('daemon');
+  await waitUntilReady(daemon, daemon);
+}
+
+async function levelAt(manager: Daemon): Promise<number | undefined> {
+  await manager.call('node.list', {});
+  return (await manager.call('info', {})).featureLevel?.cluster;
+}
+
+async function useNewFeature(manager: Daemon, name: string): Promise<void> {
+  await manager.call('config.create', { spec: { name, labels: { next: '' }, data: 'eA==' } });
+}
+
+async function assertFails(daemon: Daemon, args: readonly string[], reason: RegExp): Promise<void> {
+  const { code, stderr } = await daemon.attempt(...args);
+  assert.match(stderr, reason);
+  assert.equal(code, 1);
+}
+
+before(async () => {
+  await running(m1, released).start('init', ...NODE_FLAGS);
+  for (const daemon of [m2, m3]) await running(daemon, next).start(...(await joinArguments('manager')));
+  await waitFor('three voters', async () => {
+    const listed = await m1.run('node', 'ls');
+    return listed.match(/Ready.*(Leader|Reachable)/g)?.length === 3;
+  });
+});
+
+test('with one older manager the level stays, what needs the next one is refused, and the replicas agree', async () => {
+  for (const command of [released, current]) {
+    // The leader hands over when it stops, so a manager of the next version leads.
+    await restart(m1, command);
+    await assert.rejects(useNewFeature(m1, 'early'), {
+      code: 'FAILED_PRECONDITION',
+      message: /^the label "next" needs feature level 2, and the cluster is at level 1; upgrade or remove/,
+    });
+    const applied = async (): Promise<number> => (await m1.call('info', {})).raft?.appliedIndex ?? 0;
+    const start = await applied();
+    await m1.call('cluster.tokens', { rotate: 'worker' });
+    await waitFor('comparisons of the replicas', async () => (await applied()) > start + 10);
+    assert.equal(await levelAt(m2), 1);
+  }
+});
+
+test('the level rises once the last manager supports it', async () => {
+  await restart(m1, next);
+  await waitFor('level 2', async () => (await levelAt(m1)) === 2);
+  await useNewFeature(m1, 'late');
+  assert.equal((await m1.call('cluster.inspect', {})).featureLevel, 2);
+  assert.match(await m1.run('info'), /Features: +cluster at level 2, this swarmd supports level 2/);
+});
+
+test('an older node can be a worker, but is refused as a manager at join and at promotion', async () => {
+  const reason = /cannot become a manager: the cluster is at feature level 2.*supports only level 1/;
+  for (const [name, command] of Object.entries({ released, current })) {
+    const daemon = running(cluster.daemon(name), command);
+    await assertFails(daemon, await joinArguments('manager'), reason);
+    await daemon.start(...(await joinArguments('worker')));
+    await waitUntilReady(daemon, m1);
+    await assert.rejects(m1.run('node', 'promote', (await daemon.call('info', {})).nodeId), reason);
+    await daemon.stop();
+  }
+  assert.equal((await m1.call('cluster.inspect', {})).managers, 3);
+});
+
+test('a downgraded manager refuses to start or to force a new cluster, and its data is unharmed', async () => {
+  await m1.stop();
+  await assertFails(running(m1, current), ['daemon'], TOO_NEW);
+  await assertFails(m1, ['init', '--force-new-cluster'], TOO_NEW);
+  await assertFails(running(m1, released), ['daemon'], /has format 4, this swarmd reads 3/);
+  await restart(m1, next);
+  assert.equal((await m1.call('info', {})).raft?.members, 3);
+});
+
+test('a snapshot is restored only by a version that supports its level', async () => {
+  const file = join(cluster.place.folder, 'level-2.snapshot');
+  await m1.run('snapshot', 'save', file);
+  const restore = [
+    'snapshot',
+    'restore',
+    file,
+    '--listen-addr',
+    '127.0.0.1:0',
+    '--advertise-addr',
+    '127.0.0.1',
+  ];
+  const daemon = cluster.daemon('restored');
+  await assertFails(running(daemon, current), restore, TOO_NEW);
+  await assertFails(running(daemon, released), restore, /checkpoint format 2 is not known/);
+  assert.equal(existsSync(join(daemon.dataDir, 'raft')), false);
+  assert.equal((await running(daemon, next).attempt(...restore)).code, 0);
+  await daemon.start('daemon', '--engine-host', 'none', '--dns-addr', '127.0.0.1:0');
+  assert.equal(await levelAt(daemon), 2);
+  await daemon.stop();
+});
+
+test('a forced new cluster keeps the level', async () => {
+  for (const daemon of [m2, m3, m1]) await daemon.kill();
+  await m1.start('init', '--force-new-cluster');
+  assert.equal(await levelAt(m1), 2);
+  await useNewFeature(m1, 'forced');
+});
