@@ -24,7 +24,7 @@ type Examined = Extract<NodeResult, { kind: 'examined' }>;
 type Call = (node: ClusterNode, method: string, params: unknown, timeoutMs: number) => Promise<unknown>;
 
 /** Time a node has to report its clock, milliseconds. One that misses it is not examined. */
-export const DOCTOR_CLOCK_TIMEOUT_MS = 3_000;
+export const DOCTOR_CLOCK_TIMEOUT_MS = 5_000;
 /** Time a node has to examine its host and its connections, milliseconds. */
 export const DOCTOR_EXAMINE_TIMEOUT_MS = 15_000;
 /** Time a node has for each of the three steps of the VXLAN probe, milliseconds. */
