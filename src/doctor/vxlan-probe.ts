@@ -16,7 +16,7 @@ import { deviceIndex, openPacketSocket, type PacketSocket } from '../network/pac
 import { VXLAN_OVERHEAD_BYTES } from '../network/plan-state.ts';
 
 /** A run that the leader does not close is removed after this time, milliseconds. */
-export const VXLAN_RUN_TTL_MS = 30_000;
+export const VXLAN_RUN_TTL_MS = 45_000;
 
 const DEVICE = 'swdoctor';
 /** The second highest identifier; the allocator never reaches it. */

@@ -28,7 +28,7 @@ export const DOCTOR_CLOCK_TIMEOUT_MS = 5_000;
 /** Time a node has to examine its host and its connections, milliseconds. */
 export const DOCTOR_EXAMINE_TIMEOUT_MS = 15_000;
 /** Time a node has for each of the three steps of the VXLAN probe, milliseconds. */
-export const DOCTOR_STEP_TIMEOUT_MS = 6_000;
+export const DOCTOR_STEP_TIMEOUT_MS = 12_000;
 const CLOCK_SAMPLES = 3;
 
 /** The latest run of each manager, by its store. A node has one probe device, so the next run waits for it. */
