@@ -1,6 +1,6 @@
 /**
- * Which daemon a command talks to. The first of these decides: `--host` or `--context`, `--data-dir`, SWARMD_HOST,
- * SWARMD_CONTEXT, SWARMD_DATA_DIR, the current context, the daemon of this machine.
+ * Which daemon a command talks to. The first of these decides: `--host` or `--context`, `--data-dir` or `--config`,
+ * SWARMD_HOST, SWARMD_CONTEXT, SWARMD_DATA_DIR or SWARMD_CONFIG, the current context, the daemon of this machine.
  */
 import { fullName, type SwarmdCommand, UsageError } from './command.ts';
 import { DEFAULT_CONTEXT, findContext, readContexts } from './context-store.ts';
@@ -19,7 +19,7 @@ export function withConnectionFlags(command: SwarmdCommand, names = '-H, --host 
 /** The setting that selects the daemon. */
 export type Selection =
   | { readonly source: '--host' | 'SWARMD_HOST'; readonly host: string }
-  | { readonly source: '--context' | 'SWARMD_CONTEXT' | 'current' | 'data-dir'; readonly context: string };
+  | { readonly source: '--context' | 'SWARMD_CONTEXT' | 'current' | 'local'; readonly context: string };
 
 /** Finds the setting that decides; reads the stored contexts only if no flag or variable does. */
 export function selectionOf(command: SwarmdCommand, outside: Outside): Selection {
@@ -30,12 +30,13 @@ export function selectionOf(command: SwarmdCommand, outside: Outside): Selection
     throw new UsageError('give either --host or --context', fullName(command));
   if (host !== '') return { source: '--host', host };
   if (context !== '') return { source: '--context', context };
-  const local = { source: 'data-dir', context: DEFAULT_CONTEXT } as const;
-  if (given['dataDir'] !== undefined) return local;
-  const { SWARMD_HOST = '', SWARMD_CONTEXT = '', SWARMD_DATA_DIR = '' } = outside.env;
+  const local = { source: 'local', context: DEFAULT_CONTEXT } as const;
+  if (given['dataDir'] !== undefined || given['config'] !== undefined) return local;
+  const { SWARMD_HOST = '', SWARMD_CONTEXT = '', SWARMD_DATA_DIR = '', SWARMD_CONFIG = '' } = outside.env;
   if (SWARMD_HOST !== '') return { source: 'SWARMD_HOST', host: SWARMD_HOST };
   if (SWARMD_CONTEXT !== '') return { source: 'SWARMD_CONTEXT', context: SWARMD_CONTEXT };
-  return SWARMD_DATA_DIR === '' ? { source: 'current', context: readContexts(outside).current } : local;
+  if (SWARMD_DATA_DIR !== '' || SWARMD_CONFIG !== '') return local;
+  return { source: 'current', context: readContexts(outside).current };
 }
 
 /** The daemon that a command talks to. */

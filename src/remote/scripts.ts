@@ -12,7 +12,7 @@ const STAGE = '.swarmd-upload.';
  * the process itself, because a pid file may outlive its daemon.
  */
 const PRELUDE = `export PATH=${SYSTEM_PATH}:$PATH LC_ALL=C SWARMD_CONTEXT=default
-unset SWARMD_HOST SWARMD_DATA_DIR
+unset SWARMD_HOST SWARMD_DATA_DIR SWARMD_CONFIG
 umask 022
 cd /
 fail() { printf '%s\\n' "$*" >&2; exit 1; }
@@ -115,10 +115,12 @@ function restartService({ binary, config }: HostChange): string {
   return binary !== null && config === null ? '' : `step systemctl restart ${UNIT_NAME}`;
 }
 
-/** SIGUSR2 announces the restart to the leader, which then moves no task. */
+/** SIGUSR2 announces the restart to the leader, which then moves no task. A named configuration file stays in use. */
 function restartDetached({ oldDataDir, dataDir }: HostChange): string {
   return `pid=$(detached_pid ${shellQuote(oldDataDir)})
+config=
 if [ -n "$pid" ]; then
+  config=$(tr '\\0' '\\n' <"/proc/$pid/cmdline" | sed -n '/^--config$/{n;p;}')
   kill -USR2 "$pid"
   tries=0
   while grep -qa . "/proc/$pid/cmdline" 2>/dev/null; do
@@ -126,5 +128,5 @@ if [ -n "$pid" ]; then
     sleep 0.1
   done
 fi
-step swarmd daemon --detach --data-dir ${shellQuote(dataDir)}`;
+step swarmd daemon --detach --data-dir ${shellQuote(dataDir)} \${config:+--config "$config"}`;
 }

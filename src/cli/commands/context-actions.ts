@@ -153,7 +153,7 @@ function nameInEffect(outside: Outside, command: SwarmdCommand): string {
 function warnIfOverridden(outside: Outside, command: SwarmdCommand): void {
   const { source } = selectionOf(command, outside);
   if (source === 'current' || source.startsWith('--')) return;
-  const setting = source === 'data-dir' ? 'the data directory (SWARMD_DATA_DIR or --data-dir)' : source;
+  const setting = source === 'local' ? 'the data directory or configuration file that you named' : source;
   printError(outside, `Warning: ${setting} overrides the current context`);
 }
 
