@@ -69,8 +69,9 @@ export class RootShell {
       const launcher = sshLauncher(address, settings, [path, 'ControlMaster=yes', 'ControlPersist=no']);
       const master = await Session.start(launcher, 'cat >/dev/null', signal);
       return new RootShell(sshLauncher(address, settings, [path, 'ControlMaster=no']), () => {
-        master.kill();
+        // In this order, because ssh removes its socket as it exits, and a removal that races with it gives up.
         removeDirectory();
+        master.kill();
       });
     } catch (error) {
       removeDirectory();

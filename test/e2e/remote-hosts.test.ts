@@ -46,6 +46,11 @@ function installedFiles(): string[] {
   return files.filter((path) => path.startsWith('bin/'));
 }
 
+/** A program that passes for swarmd and is quick to copy. */
+function smallExecutable(): Buffer {
+  return Buffer.concat([readFileSync('/bin/true'), Buffer.from('{"name":"swarmd","version":"1.0.0"}')]);
+}
+
 /** Runs `work` while the shell profile of root on `server` is `text`. */
 async function withProfile(server: Host, text: string, work: () => Promise<void>): Promise<void> {
   const path = join(server.folder, 'home/root/.bashrc');
@@ -107,7 +112,7 @@ test("a user with passwordless sudo reaches root's daemon, and another user does
 test('node add installs nothing without root, with a wrong architecture or with a missing library', async () => {
   await assertFails(['node', 'add', sshUrl(fresh, 'guest')], /root access to .* is required/);
   const foreign = join(bed.client.folder, 'foreign');
-  const bytes = readFileSync(laptop.binary);
+  const bytes = smallExecutable();
   bytes.writeUInt16LE(process.arch === 'x64' ? 183 : 62, 18);
   writeFileSync(foreign, bytes);
   await assertFails(
@@ -115,8 +120,8 @@ test('node add installs nothing without root, with a wrong architecture or with 
     /is an \w+ host, but .*foreign is for /,
   );
   // The loader searches for a library of this name in vain.
-  const needy = readFileSync(laptop.binary);
-  needy.write('libatomic.so.9', needy.indexOf('libatomic.so.1'));
+  const needy = smallExecutable();
+  needy.write('libatomic', needy.indexOf('libc.so.6'));
   writeFileSync(foreign, needy);
   await assertFails(['node', 'add', sshUrl(fresh), '--binary', foreign], /install the package libatomic1/);
   assert.deepEqual(installedFiles(), []);

@@ -1,7 +1,7 @@
 /**
  * Test hosts that look like fresh servers, and a laptop that reaches them with ssh.
  *
- * Each server has its own /etc, /usr/local, /var/lib and home directories, no systemd, no checkout and no Node, and runs
+ * Each server has its own /etc, /run, /usr/local, /var/lib and home directories, no systemd, no checkout and no Node, and runs
  * sshd for three users: root, `admin` (passwordless sudo) and `guest` (no sudo).
  */
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,9 @@ import { type ExecOptions, type ExecResult, execChecked, type TestProcess } from
 
 const SERVER_SCRIPT = `
 set -e
-mkdir -p "$FOLDER/layers" "$FOLDER/usr-local" "$FOLDER/var-lib" /run/sshd
+mkdir -p "$FOLDER/layers" "$FOLDER/usr-local" "$FOLDER/var-lib"
+mount -t tmpfs -o mode=755 tmpfs /run
+mkdir /run/sshd
 mount -t tmpfs tmpfs "$FOLDER/layers"
 mkdir "$FOLDER/layers/upper" "$FOLDER/layers/work"
 mount -t overlay overlay -o "lowerdir=/etc,upperdir=$FOLDER/layers/upper,workdir=$FOLDER/layers/work" /etc
@@ -23,9 +25,7 @@ cp "$FOLDER/resolv.conf" /etc/resolv.conf
 echo "127.0.1.1 $(hostname)" >>/etc/hosts
 mount --bind "$FOLDER/usr-local" /usr/local
 mount --bind "$FOLDER/var-lib" /var/lib
-for path in /run/systemd /run/sudo "$PROJECT/src" "$PROJECT/bin"; do
-  [ ! -d "$path" ] || mount -t tmpfs tmpfs "$path"
-done
+for path in "$PROJECT/src" "$PROJECT/bin"; do mount -t tmpfs tmpfs "$path"; done
 for path in "$NODE" /usr/bin/node; do [ ! -f "$path" ] || mount --bind /dev/null "$path"; done
 mkdir -p "$FOLDER/home/root" "$FOLDER/home/admin" "$FOLDER/home/guest"
 sed -i '/^\\(root\\|admin\\|guest\\):/d' /etc/passwd /etc/shadow
@@ -49,7 +49,7 @@ export class Laptop {
     this.host = host;
     this.#env = {
       PATH: `${join(folder, 'bin')}:/usr/bin:/bin`,
-      ...{ HOME: folder, XDG_CONFIG_HOME: '', SSH_AUTH_SOCK: '' },
+      ...{ HOME: folder, TMPDIR: folder, XDG_CONFIG_HOME: '', SSH_AUTH_SOCK: '' },
       ...{ SWARMD_HOST: '', SWARMD_CONTEXT: '', SWARMD_DATA_DIR: '', DOCKER_HOST: '' },
     };
   }
