@@ -93,7 +93,7 @@ export function lintConfig(): unknown {
     plugins: ['typescript', 'oxc', 'unicorn', 'import', 'node'],
     categories: { correctness: 'error' },
     options: { typeAware: true },
-    ignorePatterns: ['node_modules', 'dist'],
+    ignorePatterns: ['node_modules', '/dist'],
     rules: {
       eqeqeq: 'error',
       'no-var': 'error',
