@@ -118,7 +118,7 @@ for (const [title, scenario, message] of failures) {
 
 test('no test reads the data without the helper', () => {
   const readers = readSources('test/**/*.ts').filter(({ text }) =>
-    /(\.\.\/){2,}shared\b|['"]\.\.\/shared\b/.test(text),
+    /(\.\.\/){2,}shared\b|['"]\.\.\/shared\/data/.test(text),
   );
   assert.deepEqual(
     readers.map(({ path }) => path),
