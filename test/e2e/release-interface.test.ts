@@ -48,7 +48,7 @@ before(async () => {
 });
 
 test('commands, flags, variables, metrics, compose keys, request fields, scripts and client exports are kept', async () => {
-  assert.deepEqual(missingFacts(await releasedInterface(released), currentInterface()), []);
+  assert.deepEqual(missingFacts(await releasedInterface(released), await currentInterface()), []);
 });
 
 test('routes, methods, parameters and the fields of responses are kept, in both APIs', () => {
@@ -57,7 +57,7 @@ test('routes, methods, parameters and the fields of responses are kept, in both 
 
 test('each comparison finds what is missing', async () => {
   const missing = [
-    ...missingFacts(await releasedInterface(richer), currentInterface()),
+    ...missingFacts(await releasedInterface(richer), await currentInterface()),
     ...missingFacts(served.richer, served.current),
   ];
   const expected = [

@@ -3,7 +3,8 @@
  *
  * The imports here are the only place where the comparison depends on today's layout.
  */
-import { globSync, readFileSync } from 'node:fs';
+import { globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SwarmdCommand } from '../../../src/cli/command.ts';
 import { makeProgram } from '../../../src/cli/program.ts';
@@ -24,7 +25,7 @@ const current = { makeProgram, TestCli, client, dockerSchema, metricDefinitions,
 type Modules = typeof current;
 
 /** The facts of this checkout. */
-export function currentInterface(): Facts {
+export function currentInterface(): Promise<Facts> {
   return factsOf(projectFolder, current);
 }
 
@@ -47,7 +48,7 @@ export function missingFacts(before: Facts, after: Facts): string[] {
   );
 }
 
-function factsOf(tree: string, modules: Modules): Facts {
+async function factsOf(tree: string, modules: Modules): Promise<Facts> {
   const source = globSync('src/**/*.ts', { cwd: tree })
     .map((path) => readFileSync(join(tree, path), 'utf8'))
     .join('\n');
@@ -59,7 +60,7 @@ function factsOf(tree: string, modules: Modules): Facts {
       modules.makeProgram({ outside: new modules.TestCli().outside(), exitCode: 0 }),
       'swarmd',
     ),
-    environment: find(/\bSWARMD_[A-Z_]+/g),
+    environment: [...find(/\bSWARMD_[A-Z_]+/g), ...(await variablesRead(modules))],
     metrics: Object.entries(modules.metricDefinitions).map(
       ([name, { type, labels }]) => `${type} ${name}{${labels.join()}}`,
     ),
@@ -72,6 +73,15 @@ function factsOf(tree: string, modules: Modules): Facts {
     ),
     client: [...Object.keys(modules.client), ...Object.keys(modules.client.connectApi('unix:///unused'))],
   };
+}
+
+/** The variables that `init` reads before it would start a daemon: some names are computed, and appear in no source file. */
+async function variablesRead(modules: Modules): Promise<string[]> {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'swarmd-variables-'));
+  const names: string[] = [];
+  const env = new Proxy({}, { get: (_, name) => void names.push(String(name)) });
+  await Object.assign(new modules.TestCli(), { env }).run('init', '--data-dir', directory.path);
+  return names;
 }
 
 function commandFacts(command: SwarmdCommand, path: string): string[] {
