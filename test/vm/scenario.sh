@@ -24,7 +24,7 @@ check() {
 }
 
 eventually() {
-  local deadline=$((SECONDS + 300))
+  local deadline=$((SECONDS + 600))
   until "$@"; do
     ((SECONDS < deadline)) || return 1
     sleep 2
@@ -43,7 +43,7 @@ is_delegated() { [[ $(sleeper_cgroup) == "$UNIT"/* ]]; }
 is_limited() { is_delegated && equal "$(cat "$(sleeper_cgroup)/memory.max")" $LIMIT; }
 tasks() { docker ps --quiet | sort && sleeper; }
 converged() { equal "$(swarmd service ls --format '{{.Name}}={{.Replicas}}' | sort | xargs)" 'sleeper=1/1 web=2/2'; }
-all_running() { converged && serves && is_limited; }
+all_running() { is_limited && serves && converged; }
 undisturbed() { eventually all_running && equal "$(tasks)" "$TASKS"; }
 was_killed_for_memory() { swarmd service ps --no-trunc hog | grep -i memory; }
 
@@ -81,7 +81,8 @@ first_boot() {
   check 'the host has an address' add_address
   check 'the engine has an image' add_image
   check 'the .deb installs' dpkg --install old.deb
-  check 'init follows at once' swarmd init --advertise-addr $ADDRESS
+  # The emulator is too slow for a heartbeat every second.
+  check 'init follows at once' swarmd init --advertise-addr $ADDRESS --dispatcher-heartbeat 20s
   check 'containers are deployed' swarmd service create --detach --name web --replicas 2 --publish 8080:80 \
     --no-resolve-image web:1 /busybox httpd -f -h /www
   check 'a process task is deployed' swarmd service create --detach --name sleeper --runtime process \
