@@ -96,8 +96,9 @@ export class DispatcherCore {
     for (const { id, spec, status } of nodes) {
       // One whose watch the last leader's machine still answers looks for another only with its next heartbeat.
       const apart = spec.role === 'manager' ? 1 : this.#beatPeriods(nodes.length);
-      const periods =
-        status.state === 'disconnected' ? RESTART_PERIODS_MAX : NEW_LEADER_GRACE_PERIODS + apart - 1;
+      // The leader's own node is alive; on a slow machine its worker may still be starting.
+      const isStarting = status.state === 'disconnected' || id === options.ownNode;
+      const periods = isStarting ? RESTART_PERIODS_MAX : NEW_LEADER_GRACE_PERIODS + apart - 1;
       this.#awaited.set(id, options.nowMs + options.heartbeatMs * periods);
       this.#withdrawals.join(id);
     }

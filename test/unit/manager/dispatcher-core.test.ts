@@ -73,6 +73,16 @@ describe('dispatcher: sessions', () => {
     assert.deepEqual(core.expire(4_999), []);
     assert.deepEqual(core.expire(5_000), ['n1']);
   });
+
+  it('a new leader waits for its own node as for a daemon that restarts', () => {
+    const core = new DispatcherCore(clusterOf(node('n1'), node('n2')), {
+      ...HEARTBEAT,
+      ownNode: 'n1' as NodeId,
+    });
+    assert.deepEqual(core.expire(5_000), ['n2']);
+    assert.deepEqual(core.expire(29_999), []);
+    assert.deepEqual(core.expire(30_000), ['n1']);
+  });
 });
 
 /** A running task that others reach, asked to end. */
