@@ -31,7 +31,6 @@ export function plainPlace(folder: string): Place {
   };
 }
 
-const READY_TIMEOUT_MS = 30_000;
 const CALL_TIMEOUT_MS = 20_000;
 
 /** Runs one swarmd command at a place, without a daemon of its own. */
@@ -62,6 +61,8 @@ export class Daemon {
   readonly dataDir: string;
   /** The program that starts and commands run; a test of upgrades changes it between starts. */
   command: readonly string[] = swarmdCommand;
+  /** How long a start may take. */
+  readyTimeoutMs = 30_000;
   readonly #env: Readonly<Record<string, string>>;
   #process: TestProcess | null = null;
 
@@ -107,7 +108,7 @@ export class Daemon {
         await this.call('info', {}, 1_000);
         return 'ready' as const;
       },
-      { timeoutMs: READY_TIMEOUT_MS, everyMs: 20 },
+      { timeoutMs: this.readyTimeoutMs, everyMs: 20 },
     ).catch((error: unknown) => {
       throw new Error(`${String(error)}\n${this.log().slice(before)}`, { cause: error });
     });
