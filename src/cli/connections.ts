@@ -1,5 +1,4 @@
 /** The real connections of one command to daemons: sockets, TLS, and one shared ssh tunnel for each host. */
-import { randomUUID } from 'node:crypto';
 import { systemClock } from '../base/clock.ts';
 import { askEngine, connectApi, type Transport } from '../http/client.ts';
 import { isSshUrl, parseSshAddress } from '../remote/ssh-address.ts';
@@ -21,7 +20,7 @@ export class Connections {
   readonly connect: Outside['connect'] = (target): ApiConnection => {
     const endpoint = typeof target === 'string' ? { host: target } : target;
     const client = connectApi(endpoint.host, this.#transport(endpoint));
-    const api = retryChanges(client, { clock: systemClock(), newKey: randomUUID });
+    const api = retryChanges(client, { clock: systemClock(), newKey: () => crypto.randomUUID() });
     if (!isSshUrl(endpoint.host)) return api;
     return { ...api, logIn: async (signal) => await (await this.#tunnel(endpoint)).open(signal) };
   };

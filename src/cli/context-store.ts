@@ -1,5 +1,4 @@
 /** The user's named contexts, stored in `~/.config/swarmd/contexts.json`. */
-import { randomUUID } from 'node:crypto';
 import {
   existsSync,
   mkdirSync,
@@ -74,7 +73,7 @@ function isContext(value: unknown): value is NamedContext {
 export function writeContexts(outside: Outside, store: ContextStore): void {
   const named = storePath(outside);
   const path = existsSync(named) ? realpathSync(named) : named;
-  const temporary = `${path}.${randomUUID()}`;
+  const temporary = `${path}.${crypto.randomUUID()}`;
   try {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     writeFileSync(temporary, `${JSON.stringify({ format: FORMAT, ...store }, null, 2)}\n`, {

@@ -1,5 +1,5 @@
 /** The typed client of swarmd's own API, over the daemon's unix socket, TCP or a tunnel. */
-import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
+import type { Agent, ClientRequest, IncomingMessage, RequestOptions, request } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { errorMessage, isErrorCode, SwarmdError, systemErrorCode } from '../base/errors.ts';
@@ -34,13 +34,14 @@ export interface Dialer {
 /** How connections are made where a plain socket is not enough. */
 export type Transport = ClientCertificates | Dialer;
 
-// An import of these modules reads all that they export, and loads a WebSocket and `fetch` that no command needs.
-const { request, Agent: PlainAgent } = process.getBuiltinModule('node:http');
-const { request: secureRequest, Agent: SecureAgent } = process.getBuiltinModule('node:https');
+/** Node's client for a route. An import would also load TLS, a WebSocket and `fetch`, which most commands do not need. */
+function clientOf({ cert }: Route): { readonly request: typeof request; readonly Agent: typeof Agent } {
+  return cert === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https');
+}
 
 /** The options of a request that say where it goes. Only an `agent` keeps connections between requests. */
 type Route = (Target | Pick<RequestOptions, 'createConnection'>) &
-  Partial<ClientCertificates> & { readonly agent?: Agent | false };
+  Partial<ClientCertificates> & { readonly agent?: Agent | false; readonly servername?: string };
 
 /** Time for which an unused connection is kept, milliseconds: far below that after which the daemon closes it. */
 const KEPT_MS = 1_000;
@@ -56,7 +57,7 @@ const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
  */
 export function connectApi(host: string, transport?: Transport): ApiClient & { close(): void } {
   const target = routeTo(host, transport);
-  const agent = new (target.cert === undefined ? PlainAgent : SecureAgent)({
+  const agent = new (clientOf(target).Agent)({
     keepAlive: true,
     timeout: KEPT_MS,
   });
@@ -90,8 +91,9 @@ export function connectApi(host: string, transport?: Transport): ApiClient & { c
 }
 
 function routeTo(host: string, transport: Transport | undefined): Route {
-  if (transport === undefined || !('dial' in transport))
-    return { ...parseTarget(host), ...transport, agent: false };
+  // Without TLS there is no server name, and Node takes milliseconds to derive one.
+  if (transport === undefined) return { ...parseTarget(host), agent: false, servername: '' };
+  if (!('dial' in transport)) return { ...parseTarget(host), ...transport, agent: false };
   return {
     createConnection: (_options, done) => {
       const fail = done as (error: unknown) => void;
@@ -111,7 +113,7 @@ export async function askEngine(
 ): Promise<{ readonly status: number; readonly body: unknown }> {
   const answer = await new Promise<IncomingMessage>((resolve, reject) => {
     const options = { ...routeTo(host, transport), path, headers, signal };
-    const call = (options.cert === undefined ? request : secureRequest)(options, resolve);
+    const call = clientOf(options).request(options, resolve);
     onFailure(call, host, signal, reject);
     call.end();
   });
@@ -147,8 +149,7 @@ async function openChannel(
   const channel = await new Promise<SocketChannel>((resolve, reject) => {
     const headers = { connection: 'Upgrade', upgrade: CHANNEL_PROTOCOL };
     const path = `${API_PREFIX}/${CHANNEL_METHOD}`;
-    const send = target.cert === undefined ? request : secureRequest;
-    const call = send({ ...target, method: 'POST', path, headers, signal });
+    const call = clientOf(target).request({ ...target, method: 'POST', path, headers, signal });
     call.on('upgrade', (_answer, socket, head) => resolve(new SocketChannel(socket, head)));
     call.on('response', (answer) => {
       answer.resume();
@@ -212,8 +213,7 @@ function post(
       headers,
       signal,
     };
-    const send = target.cert === undefined ? request : secureRequest;
-    const call: ClientRequest = send(options, resolve);
+    const call: ClientRequest = clientOf(target).request(options, resolve);
     onFailure(call, host, signal, reject);
     call.end(body);
   });

@@ -51,6 +51,8 @@ async function generate(input: RolldownOptions['input'] & object): Promise<Omit<
     platform: 'node',
     external: OPTIONAL_PACKAGES,
     plugins: [singleExecutable],
+    // A module of Node that a chunk does not use is not loaded for it.
+    treeshake: { moduleSideEffects: 'no-external' },
     // Read only by src/system/program.ts, and there only in the other forms of the program.
     transform: { define: { 'import.meta.url': 'undefined', 'import.meta.resolve': 'undefined' } },
     onLog(level, log) {

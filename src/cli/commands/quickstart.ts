@@ -4,7 +4,6 @@
  * Invariants: it listens on loopback only, resumes what it finds, and leaves nothing running after Ctrl-C: the
  * stack's tasks stop with it, while the services stay in the state and come back at the next start.
  */
-import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import { sleep } from '../../base/clock.ts';
@@ -186,6 +185,7 @@ async function readSample(outside: Outside): Promise<StackPlan> {
   const files = { composeFile: [] };
   const input = { ...(await readSources(outside, STACK, files)), sources: [{ file: SAMPLE_FILE, text }] };
   const plan = await loadSources(outside, input, files);
+  const { createHash } = await import('node:crypto');
   const digest = createHash('sha256').update(text);
   const { executable } = outside;
   if (executable === null) return withLabel(plan, digest.digest('hex'));

@@ -2,7 +2,6 @@
 import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
 import type { LogReport, SnapshotReport } from '../../node/inspect.ts';
-import { encodeSnapshotFile, readSnapshotFile, writeSnapshotFile } from '../../node/snapshot-file.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { Outside } from '../context.ts';
 import { nodeOptionsOf, withPlaceFlags } from '../daemon-flags.ts';
@@ -32,6 +31,7 @@ function registerSave(group: SwarmdCommand, run: Run): void {
       const state = Buffer.from(taken.state, 'base64');
       const { clusterId, index, term, members } = taken;
       const takenAt = outside.clock.nowMs();
+      const { encodeSnapshotFile, writeSnapshotFile } = await import('../../node/snapshot-file.ts');
       const bytes = encodeSnapshotFile(
         { format: 1, clusterId, index, term, takenAt, version: outside.version, members },
         state,
@@ -100,6 +100,7 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
     .oneOf('--availability <state>', 'may the manager run tasks?', ['active', 'pause', 'drain']);
   placed.run(run, async (args, self) => {
     const options = nodeOptionsOf(self, outside);
+    const { readSnapshotFile } = await import('../../node/snapshot-file.ts');
     const file = await readSnapshotFile(resolve(outside.cwd, args[0] ?? ''));
     const { restoreSnapshot } = await import('../../node/restore.ts');
     const made = await restoreSnapshot(file, options, systemRandom());
