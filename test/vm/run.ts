@@ -26,14 +26,14 @@ const { tool, machine } = command.opts<{ tool: string; machine: string }>();
 if (!existsSync(tool)) command.error(`${tool} does not exist; name the tool with --tool`);
 if (process.getuid?.() !== 0) command.error('building the host needs root');
 
-/** Builds the project as `asVersion` into `payload`: the executable as `swarmd`, the package as `name`. */
+/** Builds the project as `asVersion` into `payload`: the executable as `name`, and its package beside it. */
 async function build(payload: string, asVersion: string, name: string): Promise<void> {
   const flags = ['--arch', 'x64', '--only', 'binary', '--version', asVersion, '--out', payload];
   execFileSync(process.execPath, [join(projectFolder, 'tools/dist/main.ts'), ...flags], { stdio: 'inherit' });
-  const binary = join(payload, 'swarmd');
+  const binary = join(payload, name);
   renameSync(join(payload, 'swarmd-linux-x64'), binary);
   const deb = await buildDeb({ binary, arch: 'x64', version: asVersion, licenses: '', out: payload });
-  renameSync(deb, join(payload, name));
+  renameSync(deb, `${binary}.deb`);
 }
 
 async function passes(payload: string): Promise<boolean> {
@@ -50,8 +50,8 @@ async function passes(payload: string): Promise<boolean> {
 if (!existsSync(join(machine, 'root.img'))) execFileSync(tool, ['build', machine], { stdio: 'inherit' });
 const payload = mkdtempSync(join(tmpdir(), 'swarmd-vm-'));
 try {
-  await build(payload, `${version}-previous`, 'old.deb');
-  await build(payload, version, 'new.deb');
+  await build(payload, `${version}-previous`, 'old');
+  await build(payload, version, 'new');
   copyFileSync(join(import.meta.dirname, 'scenario.sh'), join(payload, 'run'));
   if (!(await passes(payload))) {
     console.error(`The scenario failed. The host's console is in ${join(machine, 'console.log')}.`);

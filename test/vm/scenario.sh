@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs as root in the virtual machine at each of its two boots; test/vm/run.ts starts it and reads its output.
-# Beside it are old.deb, new.deb and swarmd, the executable of new.deb.
+# Beside it are the executables old and new, and their packages old.deb and new.deb.
 set -u
 cd /payload || exit 1
 ADDRESS=192.0.2.1
@@ -24,7 +24,7 @@ check() {
 }
 
 eventually() {
-  local deadline=$((SECONDS + 600))
+  local deadline=$((SECONDS + 300))
   until "$@"; do
     ((SECONDS < deadline)) || return 1
     sleep 2
@@ -37,7 +37,7 @@ main_pid() { systemctl show --value --property MainPID swarmd; }
 restarted_since() { systemctl is-active swarmd && [ "$(main_pid)" != "$1" ]; }
 runs_version() { equal "$(swarmd info --format '{{.Version}}')" "$1"; }
 serves() { equal "$(curl --silent --max-time 10 "http://$ADDRESS:8080/")" hello; }
-sleeper() { pgrep --exact --full 'sleep 86400'; }
+sleeper() { pgrep --exact --full '/usr/bin/sleep 86400'; }
 sleeper_cgroup() { echo "/sys/fs/cgroup$(cut -d: -f3 "/proc/$(sleeper)/cgroup")"; }
 is_delegated() { [[ $(sleeper_cgroup) == "$UNIT"/* ]]; }
 is_limited() { is_delegated && equal "$(cat "$(sleeper_cgroup)/memory.max")" $LIMIT; }
@@ -74,6 +74,30 @@ imitate_systemd_252() {
     printf '[Service]\nDelegateSubgroup=\nEnvironment=PATH=/var/lib/systemd-252:%s\n' "$PATH" \
       >/run/systemd/system/swarmd.service.d/252.conf &&
     systemctl daemon-reload
+}
+
+# A manager in a network namespace of its own. The host has no sshd, so a stand-in for ssh runs the shell directly.
+start_other_manager() {
+  printf '#!/bin/sh\nexec sh\n' | install /dev/stdin /usr/local/sbin/ssh &&
+    ip netns add other && ip link add lan1 type veth peer name eth0 netns other &&
+    ip address add 198.51.100.1/24 dev lan1 && ip link set lan1 up &&
+    ip -netns other -batch - <<<$'address add 198.51.100.2/24 dev eth0\nlink set eth0 up\nlink set lo up' &&
+    nsenter --net=/run/netns/other ./new init --detach --data-dir /root/other --advertise-addr 198.51.100.2 \
+      --engine-host none --availability drain --dispatcher-heartbeat 20s
+}
+manager() { ./new --host unix:///root/other/swarmd.sock "$@"; }
+
+added_node() {
+  local task
+  check 'another manager runs' start_other_manager
+  check 'node add installs and joins' manager node add ssh://root@host --binary old --timeout 10m
+  check 'it runs as the service' equal "$(main_pid)" "$(cat /var/lib/swarmd/swarmd.pid)"
+  check 'it gets a task' manager service create --detach --name sleeper --runtime process sleep 86400
+  check 'the task runs' eventually sleeper
+  task=$(sleeper)
+  check 'node upgrade restarts the service' manager node upgrade --timeout 10m
+  check 'the new version runs' runs_version "$NEW"
+  check 'the upgrade moved no task' equal "$(sleeper)" "$task"
 }
 
 first_boot() {
@@ -114,7 +138,7 @@ first_boot() {
   check 'systemd starts it again' eventually restarted_since "$pid"
   check 'the crash moved no task' undisturbed
   check 'an older .deb is refused' fails dpkg --install old.deb
-  check 'install is refused over the .deb' fails ./swarmd install
+  check 'install is refused over the .deb' fails ./new install
   touch /var/lib/rebooted
   systemctl reboot
 }
@@ -127,13 +151,13 @@ second_boot() {
   check 'the service is stopped' fails systemctl is-active swarmd
 
   hash -r
-  check 'install takes over' ./swarmd install
+  check 'install takes over' ./new install
   check 'the cluster and its tasks are still there' undisturbed
   check 'the removed .deb is purged' dpkg --purge swarmd
   check 'the service stays enabled' systemctl is-enabled swarmd
   local pid
   pid=$(main_pid)
-  check 'install runs again' ./swarmd install
+  check 'install runs again' ./new install
   check 'it restarted nothing' equal "$(main_pid)" "$pid"
   check 'the .deb is refused over install' fails dpkg --install new.deb
 
@@ -144,8 +168,11 @@ second_boot() {
   check 'nothing is left' equal "$(find /etc /usr /var/lib -name '*swarmd*' -not -path '/var/lib/systemd/*')" ''
 
   mkdir /var/lib/swarmd && echo '{' >/var/lib/swarmd/identity.json
-  check 'install fails if the daemon does not start' fails ./swarmd install
+  check 'install fails if the daemon does not start' fails ./new install
   check 'it was rolled back' equal "$(find /usr/local /etc/systemd -name '*swarmd*')" ''
+  rm -r /var/lib/swarmd
+
+  added_node
   echo 'all checks passed'
   systemctl poweroff
 }
