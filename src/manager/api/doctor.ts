@@ -1,7 +1,7 @@
 /**
  * `cluster.doctor`: the leader has nodes examine their hosts and probe one another, over the connections of their sessions.
  *
- * Invariants: every address that a node is told to probe comes from the cluster's state; every call has a timeout; a node
+ * Invariants: every address that a node has to probe comes from the cluster's state; every call has a timeout; a node
  * that fails or runs an older version is reported and does not fail the run; runs do not overlap.
  */
 import { isIPv4 } from 'node:net';
