@@ -47,6 +47,8 @@ import type { Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } f
 
 export interface ProcessRuntimeOptions {
   readonly dataDir: string;
+  /** The daemon's API socket; absent: swarmd.sock in `dataDir`. */
+  readonly socketPath?: string;
   readonly nodeId: string;
   /** PATH of tasks that set none. */
   readonly path?: string;
