@@ -3,6 +3,7 @@
  *
  * Data owned: the listener and its certificate. Invariants: without certificates given, those of the cluster are used
  * and renewed long before they end; a cluster that cannot issue one now is asked again, the node runs on meanwhile.
+ * Clients of a root that the cluster no longer trusts are disconnected at once, even if no new certificate can be had.
  */
 import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -14,7 +15,7 @@ import type { ApiResult } from '../model/api.ts';
 import { API_CLIENT_UNIT } from '../pki/api-certificate.ts';
 import type { ApiAddress } from './types.ts';
 
-/** How often a certificate of the cluster is replaced: the root may have changed since. */
+/** How often a certificate of the cluster is replaced. */
 const RENEW_MS = 24 * 3_600_000;
 const RETRY_MS = 5_000;
 
@@ -32,6 +33,12 @@ export class ApiListener {
   readonly #stop = new AbortController();
   #server: HttpServer | null = null;
   #running: Promise<void> = Promise.resolve();
+  /** The cluster's credentials in use; null before the first, and with certificates from files. */
+  #issued: TlsCredentials | null = null;
+  /** The roots that the cluster trusts, PEM; null until the leader has sent them. */
+  #rootsPem: string | null = null;
+  /** Ends the wait for the next renewal. */
+  #renewNow = new AbortController();
 
   constructor(options: ApiListenerOptions) {
     this.#options = options;
@@ -42,6 +49,15 @@ export class ApiListener {
     const { files } = this.#options.address;
     if (files === undefined) this.#running = this.#serveAsMember();
     else await this.#serve(await readCredentials(files), null);
+  }
+
+  /** Follows a rotation of the cluster's root. Certificates from files are not affected. */
+  trust(rootsPem: string): void {
+    this.#rootsPem = rootsPem;
+    if (this.#issued === null || rootsPem.includes(this.#issued.caPem)) return;
+    this.#issued = { ...this.#issued, caPem: rootsPem };
+    this.#server?.setCredentials(this.#issued);
+    this.#renewNow.abort();
   }
 
   async stop(): Promise<void> {
@@ -55,8 +71,10 @@ export class ApiListener {
     let told = false;
     while (!this.#stop.signal.aborted) {
       let waitMs = RENEW_MS;
+      this.#renewNow = new AbortController();
       try {
-        await this.#serve(await this.#issue(), API_CLIENT_UNIT);
+        this.#issued = await this.#issue();
+        await this.#serve(this.#issued, API_CLIENT_UNIT);
         told = false;
       } catch (error) {
         if (!told && !this.#stop.signal.aborted)
@@ -64,7 +82,7 @@ export class ApiListener {
         told = true;
         waitMs = RETRY_MS;
       }
-      await sleep(clock, waitMs, this.#stop.signal).catch(() => {});
+      await sleep(clock, waitMs, AbortSignal.any([this.#stop.signal, this.#renewNow.signal])).catch(() => {});
     }
   }
 
@@ -78,6 +96,8 @@ export class ApiListener {
       this.#stop.signal,
     )) as ApiResult<'cluster.certificate'>;
     const { certificatePem, privateKeyPem, rootCertificatePem } = issued;
+    if (this.#rootsPem?.includes(rootCertificatePem) === false)
+      throw new SwarmdError('UNAVAILABLE', 'the root certificate was rotated meanwhile');
     return { certificatePem, privateKeyPem, caPem: rootCertificatePem };
   }
 
@@ -89,6 +109,8 @@ export class ApiListener {
     }
     const { host, port } = address;
     this.#server = await HttpServer.listenTls(http, { host, port, credentials, clientUnit });
+    // The root may have been rotated while the port was opened.
+    if (this.#issued !== null && this.#issued !== credentials) this.#server.setCredentials(this.#issued);
     log.info('the API is served on TCP', { host, port: this.#server.port });
   }
 }
