@@ -14,24 +14,46 @@ export function resolvePlainScalar(text: string): ScalarValue {
   if (NULLS.has(text)) return null;
   if (TRUES.has(text)) return true;
   if (FALSES.has(text)) return false;
-  return resolveNumber(text) ?? text;
+  return resolveInteger(text) ?? resolveFloat(text) ?? text;
 }
 
-function resolveNumber(text: string): number | null {
-  if (!/^[-+.0-9]/.test(text)) return null;
-  const match = /^([-+]?)(.*)$/.exec(text);
-  const sign = match?.[1] === '-' ? -1 : 1;
-  const digits = match?.[2] ?? '';
-  if (/^0[0-7_]+$/.test(digits)) return sign * Number.parseInt(digits.replaceAll('_', ''), 8);
-  if (/^0o[0-7]+$/.test(digits)) return sign * Number.parseInt(digits.slice(2), 8);
-  if (/^0x[0-9a-fA-F_]+$/.test(digits))
-    return sign * Number.parseInt(digits.slice(2).replaceAll('_', ''), 16);
-  if (/^0b[01_]+$/.test(digits)) return sign * Number.parseInt(digits.slice(2).replaceAll('_', ''), 2);
-  if (/^[0-9][0-9_]*$/.test(digits)) return sign * Number(digits.replaceAll('_', ''));
-  if (/^\.(inf|Inf|INF)$/.test(digits)) return sign * Number.POSITIVE_INFINITY;
-  if (/^\.(nan|NaN|NAN)$/.test(text)) return Number.NaN;
-  if (/^([0-9][0-9_]*(\.[0-9_]*)?|\.[0-9_]+)([eE][-+]?[0-9]+)?$/.test(digits)) {
-    return sign * Number(digits.replaceAll('_', ''));
+/** Notations of integers, each with the prefix that `BigInt` needs for its digits. */
+const INTEGER_FORMS: readonly (readonly [pattern: RegExp, prefix: string])[] = [
+  [/^0([0-7_]+)$/, '0o0'],
+  [/^0o([0-7]+)$/, '0o0'],
+  [/^0x([0-9a-fA-F_]+)$/, '0x0'],
+  [/^0b([01_]+)$/, '0b0'],
+  [/^([0-9][0-9_]*)$/, ''],
+];
+
+/** An integer of 64 bits has at most this many characters, in binary and with separators. */
+const INTEGER_LENGTH_MAX = 132;
+
+/**
+ * An integer that a number cannot hold exactly becomes a string, so that no digit changes: in decimal up to 64 bits, as Docker
+ * reads it, and as written beyond that.
+ */
+function resolveInteger(text: string): number | string | null {
+  const unsigned = text.replace(/^[-+]/, '');
+  for (const [pattern, prefix] of INTEGER_FORMS) {
+    const digits = pattern.exec(unsigned)?.[1];
+    if (digits === undefined) continue;
+    if (digits.length > INTEGER_LENGTH_MAX) return text;
+    const magnitude = BigInt(prefix + digits.replaceAll('_', ''));
+    if (magnitude >= 2n ** 64n) return text;
+    const value = text.startsWith('-') ? -magnitude : magnitude;
+    return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
   }
   return null;
+}
+
+function resolveFloat(text: string): number | null {
+  const sign = text.startsWith('-') ? -1 : 1;
+  const digits = text.replace(/^[-+]/, '');
+  if (/^\.(inf|Inf|INF)$/.test(digits)) return sign * Number.POSITIVE_INFINITY;
+  if (/^\.(nan|NaN|NAN)$/.test(text)) return Number.NaN;
+  if (!/^([0-9][0-9_]*(\.[0-9_]*)?|\.[0-9_]+)([eE][-+]?[0-9]+)?$/.test(digits)) return null;
+  // A commit hash such as 1234e567 is out of range, and stays a string for Docker too.
+  const value = Number(digits.replaceAll('_', ''));
+  return Number.isFinite(value) ? sign * value : null;
 }
