@@ -1,6 +1,6 @@
 /**
- * Credentials of the caller for a registry, as `docker login` keeps them: in docker's configuration file, or with the
- * helper program that it names.
+ * Credentials of the caller for a registry, where Docker's client finds them: in `DOCKER_AUTH_CONFIG`, with the helper program that
+ * its configuration file names, or in that file.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -9,14 +9,12 @@ import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { registryOf } from '../model/image-reference.ts';
 import type { Outside } from './context.ts';
 
-interface DockerConfig {
-  readonly auths?: Readonly<Record<string, { readonly auth?: string; readonly identitytoken?: string }>>;
-  readonly credsStore?: string;
-  readonly credHelpers?: Readonly<Record<string, string>>;
-}
+/** An object of Docker's configuration. */
+type Fields = Readonly<Record<string, unknown>>;
 
 /** Docker Hub goes by this name in the file. */
 const HUB = 'https://index.docker.io/v1/';
+const HUB_HOSTS = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io']);
 const HELPER_TIMEOUT_MS = 30_000;
 
 type Caller = Pick<Outside, 'env' | 'home'>;
@@ -26,9 +24,8 @@ export function registryAuthFor(outside: Caller, image: string): { readonly regi
   if (image === '') return {};
   const registry = registryOf(image);
   const key = registry === 'docker.io' ? HUB : registry;
-  const config = readConfig(outside);
-  const helper = config.credHelpers?.[key] ?? config.credsStore ?? '';
-  const found = helper === '' ? ofFile(config, key) : ofHelper(outside, helper, key);
+  const fromEnvironment = parseConfig(outside.env['DOCKER_AUTH_CONFIG'] ?? '', 'DOCKER_AUTH_CONFIG');
+  const found = loginOf(outside, fromEnvironment, key) ?? loginOf(outside, readConfig(outside), key);
   if (found === null) return {};
   const text = JSON.stringify({ ...found, serveraddress: key });
   // With the padding that Node leaves out and engines ask for.
@@ -36,30 +33,81 @@ export function registryAuthFor(outside: Caller, image: string): { readonly regi
   return { registryAuth };
 }
 
-function readConfig({ env, home }: Caller): DockerConfig {
+function readConfig({ env, home }: Caller): Fields {
   const path = join(env['DOCKER_CONFIG'] || join(home, '.docker'), 'config.json');
+  let text: string;
   try {
-    return JSON.parse(readFileSync(path, 'utf8')) as DockerConfig;
+    text = readFileSync(path, 'utf8');
   } catch (error) {
     if (systemErrorCode(error) === 'ENOENT') return {};
     throw new SwarmdError('INVALID_ARGUMENT', `--with-registry-auth: ${path}: ${errorMessage(error)}`);
   }
+  return parseConfig(text, path);
 }
 
-function ofFile({ auths = {} }: DockerConfig, key: string): object | null {
-  // Older entries have a scheme or a path.
-  const plain = (name: string): string => name.replace(/^https?:\/\//, '').replace(/\/.*$/, '');
-  const entry = auths[key] ?? Object.entries(auths).find(([name]) => plain(name) === plain(key))?.[1];
-  if (entry === undefined) return null;
-  const { auth = '', identitytoken = '' } = entry;
-  const [username = '', ...password] = Buffer.from(auth, 'base64').toString('utf8').split(':');
+function parseConfig(text: string, source: string): Fields {
+  // This also removes a byte order mark.
+  const trimmed = text.trim();
+  try {
+    return trimmed === '' ? {} : fieldsOf(JSON.parse(trimmed));
+  } catch {
+    // The parser's message quotes the text, which holds passwords.
+    throw new SwarmdError('INVALID_ARGUMENT', `--with-registry-auth: ${source} is not valid JSON`);
+  }
+}
+
+function fieldsOf(value: unknown): Fields {
+  return typeof value === 'object' && value !== null ? (value as Fields) : {};
+}
+
+/** Docker matches field names without regard to case. */
+function field(fields: Fields, name: string): unknown {
+  return Object.entries(fields).find(([key]) => key.toLowerCase() === name.toLowerCase())?.[1];
+}
+
+function textField(fields: Fields, name: string): string {
+  const value = field(fields, name);
+  return typeof value === 'string' ? value : '';
+}
+
+/** The entry for a registry. Names may have a scheme or a path, and Docker Hub has several. */
+function entryFor(table: unknown, key: string): unknown {
+  const hostOf = (name: string): string => {
+    const host = name
+      .toLowerCase()
+      .replace(/^https?:\/\//, '')
+      .replace(/\/.*$/, '');
+    return HUB_HOSTS.has(host) ? 'docker.io' : host;
+  };
+  const entries = Object.entries(fieldsOf(table));
+  return (entries.find(([name]) => name === key) ??
+    entries.find(([name]) => hostOf(name) === hostOf(key)))?.[1];
+}
+
+function loginOf(outside: Caller, config: Fields, key: string): object | null {
+  const named = entryFor(field(config, 'credHelpers'), key);
+  const helper = typeof named === 'string' ? named : textField(config, 'credsStore');
+  const stored = helper === '' ? null : ofHelper(outside, helper, key);
+  return stored ?? ofEntry(fieldsOf(entryFor(field(config, 'auths'), key)));
+}
+
+function ofEntry(entry: Fields): object | null {
+  const decoded = Buffer.from(textField(entry, 'auth'), 'base64').toString('utf8');
+  const [name = '', ...rest] = decoded.split(':');
+  const username = decoded === '' ? textField(entry, 'username') : name;
+  const password = decoded === '' ? textField(entry, 'password') : rest.join(':');
+  const [identitytoken, registrytoken] = [
+    textField(entry, 'identitytoken'),
+    textField(entry, 'registrytoken'),
+  ];
+  if (registrytoken !== '') return { registrytoken };
   if (identitytoken !== '') return { username, identitytoken };
-  return username === '' ? null : { username, password: password.join(':') };
+  return username === '' ? null : { username, password };
 }
 
 function ofHelper({ env }: Caller, helper: string, key: string): object | null {
   if (!/^[\w.-]+$/.test(helper)) {
-    throw new SwarmdError('INVALID_ARGUMENT', `--with-registry-auth: "${helper}" is no credential helper`);
+    throw new SwarmdError('INVALID_ARGUMENT', `--with-registry-auth: invalid credential helper "${helper}"`);
   }
   try {
     const options = { input: key, encoding: 'utf8', timeout: HELPER_TIMEOUT_MS, env } as const;

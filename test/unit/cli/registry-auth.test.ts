@@ -5,11 +5,15 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { registryAuthFor } from '../../../src/cli/registry-auth.ts';
 
-function caller(t: TestContext, config: unknown) {
+function caller(t: TestContext, config: unknown, env = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-docker-'));
   t.after(() => rmSync(folder, { recursive: true }));
-  if (config !== null) writeFileSync(join(folder, 'config.json'), JSON.stringify(config));
-  const outside = { home: '/none', env: { DOCKER_CONFIG: folder, PATH: `${folder}:${process.env['PATH']}` } };
+  const text = typeof config === 'string' ? config : JSON.stringify(config);
+  if (config !== null) writeFileSync(join(folder, 'config.json'), text);
+  const outside = {
+    home: '/none',
+    env: { ...env, DOCKER_CONFIG: folder, PATH: `${folder}:${process.env['PATH']}` },
+  };
   const auth = (image: string): unknown => {
     const { registryAuth } = registryAuthFor(outside, image);
     return registryAuth === undefined ? null : JSON.parse(Buffer.from(registryAuth, 'base64url').toString());
@@ -55,4 +59,42 @@ test('credentials of a helper', (t) => {
 
 test('without a file there are none', (t) => {
   assert.equal(caller(t, null).auth('nginx'), null);
+});
+
+test('every form of login in the file', (t) => {
+  const { auth } = caller(t, {
+    auths: {
+      'plain.example': { Username: 'u', Password: 'p' },
+      'token.example': { registrytoken: 't' },
+      'docker.io': { auth: btoa('me:pw') },
+      'empty.example': {},
+      'null.example': null,
+    },
+    credHelpers: { 'plain.example': '' },
+  });
+  assert.deepEqual(auth('plain.example/a'), { username: 'u', password: 'p', serveraddress: 'plain.example' });
+  assert.deepEqual(auth('token.example/a'), { registrytoken: 't', serveraddress: 'token.example' });
+  assert.deepEqual(auth('nginx'), {
+    username: 'me',
+    password: 'pw',
+    serveraddress: 'https://index.docker.io/v1/',
+  });
+  assert.deepEqual([auth('empty.example/a'), auth('null.example/a')], [null, null]);
+});
+
+test('DOCKER_AUTH_CONFIG comes first for the registries that it names', (t) => {
+  const login = (user: string) => ({ auth: btoa(`${user}:pw`) });
+  const env = { DOCKER_AUTH_CONFIG: JSON.stringify({ auths: { 'a.example': login('env') } }) };
+  const { auth } = caller(t, { auths: { 'a.example': login('file'), 'b.example': login('file') } }, env);
+  assert.deepEqual(auth('a.example/x'), { username: 'env', password: 'pw', serveraddress: 'a.example' });
+  assert.deepEqual(auth('b.example/x'), { username: 'file', password: 'pw', serveraddress: 'b.example' });
+});
+
+test('an empty file and a byte order mark are read; an invalid file is not quoted', (t) => {
+  assert.equal(caller(t, '\n').auth('nginx'), null);
+  assert.notEqual(
+    caller(t, `\uFEFF{"auths":{"docker.io":{"auth":"${btoa('a:b')}"}}}\r\n`).auth('nginx'),
+    null,
+  );
+  assert.throws(() => caller(t, '{"password": hunter2}').auth('nginx'), /config\.json is not valid JSON$/);
 });
