@@ -1,11 +1,15 @@
 /**
- * What an image's tag means now, so that every node runs the same and a rollback goes back to what ran before.
+ * What an image's tag means now, so that every node runs the same and a rollback goes back to what ran before, and which platforms
+ * the image runs on.
  *
  * The daemon's engine asks the registry, with its own mirrors and certificates, as it does for docker's client.
  */
+import { type DistributionInfo, type ImageInfo, imageOrigin } from '../model/image-origin.ts';
+import { repositoryOf } from '../model/image-reference.ts';
 import type { Service } from '../model/objects.ts';
+import { platformMatches } from '../model/platform.ts';
 import { mapContainers, podContainers } from '../model/pod.ts';
-import type { ServiceSpec } from '../model/spec.ts';
+import type { Placement, ServiceSpec } from '../model/spec.ts';
 import { STACK_IMAGE_LABEL } from '../stack/service.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
@@ -15,20 +19,43 @@ import { printError } from './output.ts';
 /** Longest wait for a registry. */
 const RESOLVE_TIMEOUT_MS = 15_000;
 
-/** `image` with its digest, or as it is, with a warning, where no registry answers for it. */
-export async function pinned(
+type Platforms = Placement['platforms'];
+
+export interface ResolvedImage {
+  /** With its digest, where a registry gave one. */
+  readonly image: string;
+  /** Empty: any. Absent where nothing is known about the image. */
+  readonly platforms?: Platforms;
+}
+
+/** Resolves `image`. It stays as it is, with a warning, where no registry answers for it. */
+export async function resolveImage(
   outside: Outside,
   command: SwarmdCommand,
   image: string,
   registryAuth?: string,
-): Promise<string> {
+): Promise<ResolvedImage> {
   const found = await askRegistry(outside, command, image, registryAuth);
   if (found !== null) return found;
   printError(
     outside,
     `warning: no registry answers for ${image}, so its digest is not known; nodes pull it by its tag and may get different versions`,
   );
-  return image;
+  return { image };
+}
+
+/** `spec` with the image and its platforms. Platforms that came with the pinned image of `before` do not carry over to another. */
+export function withImage(spec: ServiceSpec, resolved: ResolvedImage, before?: ServiceSpec): ServiceSpec {
+  const { container, placement } = spec.task;
+  const previous = before?.task.container.image ?? '';
+  const isStale = previous.includes('@') && previous !== resolved.image;
+  const platforms = resolved.platforms ?? (isStale ? [] : placement.platforms);
+  const task = {
+    ...spec.task,
+    container: { ...container, image: resolved.image },
+    placement: { ...placement, platforms },
+  };
+  return { ...spec, task };
 }
 
 /** When a stack's images are looked up: at every deploy, when the file names another one, or not at all. */
@@ -47,8 +74,8 @@ export async function pinStack(
   existing: readonly Service[],
   registryAuthOf: (image: string) => string | undefined,
 ): Promise<ServiceSpec[]> {
-  const lookups = new Map<string, Promise<string>>();
-  const ask = async (image: string): Promise<string> => {
+  const lookups = new Map<string, Promise<ResolvedImage>>();
+  const ask = async (image: string): Promise<ResolvedImage> => {
     const found = await askRegistry(outside, command, image, registryAuthOf(image));
     if (found !== null) return found;
     const others = 'others pull it by its tag and may get different ones';
@@ -56,64 +83,120 @@ export async function pinStack(
       outside,
       `warning: no registry answers for ${image}: services that run it keep their version, ${others}`,
     );
-    return image;
+    return { image };
   };
-  const lookUp = (image: string): Promise<string> => {
+  const lookUp = (image: string): Promise<ResolvedImage> => {
     const found = lookups.get(image) ?? ask(image);
     lookups.set(image, found);
     return found;
   };
-  const pinImage = async (image: string, running: string | null): Promise<string> => {
+  const pinImage: PinImage = async (image, running) => {
     const isLookedUp = mode === 'always' || (mode === 'changed' && running === null);
-    const named = isLookedUp ? await lookUp(image) : image;
-    return named === image ? (running ?? image) : named;
+    const found = isLookedUp ? await lookUp(image) : { image };
+    return found.platforms === undefined ? (running ?? found) : found;
   };
-  const pin = async (spec: ServiceSpec): Promise<ServiceSpec> => {
-    const { image } = spec.task.container;
-    const before = existing.find(({ spec: { name } }) => name === spec.name)?.spec;
-    const running = before?.labels[STACK_IMAGE_LABEL] === image ? before.task.container.image : null;
-    const images = new Map([['', await pinImage(image, running)]]);
-    for (const { name, container } of podContainers(spec.task)) {
-      const was = before && podContainers(before.task).find((one) => one.name === name)?.container.image;
-      images.set(name, await pinImage(container.image, was?.split('@')[0] === container.image ? was : null));
-    }
-    const task = mapContainers(spec.task, (one, name) => ({ ...one, image: images.get(name) ?? one.image }));
-    return { ...spec, task };
-  };
-  return await Promise.all(services.map(pin));
+  const before = new Map(existing.map(({ spec }) => [spec.name, spec]));
+  return await Promise.all(services.map((spec) => pinService(spec, before.get(spec.name), pinImage)));
 }
 
-/** `image` with its digest; as it is where that says nothing; null where no registry answers. */
+/** @param running what the service runs now under the same name, if anything. */
+type PinImage = (image: string, running: ResolvedImage | null) => Promise<ResolvedImage>;
+
+async function pinService(
+  spec: ServiceSpec,
+  before: ServiceSpec | undefined,
+  pinImage: PinImage,
+): Promise<ServiceSpec> {
+  const running = (image: string): ResolvedImage =>
+    image.includes('@') ? { image, platforms: before?.task.placement.platforms ?? [] } : { image };
+  const { image } = spec.task.container;
+  const isSame = before?.labels[STACK_IMAGE_LABEL] === image;
+  const images = new Map([['', await pinImage(image, isSame ? running(before.task.container.image) : null)]]);
+  for (const { name, container } of podContainers(spec.task)) {
+    const was = before && podContainers(before.task).find((one) => one.name === name)?.container.image;
+    const isKept = was !== undefined && was.split('@')[0] === container.image;
+    images.set(name, await pinImage(container.image, isKept ? running(was) : null));
+  }
+  const task = mapContainers(spec.task, (one, name) => ({
+    ...one,
+    image: images.get(name)?.image ?? one.image,
+  }));
+  if (task.placement.platforms.length > 0) return { ...spec, task };
+  const platforms = commonPlatforms([...images.values()].map((one) => one.platforms ?? []));
+  return { ...spec, task: { ...task, placement: { ...task.placement, platforms } } };
+}
+
+/** The platforms that all images of a pod run on; an empty list allows any. Without a common one, the first image decides. */
+function commonPlatforms(lists: readonly Platforms[]): Platforms {
+  const [first = [], ...others] = lists.filter((list) => list.length > 0);
+  const common = first.filter((one) =>
+    others.every((list) => list.some((other) => platformMatches(other, one))),
+  );
+  return common.length > 0 ? common : first;
+}
+
+/** `image` resolved; as it is where a registry has no say; null where none answers. */
 async function askRegistry(
   outside: Outside,
   command: SwarmdCommand,
   image: string,
   registryAuth: string | undefined,
-): Promise<string | null> {
-  if (image === '' || image.includes('@')) return image;
+): Promise<ResolvedImage | null> {
+  if (image === '') return { image };
   const timeout = new AbortController();
   const timer = outside.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
   const signal = AbortSignal.any([outside.interrupt, timeout.signal]);
-  const ask = (path: string, headers: Readonly<Record<string, string>> = {}) =>
-    outside.askEngine(endpointOf(command, outside), path, headers, signal);
+  const headers = registryAuth === undefined ? {} : { 'X-Registry-Auth': registryAuth };
+  const ask: AskEngine = (path) =>
+    outside.askEngine(endpointOf(command, outside), path, path.startsWith('/images/') ? {} : headers, signal);
+  let found: ResolvedImage | null = null;
   try {
-    const local = await ask(`/images/${image}/json`);
-    // Without an engine at hand nothing can be said; what was made here is in no registry.
-    if (local.status !== 200 && local.status !== 404) return image;
-    const { RepoDigests: digests } = (local.body ?? {}) as { RepoDigests?: readonly string[] };
-    if (local.status === 200 && (digests ?? []).length === 0) return image;
-    const headers = registryAuth === undefined ? {} : { 'X-Registry-Auth': registryAuth };
-    const found = await ask(`/distribution/${image}/json`, headers);
-    const { Descriptor: descriptor, message = '' } = (found.body ?? {}) as {
-      Descriptor?: { digest?: string };
-      message?: string;
-    };
-    if (message.includes('no container engine')) return image;
-    if (found.status === 200 && descriptor?.digest !== undefined) return `${image}@${descriptor.digest}`;
+    found = await resolveWith(ask, image, (text) => printError(outside, `warning: ${text}`));
   } catch {
     outside.interrupt.throwIfAborted();
   } finally {
     timer.cancel();
   }
-  return null;
+  // A reference with a digest means the same on every node without a registry's help.
+  return found ?? (image.includes('@') ? { image } : null);
+}
+
+type AskEngine = (path: string) => Promise<{ readonly status: number; readonly body: unknown }>;
+
+async function resolveWith(
+  ask: AskEngine,
+  image: string,
+  warn: (text: string) => void,
+): Promise<ResolvedImage | null> {
+  const isPinned = image.includes('@');
+  const local = await ask(`/images/${image}/json`);
+  // Without an engine at hand nothing can be said.
+  if (local.status !== 200 && local.status !== 404) return { image };
+  const info = (local.body ?? {}) as ImageInfo;
+  const origin = local.status === 404 || isPinned ? 'registry' : imageOrigin(image, info);
+  const own = { image, platforms: [] };
+  if (origin === 'local') return own;
+  const { status, body } = await ask(`/distribution/${image}/json`);
+  const found = (body ?? {}) as DistributionInfo & { readonly message?: string };
+  if (found.message?.includes('no container engine') === true) return { image };
+  const digest = found.Descriptor?.digest;
+  if (status !== 200 || digest === undefined) return null;
+  if (origin === 'unknown' && digest !== info.Id) {
+    const pushed = await ask(`/distribution/${repositoryOf(image)}@${info.Id}/json`);
+    if ((pushed.body as DistributionInfo | null)?.Descriptor?.digest !== info.Id) {
+      warn(
+        `${image} is not pinned: this node has a build that is not in the registry; push it, or pull the registry's`,
+      );
+      return own;
+    }
+  }
+  return { image: isPinned ? image : `${image}@${digest}`, platforms: platformsOf(found) };
+}
+
+/** Without variants, which nodes do not report, and without attestations, which are listed as `unknown/unknown`. */
+function platformsOf({ Platforms: listed }: DistributionInfo): Platforms {
+  const platforms = (listed ?? [])
+    .map(({ os = '', architecture = '' }) => ({ os, architecture }))
+    .filter(({ os, architecture }) => os !== 'unknown' && architecture !== 'unknown');
+  return [...new Map(platforms.map((one) => [`${one.os}/${one.architecture}`, one])).values()];
 }

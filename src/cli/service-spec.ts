@@ -105,11 +105,6 @@ export function createSpec(input: CreateInput): ServiceSpec {
   };
 }
 
-/** The spec with another reference for its image. */
-export function withImage(spec: ServiceSpec, image: string): ServiceSpec {
-  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } };
-}
-
 function createMode(flags: FlagReader): ServiceMode {
   const kind = flags.oneOf('mode', ['replicated', 'global', 'replicated-job', 'global-job']) ?? 'replicated';
   const replicas = flags.count('replicas');

@@ -49,3 +49,12 @@ export function registryOf(image: string): string {
   const { domain } = splitDomain(image);
   return domain === '' || domain === 'index.docker.io' ? 'docker.io' : domain;
 }
+
+/** The name without tag and digest, in full: `docker.io/library/nginx` for `nginx:1`. */
+export function repositoryOf(image: string): string {
+  const { path } = splitDomain(image.replace(/@.*$/, '').replace(/:[^:/]*$/, ''));
+  const registry = registryOf(image);
+  return registry === 'docker.io' && !path.includes('/')
+    ? `docker.io/library/${path}`
+    : `${registry}/${path}`;
+}

@@ -98,7 +98,7 @@ export const serviceKeys: KeyTable = {
     privileged: 'tasks never run privileged; use `cap_add`',
     profiles: 'there are no profiles in a cluster; the service is deployed',
     provider: 'providers are not run',
-    pull_policy: 'an image is pulled where it is missing',
+    pull_policy: 'a pinned image is pulled where it is missing, and a tag for each new task',
     storage_opt: ONE_HOST,
     use_api_socket: ONE_HOST,
     userns_mode: ONE_HOST,

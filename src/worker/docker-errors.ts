@@ -91,10 +91,27 @@ export function engineError(error: unknown, host: string, what: string): SwarmdE
   });
 }
 
+/** Rate limits and server errors, as the classic and the containerd image store word them. */
+const REGISTRY_BUSY =
+  /too ?many ?requests|rate limit|rate exceeded|quota exceeded|bad gateway|service unavailable|gateway time-?out|internal server error|(?:status|status code|http):? (?:408|429|5\d\d)\b/;
+
 /** What the registry's words about an image mean. */
 export function pullError(image: string, text: string): SwarmdError {
-  const lower = text.toLowerCase();
+  // An image may be called "tls-proxy" or "forbidden": names and URLs say nothing about the cause.
+  const isName = (word: string): boolean =>
+    word.startsWith(`${image}:`) || word === image || /\/.{3}/.test(word);
+  const lower = text
+    .split(' ')
+    .filter((word) => !isName(word))
+    .join(' ')
+    .toLowerCase();
   const has = (...words: string[]): boolean => words.some((word) => lower.includes(word));
+  if (REGISTRY_BUSY.test(lower)) {
+    return new SwarmdError(
+      'UNAVAILABLE',
+      `the registry of image ${image} is busy or limits pulls (${text}); if this lasts, log in with --with-registry-auth or use a mirror`,
+    );
+  }
   if (
     has('unauthorized', 'access denied', 'denied:', 'no basic auth', 'authentication required', 'forbidden')
   ) {
@@ -124,8 +141,6 @@ export function pullError(image: string, text: string): SwarmdError {
     'connection reset',
     'server misbehaving',
     'temporary failure',
-    'too many requests',
-    'toomanyrequests',
     'certificate',
     'proxyconnect',
     'awaiting headers',

@@ -78,8 +78,8 @@ export class DockerRuntime implements Runtime {
   #secrets: Promise<SecretFolder | null> | null = null;
   readonly #channels: DockerChannels;
   readonly #ids = new Map<TaskId, string>();
-  /** What the engine remarked when it made the container of a task. */
-  readonly #notes = new Map<TaskId, string>();
+  /** Warnings that are shown with a task's status. */
+  readonly #notes = new Map<TaskId, ReadonlySet<string>>();
   readonly #listeners: ((taskId: TaskId) => void)[] = [];
 
   constructor(options: DockerRuntimeOptions, dependencies: DockerRuntimeDependencies) {
@@ -115,8 +115,9 @@ export class DockerRuntime implements Runtime {
     const { image, mounts } = task.spec.container;
     const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));
     for (const name of [image, ...sources]) {
-      const isNew = await this.#images.ensure(name, signal, registryAuth, onProgress);
+      const { isNew, note } = await this.#images.ensure(name, signal, registryAuth, onProgress);
       if (isNew) await this.#note(task, 'image', [name]);
+      if (note !== undefined) this.#addNotes(task.id, [note]);
     }
   }
 
@@ -263,8 +264,8 @@ export class DockerRuntime implements Runtime {
 
   /** A container that ended with its engine did not finish, whatever its exit code says. */
   #stateOf(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
-    const note = this.#notes.get(taskId);
-    const state = { ...taskState(taskId, info), ...(note === undefined ? {} : { note }) };
+    const note = [...(this.#notes.get(taskId) ?? [])].join('; ');
+    const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
     return this.#engine.wasAwayAt(state.finishedAtMs)
       ? { ...state, error: 'it ended while the engine was away' }
@@ -365,8 +366,12 @@ export class DockerRuntime implements Runtime {
       ENGINE_SLOW_CALL_MS,
     );
     // What the host cannot enforce is told with the task.
-    if ((Warnings ?? []).length > 0) this.#notes.set(taskId, (Warnings ?? []).join('; '));
+    this.#addNotes(taskId, Warnings ?? []);
     return Id;
+  }
+
+  #addNotes(taskId: TaskId, notes: readonly string[]): void {
+    if (notes.length > 0) this.#notes.set(taskId, new Set([...(this.#notes.get(taskId) ?? []), ...notes]));
   }
 
   async #connect(id: string, { network, endpoint }: NetworkJoin, signal: AbortSignal): Promise<void> {

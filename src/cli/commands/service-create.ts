@@ -11,10 +11,10 @@ import { printForecast } from '../forecast-view.ts';
 import { withApi, withConnectionFlags } from '../host.ts';
 import { fetchIds } from '../lookup.ts';
 import { printLine } from '../output.ts';
-import { pinned } from '../image-digest.ts';
+import { resolveImage, withImage } from '../image-digest.ts';
 import { registryAuthFor } from '../registry-auth.ts';
 import { addServiceFlags } from '../service-flags.ts';
-import { createSpec, withImage } from '../service-spec.ts';
+import { createSpec } from '../service-spec.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 
 export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
@@ -63,7 +63,7 @@ async function create(outside: Outside, command: SwarmdCommand, args: readonly s
         ? spec
         : withImage(
             spec,
-            await pinned(outside, command, spec.task.container.image, credentials.registryAuth),
+            await resolveImage(outside, command, spec.task.container.image, credentials.registryAuth),
           );
     const params = { spec: named, ...credentials };
     const service = await api.call('service.create', params, { signal: outside.interrupt });

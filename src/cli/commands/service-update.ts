@@ -10,11 +10,10 @@ import { withApi, withConnectionFlags } from '../host.ts';
 import { onLatest, requireSameSpec } from '../latest.ts';
 import { fetchIds, forEachRef } from '../lookup.ts';
 import { printError, printLine } from '../output.ts';
-import { pinned } from '../image-digest.ts';
+import { type ResolvedImage, resolveImage, withImage } from '../image-digest.ts';
 import { registryAuthFor } from '../registry-auth.ts';
 import { changeSpec } from '../service-change.ts';
 import { addServiceFlags } from '../service-flags.ts';
-import { withImage } from '../service-spec.ts';
 import { inspectService } from './service-view.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 
@@ -53,14 +52,14 @@ async function update(outside: Outside, command: SwarmdCommand, ref: string): Pr
       printForecast(outside, forecast, undefined);
       return 0;
     }
-    let digest: string | undefined;
+    let resolved: ResolvedImage | undefined;
     const service = await onLatest(async () => {
       const { service: latest, spec } = await changed();
       const { image } = spec.task.container;
       const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(outside, image) : {};
       if (flags.has('image') && flags.bool('resolve-image') !== false)
-        digest ??= await pinned(outside, command, image, credentials.registryAuth);
-      const named = digest === undefined ? spec : withImage(spec, digest);
+        resolved ??= await resolveImage(outside, command, image, credentials.registryAuth);
+      const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
       await api.call('service.update', params, { signal });
       return latest;

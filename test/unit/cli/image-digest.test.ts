@@ -72,3 +72,67 @@ test('a stack is pinned at every deploy, or where its file names another image; 
   await deploy('app:3', '--resolve-image', 'changed');
   assert.equal(imageOf(cli), `app:3@${DIGEST}`);
 });
+
+const platformsOf = (cli: TestCli) => cli.api.services[0]?.spec.task.placement.platforms;
+
+function published(digest: string, ...platforms: readonly string[]) {
+  const Platforms = platforms.map((text) => {
+    const [os, architecture, variant] = text.split('/');
+    return { os, architecture, variant };
+  });
+  return { status: 200, body: { Descriptor: { digest }, Platforms } };
+}
+
+test("an image's platforms go into the placement, and leave with it", async () => {
+  const cli = cliWith({
+    '/distribution/app:1/json': published(DIGEST, 'linux/arm/v6', 'linux/arm/v7', 'unknown/unknown'),
+    [`/distribution/app@${DIGEST}/json`]: published(DIGEST, 'linux/amd64'),
+  });
+  await cli.run('service', 'create', '--name', 'web', 'app:1');
+  assert.deepEqual(platformsOf(cli), [{ os: 'linux', architecture: 'arm' }]);
+  await cli.run('service', 'update', '--replicas', '2', 'web');
+  assert.deepEqual(platformsOf(cli), [{ os: 'linux', architecture: 'arm' }]);
+  await cli.run('service', 'update', '--image', `app@${DIGEST}`, 'web');
+  assert.deepEqual(
+    [imageOf(cli), platformsOf(cli)],
+    [`app@${DIGEST}`, [{ os: 'linux', architecture: 'amd64' }]],
+  );
+  await cli.run('service', 'update', '--image', 'app:2', '--no-resolve-image', 'web');
+  assert.deepEqual(platformsOf(cli), []);
+});
+
+test("a stack keeps its images' platforms while it keeps their versions; the file's platform wins", async () => {
+  const cli = cliWith({ '/distribution/app:1/json': published(DIGEST, 'linux/arm64') });
+  cli.stdin = 'services: {a: {image: "app:1"}}';
+  await cli.run('stack', 'deploy', '-c', '-', 'shop');
+  const { stdout } = await cli.run('stack', 'deploy', '-c', '-', '--resolve-image', 'never', 'shop');
+  assert.match(stdout, /up to date/);
+  assert.deepEqual(platformsOf(cli), [{ os: 'linux', architecture: 'arm64' }]);
+  cli.stdin = 'services: {a: {image: "app:1", platform: linux/amd64}}';
+  await cli.run('stack', 'deploy', '-c', '-', 'shop');
+  assert.deepEqual(platformsOf(cli), [{ os: 'linux', architecture: 'amd64' }]);
+});
+
+test('with the containerd image store, only an image that the registry has is replaced by a newer one', async () => {
+  const id = `sha256:${'b'.repeat(64)}`;
+  const engine = {
+    '/images/app:1/json': { status: 200, body: { Id: id, RepoDigests: [`app@${id}`] } },
+    '/distribution/app:1/json': published(DIGEST),
+  };
+  const built = cliWith(engine);
+  assert.match((await built.run('service', 'create', 'app:1')).stderr, /app:1 is not pinned/);
+  assert.equal(imageOf(built), 'app:1');
+  const pulled = cliWith({ ...engine, [`/distribution/docker.io/library/app@${id}/json`]: published(id) });
+  assert.equal((await pulled.run('service', 'create', 'app:1')).stderr, '');
+  assert.equal(imageOf(pulled), `app:1@${DIGEST}`);
+});
+
+test('a local build replaces the pinned image of a stack', async () => {
+  const answers = { '/distribution/app:1/json': published(DIGEST) };
+  const cli = cliWith(answers);
+  cli.stdin = 'services: {a: {image: "app:1"}}';
+  await cli.run('stack', 'deploy', '-c', '-', 'shop');
+  Object.assign(answers, { '/images/app:1/json': { status: 200, body: { RepoDigests: [] } } });
+  await cli.run('stack', 'deploy', '-c', '-', 'shop');
+  assert.equal(imageOf(cli), 'app:1');
+});

@@ -316,6 +316,7 @@ test('a registry may take its time before a pull begins, and for ever with progr
   });
   let heard = 0;
   const images = new DockerImages(engine, {
+    monotonicMs: () => clock.monotonicMs(),
     setTimer: (delayMs, callback) => {
       // Set anew whenever something came.
       if (delayMs === PULL_SILENCE_MS) heard += 1;
@@ -333,7 +334,7 @@ test('a registry may take its time before a pull begins, and for ever with progr
     clock.advance(PULL_SILENCE_MS - 1);
   }
   pull.finish();
-  assert.equal(await first, true);
+  assert.deepEqual(await first, { isNew: true });
   fake.images.delete('slow:1');
   const second = ensure();
   const silent = await waitFor(

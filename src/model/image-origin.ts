@@ -1,0 +1,31 @@
+/** Where an engine's image came from, and what a registry says about a reference. */
+import { repositoryOf } from './image-reference.ts';
+
+/** The fields of `GET /images/NAME/json` that show an image's origin. */
+export interface ImageInfo {
+  readonly Id?: string;
+  readonly RepoDigests?: readonly string[] | null;
+  /** Newer engines with the containerd image store. */
+  readonly Identity?: { readonly Pull?: readonly { readonly Repository?: string }[] | null } | null;
+}
+
+/** The response of `GET /distribution/NAME/json`. */
+export interface DistributionInfo {
+  readonly Descriptor?: { readonly digest?: string };
+  readonly Platforms?: readonly { readonly os?: string; readonly architecture?: string }[] | null;
+}
+
+/**
+ * Whether the engine's copy of `image` was pulled from or pushed to its registry, or was built, loaded or tagged here.
+ *
+ * The classic image store records a digest only for a repository that has the image. The containerd store lists the image's own id as
+ * the digest of every tag; then the origin is `unknown` until the registry is asked whether it has that digest.
+ */
+export function imageOrigin(image: string, info: ImageInfo): 'local' | 'registry' | 'unknown' {
+  const isSameRepository = (name: string): boolean => repositoryOf(name) === repositoryOf(image);
+  const digests = (info.RepoDigests ?? []).filter(isSameRepository);
+  if (digests.length === 0) return 'local';
+  if (!digests.some((name) => name.endsWith(`@${info.Id}`))) return 'registry';
+  const isPulled = (info.Identity?.Pull ?? []).some(({ Repository = '' }) => isSameRepository(Repository));
+  return isPulled ? 'registry' : 'unknown';
+}
