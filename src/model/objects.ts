@@ -97,6 +97,8 @@ export interface NodeDescription {
   readonly runsPods?: true;
   /** Whether it knows init containers that stay as sidecars. */
   readonly runsEarlySidecars?: true;
+  /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */
+  readonly dialsConcurrently?: true;
   /** Public key of the node's WireGuard, base64. Absent: it cannot encrypt. */
   readonly wireguardKey?: string;
   /** What does not work on the node now, in words: a published port that is taken, a network that cannot be made. */
