@@ -18,6 +18,7 @@ import { chooseVersions, type StackObject, type VersionedPlan } from './deploy-f
 import { OVERTAKEN_MAX } from './latest.ts';
 import { fetchIds, listConfigs } from './lookup.ts';
 import { printError, printLine } from './output.ts';
+import { warnOfRootProcesses } from './process-flags.ts';
 import { registryAuthFor } from './registry-auth.ts';
 
 /** Bytes of services changed together; an entry of the log takes half as much again. */
@@ -143,6 +144,7 @@ async function compare(
   const needed = planPrerequisites(plan, existing);
   refuseProblems(plan, [...needed.problems, ...problems]);
   for (const note of needed.notes) printError(outside, `warning: ${note}`);
+  await warnOfRootProcesses(outside, api, plan.services);
   return { plan, superseded, services, needed };
 }
 

@@ -26,6 +26,7 @@ import {
   type FlagReader,
 } from './flag-values.ts';
 import { changeWishes, whenCutOffOf } from './placement-flags.ts';
+import { withApiAccess } from './process-flags.ts';
 import { probesOf } from './probe-flag.ts';
 import { rebalanceOf } from './rebalance-flag.ts';
 import { scheduleOf } from './schedule-flags.ts';
@@ -102,7 +103,7 @@ function changeTask(input: ChangeInput): TaskSpec {
     Object.entries(resources.reservations?.generic ?? {}).filter(([kind]) => !removedGeneric.has(kind)),
   );
   return {
-    ...task,
+    ...withApiAccess(flags, task),
     container: changeContainer(input),
     resources:
       removedGeneric.size === 0

@@ -70,6 +70,7 @@ function addContainerFlags(command: SwarmdCommand): void {
     .value('-w, --workdir <path>', 'working folder inside the task')
     .flag('-t, --tty', 'give the tasks a terminal')
     .flag('--read-only', 'root file system read only')
+    .flag('--api-access', "process runtime: give the tasks their node's API socket")
     .flag('--init', 'run an init inside each container')
     .value('--stop-signal <signal>', 'signal that asks a task to stop')
     .value('--stop-grace-period <duration>', 'time between that signal and SIGKILL (10s)')

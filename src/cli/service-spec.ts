@@ -29,6 +29,7 @@ import { parseArtifact } from './artifact-flag.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale-flag.ts';
 import { UsageError } from './command.ts';
 import { changeWishes, whenCutOffOf } from './placement-flags.ts';
+import { withApiAccess } from './process-flags.ts';
 import { probesOf } from './probe-flag.ts';
 import { rebalanceOf } from './rebalance-flag.ts';
 import { scheduleOf } from './schedule-flags.ts';
@@ -85,7 +86,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
       ports: flags.list('publish').flatMap((text) => parsePublish('publish', text)),
     },
     task: {
-      ...defaultTaskSpec,
+      ...withApiAccess(flags, defaultTaskSpec),
       runtime,
       container,
       resources: resourcesOf(flags, {}, flags.list('generic-resource')),

@@ -365,6 +365,7 @@ const task = object<TaskSpec>({
   logDriver: optional(logDriver),
   forceUpdate: withDefault(integer(0), defaultTaskSpec.forceUpdate),
   whenCutOff: optional(oneOf(['keep', 'stop'])),
+  apiAccess: optional(boolean),
 });
 
 const updateConfig = object<UpdateConfig>({

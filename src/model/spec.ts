@@ -302,6 +302,8 @@ export interface TaskSpec {
    * managers replace it elsewhere, so that it never runs twice.
    */
   readonly whenCutOff?: 'keep' | 'stop';
+  /** Process runtime only: the task gets a socket of its node's API, with full rights. */
+  readonly apiAccess?: boolean;
 }
 
 export interface UpdateConfig {
@@ -459,6 +461,8 @@ export interface ClusterSpec {
   readonly placementStrategy?: PlacementStrategy;
   /** For services that name none. */
   readonly logDriver?: TaskSpec['logDriver'];
+  /** `user[:group]` of process tasks whose service names none. Absent: the user of the node's daemon. */
+  readonly defaultProcessUser?: string;
   /** Life of node certificates; default 90 days. */
   readonly certificateLifeMs?: number;
   /** Managers keep their keys locked on disk, and need the cluster's unlock key after each start. */

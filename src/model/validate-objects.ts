@@ -196,6 +196,7 @@ export const readClusterSpec = object<ClusterSpec>({
   subnetSize: withDefault(integer(SUBNET_PREFIX_MIN, SUBNET_PREFIX_MAX), defaultClusterSpec.subnetSize),
   placementStrategy: optional(placementStrategy),
   logDriver: optional(logDriver),
+  defaultProcessUser: optional(text),
   certificateLifeMs: optional(integer(CERTIFICATE_LIFE_MS_MIN, CERTIFICATE_LIFE_MS_MAX)),
   autolock: optional(boolean),
 });
@@ -204,6 +205,14 @@ function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
   checkLabels(spec.labels, 'labels', problems);
   if (spec.logDriver !== undefined)
     problems.push('logDriver: a cluster has no default log driver; name one for the service');
+  if (
+    spec.defaultProcessUser !== undefined &&
+    !/^[\w.@$-]{1,64}(:[\w.@$-]{1,64})?$/.test(spec.defaultProcessUser)
+  ) {
+    problems.push(
+      `defaultProcessUser: invalid user '${spec.defaultProcessUser}'; write USER or USER:GROUP, by name or number`,
+    );
+  }
   if (spec.defaultAddressPool.length === 0) problems.push('defaultAddressPool: give at least one subnet');
   for (const pool of spec.defaultAddressPool) {
     const prefix = parseIpPrefix(pool);

@@ -105,6 +105,8 @@ function checkRuntime(spec: TaskSpec, path: string, problems: Problems): void {
     }
     return;
   }
+  if (spec.apiAccess === true)
+    problems.push(`${path}.apiAccess: only for the process runtime; a container mounts the socket instead`);
   if (image === '') {
     problems.push(`${path}.container.image: an image must be given`);
     return;

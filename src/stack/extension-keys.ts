@@ -8,7 +8,7 @@ import { deployKeys, placementKeys, portKeys, rootKeys, serviceKeys } from './se
 
 /** The keys of each mapping that has some, and how the mapping is called below its service. */
 const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
-  [serviceKeys, '', ['x-artifacts', 'x-init-containers', 'x-probes', 'x-sidecars']],
+  [serviceKeys, '', ['x-api-access', 'x-artifacts', 'x-init-containers', 'x-probes', 'x-sidecars']],
   [
     deployKeys,
     'deploy.',

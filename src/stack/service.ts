@@ -6,6 +6,7 @@ import { composeError } from './compose-error.ts';
 import type { Declared, LoadContext } from './load-context.ts';
 import { isPort, parsePortShort, parseProtocol, samePublishedPort } from './ports.ts';
 import {
+  bool,
   checkKeys,
   choice,
   compact,
@@ -82,6 +83,7 @@ export function readService(
     placement: readPlacement(service, deploy, path, context),
     networks,
     ...compact({
+      apiAccess: optional(service, path, 'x-api-access', bool) || undefined,
       whenCutOff: readWhenCutOff(deploy, path),
       logDriver: optional(service, path, 'logging', (node, at) => readLogging(node, at, context)),
     }),

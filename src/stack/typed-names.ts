@@ -62,6 +62,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
     'deploy.resources.reservations.generic_resources',
   ),
   'task.runtime': both('runtime', 'runtime'),
+  'task.apiAccess': both('api-access', 'x-api-access'),
   'task.initContainers': { key: 'x-init-containers' },
   'task.sidecars': { key: 'x-sidecars' },
   'task.whenCutOff': { key: 'deploy.x-when-cut-off' },
