@@ -342,12 +342,12 @@ test('a registry may take its time before a pull begins, and for ever with progr
     () => fake.slowPulls.get('slow:1') !== pull && fake.slowPulls.get('slow:1'),
   );
   silent.tell({ status: 'Pulling' });
-  const failure = second.catch((error: unknown) => String(error));
+  const failure = second.then(() => 'pulled', String);
   await waitFor('the end of the silence', async () => {
     clock.advance(PULL_SILENCE_MS);
     return silent.isLeft;
   });
-  assert.match(String(await failure), /no progress|no answer/);
+  assert.match(await failure, /no progress|no answer/);
 });
 
 test('a copy into the memory of a task is refused: the engine would lose it', () => {
