@@ -4,6 +4,7 @@
 import { lookup } from 'node:dns';
 import { getSystemErrorName } from 'node:util';
 import type { Clock, Timer } from '../base/clock.ts';
+import { inherit, offer } from '../system/inheritance.ts';
 import {
   AF_INET6,
   EAGAIN,
@@ -35,6 +36,7 @@ import { RelaySocket } from './relay-socket.ts';
 import {
   BACKLOG,
   type DialOutcome,
+  listenerName,
   type Target,
   type TcpListener,
   type TcpSocket,
@@ -114,9 +116,34 @@ function systemError(call: string, number: number): Error {
   return Object.assign(new Error(`${call} ${code}`), { code, syscall: call });
 }
 
+function listeningSocket(kit: Kit, at: End): number {
+  const { library } = kit;
+  const { functions } = library;
+  const address = systemAddress(library, at);
+  if (address === null) throw new Error(`${at.address} is no address to listen on`);
+  const { family } = address;
+  const fd = functions.socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (fd < 0) throw systemError('socket', library.errno());
+  const demand = (call: string, succeeded: boolean): void => {
+    if (succeeded) return;
+    const error = systemError(call, library.errno());
+    functions.close(fd);
+    throw error;
+  };
+  setOption(kit, fd, SOL_SOCKET, SO_REUSEADDR, 1);
+  if (family === AF_INET6) setOption(kit, fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
+  // Accepted sockets have these from their listener.
+  setOption(kit, fd, IPPROTO_TCP, TCP_NODELAY, 1);
+  keepAlive(kit, fd);
+  demand('bind', functions.bind(fd, address.at, socketAddressBytes(family)) === 0);
+  demand('listen', functions.listen(fd, BACKLOG) === 0);
+  return fd;
+}
+
 class RelayListener implements TcpListener, Watched {
   readonly #kit: Kit;
   readonly #onClient: (client: TcpSocket) => void;
+  readonly #withdraw: () => void;
   #pause: Timer | null = null;
   fd: number;
   watchSlot = 0;
@@ -126,33 +153,21 @@ class RelayListener implements TcpListener, Watched {
   constructor(kit: Kit, at: End, onClient: (client: TcpSocket) => void) {
     this.#kit = kit;
     this.#onClient = onClient;
-    const { library, watcher } = kit;
-    const { functions } = library;
-    const address = systemAddress(library, at);
-    if (address === null) throw new Error(`${at.address} is no address to listen on`);
-    const { family } = address;
-    this.fd = functions.socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (this.fd < 0) throw systemError('socket', library.errno());
-    const demand = (call: string, succeeded: boolean): void => {
-      if (succeeded) return;
-      const error = systemError(call, library.errno());
-      watcher.release(this);
+    const name = listenerName(at);
+    this.fd = inherit(name) ?? listeningSocket(kit, at);
+    if (!kit.watcher.add(this, EPOLLIN)) {
+      const error = systemError('epoll_ctl', kit.library.errno());
+      kit.watcher.release(this);
       throw error;
-    };
-    setOption(kit, this.fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    if (family === AF_INET6) setOption(kit, this.fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
-    // Accepted sockets have these from their listener.
-    setOption(kit, this.fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    keepAlive(kit, this.fd);
-    demand('bind', functions.bind(this.fd, address.at, socketAddressBytes(family)) === 0);
-    demand('listen', functions.listen(this.fd, BACKLOG) === 0);
-    demand('epoll_ctl', watcher.add(this, EPOLLIN));
+    }
     this.port = endOf(kit, this.fd, 'getsockname').port;
+    this.#withdraw = offer(name, this.fd, () => void this.close());
   }
 
   close(): Promise<void> {
     this.#pause?.cancel();
-    this.#kit.watcher.release(this);
+    this.#withdraw();
+    this.#kit.watcher.releaseShared(this);
     return Promise.resolve();
   }
 

@@ -6,6 +6,7 @@
  */
 import { connect, createServer, type Socket } from 'node:net';
 import { systemErrorCode } from '../base/errors.ts';
+import { listenTcp } from '../system/listeners.ts';
 import type { End } from './proxy-protocol.ts';
 
 /** How a try to connect ended; a failure of this node's own says nothing about the other side. */
@@ -57,24 +58,24 @@ export function outcomeOf(code: string | undefined): DialOutcome {
   return OWN_FAILURES.has(code ?? '') ? 'own-failure' : 'failed';
 }
 
+/** The name under which a listening socket passes to the next data-plane process. */
+export function listenerName({ address, port }: End): string {
+  return `ingress/tcp/${address}/${port}`;
+}
+
 /** Node's sockets. */
 export const nodeSockets: TcpSockets = {
-  listen({ address: host, port }, onClient) {
+  async listen(at, onClient) {
     const server = createServer({ allowHalfOpen: true, noDelay: true, pauseOnConnect: true });
     server.on('connection', (client) => onClient(new NodeSocket(client)));
-    return new Promise((resolve, reject) => {
-      server.once('error', reject);
-      server.listen({ host, port, backlog: BACKLOG }, () => {
-        server.off('error', reject);
-        // Failing to accept one connection (no file descriptor left) must not end the port.
-        server.on('error', () => {});
-        const bound = server.address();
-        resolve({
-          port: typeof bound === 'object' && bound !== null ? bound.port : port,
-          close: () => new Promise((closed) => void server.close(() => closed())),
-        });
-      });
-    });
+    await listenTcp(server, { host: at.address, port: at.port, backlog: BACKLOG }, listenerName(at));
+    // Failing to accept one connection (no file descriptor left) must not end the port.
+    server.on('error', () => {});
+    const bound = server.address();
+    return {
+      port: typeof bound === 'object' && bound !== null ? bound.port : at.port,
+      close: () => new Promise((closed) => void server.close(() => closed())),
+    };
   },
   connect({ host, port }, onOutcome) {
     const socket = connect({ host, port, allowHalfOpen: true, noDelay: true });

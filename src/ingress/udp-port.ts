@@ -8,6 +8,7 @@
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import type { Clock, Timer } from '../base/clock.ts';
+import { bindUdp } from '../system/listeners.ts';
 import { backendKey } from './balance.ts';
 import type { PortBackends } from './backends.ts';
 import type { Backend } from './table.ts';
@@ -90,21 +91,24 @@ export class UdpPort {
     if (socket !== null) await new Promise<void>((resolve) => socket.close(() => resolve()));
   }
 
-  #listen(type: 'udp4' | 'udp6'): Promise<void> {
+  async #listen(type: 'udp4' | 'udp6'): Promise<void> {
+    const { port } = this.#options;
     const socket = createSocket({ type });
-    return new Promise((resolve, reject) => {
-      socket.once('error', (error) => {
-        socket.close();
-        reject(error);
-      });
-      socket.bind({ port: this.#options.port, exclusive: true }, () => {
-        socket.removeAllListeners('error');
-        socket.on('error', () => {});
-        socket.on('message', (datagram, from) => this.#receive(datagram, from));
-        this.#socket = socket;
-        resolve();
-      });
+    try {
+      await bindUdp(socket, { port }, `ingress/${type}/${port}`);
+    } catch (error) {
+      socket.close();
+      throw error;
+    }
+    socket.on('error', () => {});
+    socket.on('message', (datagram, from) => this.#receive(datagram, from));
+    // A successor has taken over: clients start new sessions there.
+    socket.once('close', () => {
+      if (this.#socket !== socket) return;
+      this.#socket = null;
+      void this.close();
     });
+    this.#socket = socket;
   }
 
   #receive(datagram: Buffer, from: RemoteInfo): void {

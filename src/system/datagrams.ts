@@ -7,9 +7,9 @@
  * one datagram concerns its sender only.
  */
 import { createSocket } from 'node:dgram';
-import { once } from 'node:events';
 import { isIPv6 } from 'node:net';
 import { getSystemErrorName } from 'node:util';
+import { inherit, offer } from './inheritance.ts';
 import {
   AF_INET,
   AF_INET6,
@@ -20,6 +20,7 @@ import {
   type SystemLibrary,
   systemLibrary,
 } from './library.ts';
+import { bindUdp } from './listeners.ts';
 
 /** Longest datagram that is taken, bytes; longer ones are dropped. */
 export const DATAGRAM_BYTES_MAX = 4_096;
@@ -38,27 +39,35 @@ export interface DatagramSocket {
   close(): Promise<void>;
 }
 
-/** Binds a socket to an IP address; port 0: any free one. Rejects with an error that has the system's `code`. */
+/**
+ * Binds a socket to an IP address; port 0: any free one. With a `name`, the socket is inherited from a predecessor and
+ * offered to a successor. Rejects with an error that has the system's `code`.
+ */
 export async function openDatagramSocket(
   host: string,
   port: number,
   handler: DatagramHandler,
+  name?: string,
 ): Promise<DatagramSocket> {
   const library = systemLibrary();
-  return library === null ? openPlain(host, port, handler) : new BatchSocket(library, host, port, handler);
+  if (library === null) return await openPlain(host, port, handler, name);
+  return new BatchSocket(library, inherit(name) ?? bindSocket(library, host, port), handler, name);
 }
 
-async function openPlain(host: string, port: number, handler: DatagramHandler): Promise<DatagramSocket> {
+async function openPlain(
+  host: string,
+  port: number,
+  handler: DatagramHandler,
+  name?: string,
+): Promise<DatagramSocket> {
   const type = isIPv6(host) ? 'udp6' : 'udp4';
   // Answers go to addresses: finding that out for each of them took a turn of the event loop.
   const socket = createSocket({
     type,
     lookup: (address, _, found) => found(null, address, isIPv6(address) ? 6 : 4),
   });
-  const listening = once(socket, 'listening');
   try {
-    socket.bind({ address: host, port });
-    await listening;
+    await bindUdp(socket, { address: host, port }, name);
   } catch (error) {
     socket.close();
     throw error;
@@ -163,45 +172,54 @@ class Batch {
 
 let batches: { readonly questions: Batch; readonly answers: Batch } | undefined;
 
+function bindSocket(library: SystemLibrary, host: string, port: number): number {
+  const { functions } = library;
+  const isSix = isIPv6(host);
+  const address = Buffer.alloc(NAME_BYTES);
+  const parsed = (isSix ? functions.uv_ip6_addr : functions.uv_ip4_addr)(host, port, address);
+  if (parsed !== 0) throw systemError('read', host, -parsed);
+  const fd = functions.socket(isSix ? AF_INET6 : AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (fd < 0) throw systemError('socket', host, library.errno());
+  if (functions.bind(fd, address, NAME_BYTES) !== 0) {
+    const error = systemError('bind', host, library.errno());
+    functions.close(fd);
+    throw error;
+  }
+  // More than an ordinary program may have; without the right to it, what is usual has to do.
+  const waiting = Buffer.alloc(4);
+  waiting.writeUInt32LE(WAITING_BYTES_MAX);
+  functions.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, waiting, waiting.length);
+  return fd;
+}
+
 class BatchSocket implements DatagramSocket {
   readonly port: number;
   readonly #library: SystemLibrary;
   readonly #handler: DatagramHandler;
   readonly #fd: number;
   readonly #leave: () => void;
+  readonly #withdraw: () => void;
   #isClosed = false;
 
-  constructor(library: SystemLibrary, host: string, port: number, handler: DatagramHandler) {
-    const { functions } = library;
-    const isSix = isIPv6(host);
-    const name = Buffer.alloc(NAME_BYTES);
-    const parsed = (isSix ? functions.uv_ip6_addr : functions.uv_ip4_addr)(host, port, name);
-    if (parsed !== 0) throw systemError('read', host, -parsed);
-    const fd = functions.socket(isSix ? AF_INET6 : AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) throw systemError('socket', host, library.errno());
+  constructor(library: SystemLibrary, fd: number, handler: DatagramHandler, name: string | undefined) {
+    const address = Buffer.alloc(NAME_BYTES);
     const length = Buffer.alloc(4);
     length.writeUInt32LE(NAME_BYTES);
-    if (functions.bind(fd, name, NAME_BYTES) !== 0) {
-      const error = systemError('bind', host, library.errno());
-      functions.close(fd);
-      throw error;
-    }
-    functions.getsockname(fd, name, length);
-    // More than an ordinary program may have; without the right to it, what is usual has to do.
-    const waiting = Buffer.alloc(4);
-    waiting.writeUInt32LE(WAITING_BYTES_MAX);
-    functions.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, waiting, waiting.length);
+    library.functions.getsockname(fd, address, length);
     batches ??= { questions: new Batch(library), answers: new Batch(library) };
-    this.port = name.readUInt16BE(2);
+    this.port = address.readUInt16BE(2);
     this.#library = library;
     this.#handler = handler;
     this.#fd = fd;
     this.#leave = library.onReadable(fd, () => this.#answerBatch());
+    // The descriptor stays open for answers that are still being looked up.
+    this.#withdraw = offer(name, fd, this.#leave);
   }
 
   close(): Promise<void> {
     if (!this.#isClosed) {
       this.#isClosed = true;
+      this.#withdraw();
       this.#leave();
       this.#library.functions.close(this.#fd);
     }

@@ -17,6 +17,7 @@ export const EPOLLRDHUP = 0x2000;
 export const EPOLLET = 0x8000_0000;
 const EPOLL_CLOEXEC = 0o2000000;
 const EPOLL_CTL_ADD = 1;
+const EPOLL_CTL_DEL = 2;
 const EPOLL_CTL_MOD = 3;
 
 /** `struct epoll_event` in words of 32 bits: what happened, then two of ours. Packed on one processor only. */
@@ -79,6 +80,12 @@ export class Watcher {
     watched.fd = -1;
     this.#forget(watched);
     this.#library.functions.close(fd);
+  }
+
+  /** As {@link release}, for a descriptor that another process may share: closing alone leaves that one in the epoll set. */
+  releaseShared(watched: Watched): void {
+    if (watched.fd >= 0 && watched.watchNumber > 0) this.#control(EPOLL_CTL_DEL, watched, 0);
+    this.release(watched);
   }
 
   /** Closes everything. */
