@@ -63,6 +63,16 @@ export interface Platform {
   readonly architecture: string;
 }
 
+/** The named volumes of a node's engine. Each list has the newest 256 at most. */
+export interface NodeVolumes {
+  /** Identifies the engine across memberships of its machine. */
+  readonly engineId: string;
+  /** Volumes whose data is on the node. */
+  readonly local: readonly string[];
+  /** Volumes of other drivers, network file systems and tmpfs. */
+  readonly other: readonly string[];
+}
+
 /** What a node says of itself when it connects. */
 export interface NodeDescription {
   readonly hostname: string;
@@ -79,6 +89,8 @@ export interface NodeDescription {
   readonly engineVersion: string;
   readonly engineLabels: Readonly<Record<string, string>>;
   readonly plugins: readonly { readonly type: string; readonly name: string }[];
+  /** Absent where no engine answers, and on nodes of 0.1.0. */
+  readonly volumes?: NodeVolumes;
   readonly swarmdVersion: string;
   /** The highest cluster feature level that its swarmd supports. Absent: the base level. */
   readonly featureLevel?: number;
@@ -350,12 +362,34 @@ export interface Credential {
   readonly auths: Readonly<Record<string, string>>;
 }
 
-/** Where the data of a volume is that belongs to a slot of a service. */
+/** Where one slot of a service has the data of a local volume. Records of 0.1.0 have none of the optional members. */
 export interface VolumeLocation {
-  /** The volume's name. */
+  /** `NAME/SERVICE/SLOT`, or the name alone where it contains the slot. Prefixed with `removed/` once its node was removed. */
   readonly id: VolumeId;
   readonly meta: Meta;
   readonly nodeId: NodeId;
+  /** The volume's name. Absent: the id. */
+  readonly name?: string;
+  /** The task that first used the volume on this node. */
+  readonly user?: {
+    readonly taskId: TaskId;
+    readonly service: string;
+    readonly slot: number;
+    readonly createdAt: number;
+    readonly constraints: readonly string[];
+  };
+  /** No task has started on the volume yet, so it has no data. */
+  readonly unused?: true;
+  /** The last task that was placed away from its data. */
+  readonly displaced?: {
+    readonly taskId: TaskId;
+    readonly serviceId: ServiceId;
+    readonly service: string;
+    readonly nodeId: NodeId;
+    readonly warning: string;
+  };
+  /** Host name of the node, once it was removed from the cluster. */
+  readonly removedFrom?: string;
 }
 
 /** Table name to object type. */

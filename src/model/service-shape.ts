@@ -335,6 +335,7 @@ const placement = object<Placement>({
   ),
   affinities: optional(listOf(affinity)),
   strategy: optional(placementStrategy),
+  volumeAffinity: optional(oneOf(['preferred', 'required'])),
   preferredConstraints: optional(texts),
 });
 

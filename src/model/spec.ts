@@ -237,6 +237,11 @@ export interface Placement {
   readonly strategy?: PlacementStrategy;
   /** Preferred, not required, constraint expressions: the more hold, the better. */
   readonly preferredConstraints?: readonly string[];
+  /**
+   * How long a task waits for the node that has the data of its local volumes: 5 minutes, or without limit.
+   * Absent: `preferred`, but `required` for a volume whose name contains the slot.
+   */
+  readonly volumeAffinity?: 'preferred' | 'required';
 }
 
 /**
