@@ -13,6 +13,10 @@ export function addPlacementFlags(command: SwarmdCommand): void {
       "order of nodes: spread, binpack, least-used (default: the cluster's)",
     )
     .value(
+      '--volume-affinity <mode>',
+      'a task waits for the node with its volume: 5 minutes (preferred) or without limit (required)',
+    )
+    .value(
       '--when-cut-off <what>',
       'a node that lost all managers keeps its tasks (keep) or stops them (stop)',
     );
@@ -38,6 +42,7 @@ export function changeWishes(flags: FlagReader, before: Placement): Placement {
   return {
     ...rest,
     ...compact({ strategy: flags.oneOf('placement-strategy', ['spread', 'binpack', 'least-used']) }),
+    ...compact({ volumeAffinity: flags.oneOf('volume-affinity', ['preferred', 'required']) }),
     ...(constraints.length === 0 ? {} : { preferredConstraints: [...new Set(constraints)] }),
     ...(terms.length === 0 ? {} : { affinities: terms }),
   };

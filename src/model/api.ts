@@ -153,6 +153,12 @@ export interface TaskStatsView {
   }[];
 }
 
+/** What the cluster gave up with a node. `node.remove` returns null where the node had no data. */
+export interface RemovedNode {
+  /** Local volumes that stay on its machine, each with the services that used it there. */
+  readonly volumes: readonly { readonly name: string; readonly services: readonly string[] }[];
+}
+
 /** A change of the cluster that users see. */
 export interface ClusterEvent {
   readonly kind: 'node' | 'service' | 'network' | 'secret' | 'config';
@@ -246,7 +252,7 @@ export interface ApiMethods {
   'node.list': { params: Record<never, never>; result: NodeView[] };
   'node.inspect': { params: { ref: string }; result: NodeView };
   'node.update': { params: { ref: string; version: number; spec: NodeSpec } & Keyed; result: NodeView };
-  'node.remove': { params: { ref: string; force: boolean } & Keyed; result: null };
+  'node.remove': { params: { ref: string; force: boolean } & Keyed; result: RemovedNode | null };
 
   /** What losing (as if down) and draining the nodes would do; refs. Nothing is changed. */
   'node.forecast': {

@@ -12,9 +12,13 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
   [
     deployKeys,
     'deploy.',
-    ['x-autoscale', 'x-rebalance', 'x-schedule', 'x-session-affinity', 'x-when-cut-off'],
+    ['x-autoscale', 'x-rebalance', 'x-schedule', 'x-session-affinity', 'x-volume-affinity', 'x-when-cut-off'],
   ],
-  [placementKeys, 'deploy.placement.', ['x-affinities', 'x-preferred-constraints', 'x-strategy']],
+  [
+    placementKeys,
+    'deploy.placement.',
+    ['x-affinities', 'x-preferred-constraints', 'x-strategy', 'x-volume-affinity'],
+  ],
   [portKeys, 'ports[].', ['x-proxy-protocol']],
 ];
 
@@ -24,8 +28,9 @@ export function extensionWarning(table: KeyTable, key: string): string | null {
   if (table === rootKeys) return null;
   const names = PLACES.flatMap(([, , keys]) => keys.map((own) => own.slice(2)));
   const meant = `x-${nearestName(key.slice(2), names)}`;
-  const place = PLACES.find(([, , keys]) => keys.includes(meant));
-  if (place === undefined || (key === meant && table === place[0])) return null;
+  const places = PLACES.filter(([, , keys]) => keys.includes(meant));
+  const place = places.at(-1);
+  if (place === undefined || (key === meant && places.some(([own]) => own === table))) return null;
   const where = `${place[1]}${meant} of the service`;
   return key === meant ? `ignored here; write ${where}` : `ignored; did you mean ${where}?`;
 }

@@ -327,6 +327,8 @@ function readGenericResources(node: YamlNode, path: string): Record<string, numb
   return counts;
 }
 
+const readVolumeAffinity = choice(['preferred', 'required']);
+
 /** `deploy.placement`, and `platform` as a requirement on the node. */
 export function readPlacement(
   service: MappingNode,
@@ -346,6 +348,9 @@ export function readPlacement(
       ),
       preferredConstraints: optional(placement, at, 'x-preferred-constraints', readConstraints),
       strategy: optional(placement, at, 'x-strategy', choice(['spread', 'binpack', 'least-used'])),
+      volumeAffinity:
+        optional(placement, at, 'x-volume-affinity', readVolumeAffinity) ??
+        optional(deploy, `${path}.deploy`, 'x-volume-affinity', readVolumeAffinity),
       affinities: optional(placement, at, 'x-affinities', (node, path) =>
         readAffinities(node, path, context),
       ),
