@@ -1,11 +1,11 @@
 /**
  * What the release stored opens whole: a data directory, a locked one, a saved snapshot and worker records. And back:
- * the release opens the directory again after this version ran on it.
+ * the release reads this version's worker records, and refuses a manager's log without harming it.
  * @needs hosts release
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { globSync } from 'node:fs';
+import { cpSync, globSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { silentLogger } from '../../src/base/log.ts';
@@ -35,6 +35,7 @@ const bed = await makeTestBed({ hosts: 1 });
 after(() => bed.remove());
 const { manager, engine } = await startRichRelease(bed);
 const snapshot = join(bed.folder, 'saved');
+const [raftDirectory, releaseLog] = [join(manager.dataDir, 'raft'), join(bed.folder, 'release-log')];
 
 /** Every object by `TABLE ID`. */
 type Objects = Readonly<Record<string, object>>;
@@ -47,13 +48,14 @@ async function objectsOf(daemon: Daemon): Promise<Objects> {
   return flatten(contents.value);
 }
 
-/** Omits what a node reports again at each start. */
+/** Omits what a node reports again at each start, and the feature level, which an upgrade raises. */
 function flatten({ tables, outcomes = [] }: StoreContents): Objects {
   const node = tables.node.map(
     ({ meta: _meta, status: _status, description: _description, ...rest }) => rest,
   );
+  const cluster = tables.cluster.map(({ meta: _meta, featureLevel: _level, ...rest }) => rest);
   return Object.fromEntries(
-    Object.entries({ ...tables, node, outcome: outcomes }).flatMap(([table, objects]) =>
+    Object.entries({ ...tables, cluster, node, outcome: outcomes }).flatMap(([table, objects]) =>
       objects.map((object) => [`${table} ${object.id}`, object]),
     ),
   );
@@ -92,6 +94,7 @@ before(async () => {
   processes = await runningNow();
   await manager.run('snapshot', 'save', snapshot);
   await stopForRestart(manager);
+  cpSync(raftDirectory, releaseLog, { recursive: true });
 });
 
 test('the release wrote every kind of object, and a compacted log with entries after its snapshot', async () => {
@@ -127,17 +130,28 @@ test('a change of one label fails the comparison', async () => {
   assert.notDeepEqual((await objectsOf(manager))[`secret ${id}`], written[`secret ${id}`]);
 });
 
-test('the release opens what this version wrote, and adopts its tasks', async () => {
+test("the release reads this version's worker records, and refuses its log and leaves it intact", async () => {
   await manager.run('service', 'scale', '-d', 'shop_web=5');
   await manager.waitForRunning('shop_web', 5);
   const [objects, running] = [await objectsOf(manager), manager.taskProcesses()];
-  await restartWith(manager, commandOf(tree));
+  await stopForRestart(manager);
+  assert.deepEqual(
+    await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load(),
+    await new WorkerStore(manager.dataDir, silentLogger).load(),
+  );
+  manager.command = commandOf(tree);
+  assert.match((await manager.attempt('daemon')).stderr, /has format 4, this swarmd reads 3/);
+  await restartWith(manager, swarmdCommand);
   assert.deepEqual(await objectsOf(manager), objects);
   assert.deepEqual(manager.taskProcesses(), running);
   assert.deepEqual(globSync('**/*.corrupt', { cwd: manager.dataDir }), []);
 });
 
 test('a data directory that the release locked opens whole with its key', async () => {
+  await stopForRestart(manager);
+  rmSync(raftDirectory, { recursive: true });
+  cpSync(releaseLog, raftDirectory, { recursive: true });
+  await restartWith(manager, commandOf(tree));
   await manager.run('swarm', 'update', '--autolock');
   await waitFor('the log to be encrypted', () => manager.log().includes('log is encrypted'));
   const { unlockKey } = await manager.call('cluster.unlock-key', { rotate: false });

@@ -12,15 +12,8 @@ import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-
 import { newerDataError } from '../../base/stored-format.ts';
 import type { Cluster, ClusterNode, TableName } from '../../model/objects.ts';
 import type { Action, Refusal } from './actions.ts';
+import { type Feature, features } from './features.ts';
 import type { StateView } from './view.ts';
-
-/** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
-export interface Feature {
-  /** Names it in the error: "NAME needs feature level 2". */
-  readonly name: string;
-  readonly level: number;
-  isUsedBy(action: Action): boolean;
-}
 
 /** The level that each part of the replicated state needs. */
 export interface FeatureTable {
@@ -47,7 +40,7 @@ export const featureTable: FeatureTable = {
     volume: 1,
   },
   actions: { create: 1, update: 1, delete: 1, 'patch-task': 1, 'report-task': 1, check: 1 },
-  features: [],
+  features,
 };
 
 type View = Pick<StateView, 'all'>;

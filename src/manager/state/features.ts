@@ -1,0 +1,30 @@
+/** PURE: the uses of existing kinds of objects that need a higher feature level. Released entries never change. */
+import type { Service } from '../../model/objects.ts';
+import type { Action } from './actions.ts';
+
+/** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
+export interface Feature {
+  /** Names it in the error: "NAME needs feature level 2". */
+  readonly name: string;
+  readonly level: number;
+  isUsedBy(action: Action): boolean;
+}
+
+function serviceFeature(name: string, level: number, isUsed: (spec: Service['spec']) => boolean): Feature {
+  return {
+    name,
+    level,
+    isUsedBy: (action) => 'object' in action && action.table === 'service' && isUsed(action.object.spec),
+  };
+}
+
+export const features: readonly Feature[] = [
+  serviceFeature('API access for process tasks', 2, ({ task }) => task.apiAccess !== undefined),
+  serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
+  {
+    name: 'a default user for process tasks',
+    level: 2,
+    isUsedBy: (action) =>
+      'object' in action && action.table === 'cluster' && action.object.spec.defaultProcessUser !== undefined,
+  },
+];
