@@ -465,4 +465,5 @@ export const readServiceSpec: Reader<ServiceSpec> = object<ServiceSpec>({
   rebalance: optional(rebalance),
   schedule: optional(schedule),
   autoscale: optional(autoscale),
+  dockerEcho: optional(text),
 });

@@ -14,6 +14,12 @@ export interface Annotations {
   readonly labels: Labels;
 }
 
+/** Part of the specs that clients of Docker's API write and compare with what they read back. */
+export interface DockerEcho {
+  /** JSON text: settings that such a client sent and the rest of the spec does not show. Only that API reads it. */
+  readonly dockerEcho?: string;
+}
+
 /** How a task runs: a container of an engine, or a process of its own session. */
 export type RuntimeKind = 'docker' | 'process';
 
@@ -397,7 +403,7 @@ export interface AutoscaleConfig {
   readonly shrinkAfterMs: number;
 }
 
-export interface ServiceSpec extends Annotations {
+export interface ServiceSpec extends Annotations, DockerEcho {
   readonly task: TaskSpec;
   readonly mode: ServiceMode;
   readonly update: UpdateConfig;
@@ -414,7 +420,7 @@ export interface ServiceSpec extends Annotations {
 export type NodeRole = 'manager' | 'worker';
 export type NodeAvailability = 'active' | 'pause' | 'drain';
 
-export interface NodeSpec {
+export interface NodeSpec extends DockerEcho {
   readonly labels: Labels;
   readonly role: NodeRole;
   readonly availability: NodeAvailability;
@@ -422,7 +428,7 @@ export interface NodeSpec {
 
 export type NetworkDriver = 'overlay' | 'host' | 'bridge' | 'macvlan' | 'ipvlan' | 'null';
 
-export interface NetworkSpec extends Annotations {
+export interface NetworkSpec extends Annotations, DockerEcho {
   readonly driver: NetworkDriver;
   readonly internal: boolean;
   readonly attachable: boolean;
@@ -452,7 +458,7 @@ export interface ConfigSpec extends Annotations {
   readonly templating?: 'golang';
 }
 
-export interface ClusterSpec {
+export interface ClusterSpec extends DockerEcho {
   readonly labels: Labels;
   /** Old tasks kept per slot, the live one included. */
   readonly taskHistoryLimit: number;

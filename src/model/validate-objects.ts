@@ -62,6 +62,7 @@ export const readNodeSpec = object<NodeSpec>({
   labels: withDefault(labels, {}),
   role: withDefault(oneOf(['worker', 'manager']), 'worker'),
   availability: withDefault(oneOf(['active', 'pause', 'drain']), 'active'),
+  dockerEcho: optional(text),
 });
 
 function checkNodeSpec(spec: NodeSpec, problems: Problems): void {
@@ -92,6 +93,7 @@ export const readNetworkSpec = object<NetworkSpec>({
   ipv6: optional(boolean),
   subnet6: optional(text),
   encrypted: optional(boolean),
+  dockerEcho: optional(text),
 });
 
 /** Why `text` is no subnet for a network, or null. */
@@ -189,6 +191,7 @@ export function validateNetworkSpec(spec: NetworkSpec): Result<NetworkSpec> {
 
 export const readClusterSpec = object<ClusterSpec>({
   labels: withDefault(labels, {}),
+  dockerEcho: optional(text),
   taskHistoryLimit: withDefault(integer(0), defaultClusterSpec.taskHistoryLimit),
   heartbeatMs: withDefault(integer(HEARTBEAT_MS_MIN, HEARTBEAT_MS_MAX), defaultClusterSpec.heartbeatMs),
   orphanAfterMs: withDefault(integer(0), defaultClusterSpec.orphanAfterMs),
