@@ -115,7 +115,8 @@ export class Member {
     this.#wantedKey = this.#lock.unlockKey;
     this.#pool = new ConnectionPool({
       credentials: () => ({ kind: 'node', ...this.#credentials, expectRole: 'manager' }),
-      handlers: NO_HANDLERS,
+      // The leader calls back on these connections, to reach nodes whose sessions this manager relays.
+      handlers: this.#handlers,
       clock,
       random,
       log,
