@@ -165,6 +165,7 @@ class Daemon implements RunningNode {
       log: this.#log,
       events: this.#events,
       onFatal: (error) => failed.reject(error),
+      onTrust: (rootsPem) => this.#api?.trust(rootsPem),
     });
     const started = member.start();
     try {

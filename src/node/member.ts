@@ -63,6 +63,8 @@ export interface MemberDependencies {
   readonly events: EventFeed;
   /** The log is lost to this process: it must end. */
   onFatal(error: Error): void;
+  /** The leader sent the roots that the cluster trusts, as PEM. */
+  onTrust?(rootsPem: string): void;
 }
 
 export class Member {
@@ -335,6 +337,7 @@ export class Member {
   /** The cluster trusts other roots, or signs with another one: both are followed, until the next word of it. */
   #onTrust(rootsPem: string, authority: string): void {
     this.#trusted = authority;
+    this.#dependencies.onTrust?.(rootsPem);
     this.#roleChange = this.#roleChange
       .then(async () => {
         if (this.#stopping !== null) return;
