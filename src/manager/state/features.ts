@@ -22,6 +22,11 @@ export const features: readonly Feature[] = [
   serviceFeature('API access for process tasks', 2, ({ task }) => task.apiAccess !== undefined),
   serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
   {
+    name: "the echo of a Docker client's settings",
+    level: 2,
+    isUsedBy: (action) => 'object' in action && 'spec' in action.object && 'dockerEcho' in action.object.spec,
+  },
+  {
     name: 'a default user for process tasks',
     level: 2,
     isUsedBy: (action) =>
