@@ -1,7 +1,7 @@
 /** The values of service flags: parsers that throw UsageError naming the flag. */
 import type { EndpointSpec, Mount, PortConfig } from '../model/spec.ts';
 import type { Result } from '../base/result.ts';
-import { isPort, parsePortShort, parseProtocol } from '../stack/ports.ts';
+import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../stack/ports.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../stack/quantities.ts';
 import { splitShellWords } from '../stack/shell-words.ts';
 import { PROPAGATIONS } from '../stack/volume-syntax.ts';
@@ -132,17 +132,11 @@ export function commaPairs(flag: string, text: string): Map<string, string> {
   return pairs;
 }
 
-/** `--publish 8080:80`, or `published=8080,target=80,protocol=tcp,mode=ingress,proxy-protocol=v2`. */
+/** `--publish [127.0.0.1:]8080:80`, or `published=8080,target=80,protocol=tcp,mode=ingress,host-ip=::1,proxy-protocol=v2`. */
 export function parsePublish(flag: string, text: string): readonly PortConfig[] {
-  if (!text.includes('=')) {
-    const { ports, hostAddress } = unwrap(flag, parsePortShort(text));
-    if (hostAddress === '') return ports;
-    throw new UsageError(
-      `--${flag}: "${text}" names an address, but a published port listens on all of them`,
-    );
-  }
+  if (!text.includes('=')) return unwrap(flag, parsePortShort(text));
   const pairs = commaPairs(flag, text);
-  const known = ['published', 'target', 'protocol', 'mode', 'name', 'proxy-protocol'];
+  const known = ['published', 'target', 'protocol', 'mode', 'name', 'proxy-protocol', 'host-ip'];
   for (const key of pairs.keys()) {
     if (!known.includes(key)) throw new UsageError(`--${flag}: "${key}" is not one of ${known.join(', ')}`);
   }
@@ -171,6 +165,7 @@ export function parsePublish(flag: string, text: string): readonly PortConfig[] 
       targetPort: target,
       publishedPort: port('published') ?? 0,
       publishMode: mode,
+      ...unwrap(flag, parseHostIp(pairs.get('host-ip') ?? '')),
       ...(proxyProtocol === undefined ? {} : { proxyProtocol }),
     },
   ];

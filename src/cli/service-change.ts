@@ -9,6 +9,7 @@ import type {
   TaskSpec,
 } from '../model/spec.ts';
 import { imageReferenceProblem } from '../model/image-reference.ts';
+import { mergeHostIps } from '../stack/ports.ts';
 import { compact } from '../stack/reader.ts';
 import type { IdsByName } from '../stack/resolve.ts';
 import { changeCapabilities } from '../stack/capabilities.ts';
@@ -262,7 +263,7 @@ function changePorts(flags: FlagReader, before: readonly PortConfig[]): readonly
       !removals.some((removal) => removal.target === port.targetPort && removal.protocol === port.protocol) &&
       !added.some((other) => samePlace(other, port)),
   );
-  return [...kept, ...added];
+  return [...kept, ...mergeHostIps(added)];
 }
 
 function samePlace(a: PortConfig, b: PortConfig): boolean {

@@ -141,7 +141,12 @@ function addUpdateFlags(command: SwarmdCommand, kind: 'update' | 'rollback'): vo
 type List = readonly [short: string, name: string, value: string, text: string];
 
 const commonLists: readonly List[] = [
-  ['-p', 'publish', 'port', 'publish a port: 8080:80 or published=8080,target=80,mode=host'],
+  [
+    '-p',
+    'publish',
+    'port',
+    'publish a port: 8080:80, 127.0.0.1:8080:80 or published=8080,target=80,mode=host',
+  ],
   ['-e', 'env', 'name=value', 'environment variable'],
   ['', 'mount', 'mount', 'type=bind|volume|tmpfs,source=…,target=…'],
   ['', 'network', 'network', 'attach to a network: NAME or name=NAME,alias=OTHER'],

@@ -20,6 +20,7 @@ import type {
   UpdateConfig,
 } from '../model/spec.ts';
 import { imageReferenceProblem } from '../model/image-reference.ts';
+import { mergeHostIps } from '../stack/ports.ts';
 import { compact } from '../stack/reader.ts';
 import type { IdsByName } from '../stack/resolve.ts';
 import { effectiveCapabilities } from '../stack/capabilities.ts';
@@ -83,7 +84,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
       ...defaultEndpointSpec,
       ...sessionAffinityOf(flags),
       mode: flags.oneOf('endpoint-mode', ['vip', 'dnsrr']) ?? 'vip',
-      ports: flags.list('publish').flatMap((text) => parsePublish('publish', text)),
+      ports: mergeHostIps(flags.list('publish').flatMap((text) => parsePublish('publish', text))),
     },
     task: {
       ...withApiAccess(flags, defaultTaskSpec),

@@ -416,6 +416,7 @@ const port = object<PortConfig>({
   targetPort: required(integer(1, PORT_MAX)),
   publishedPort: withDefault(integer(0, PORT_MAX), 0),
   publishMode: withDefault(oneOf(['ingress', 'host']), 'ingress'),
+  hostIps: optional(listOf(text)),
   proxyProtocol: optional(oneOf(['v1', 'v2'])),
 });
 

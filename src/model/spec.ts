@@ -338,6 +338,8 @@ export interface PortConfig {
   /** 0: allocated by the managers from 30000-32767 (ingress), or by the node (host). */
   readonly publishedPort: number;
   readonly publishMode: 'ingress' | 'host';
+  /** The only addresses of a node on which the port answers, such as `127.0.0.1`. Absent: all of them. */
+  readonly hostIps?: readonly string[];
   /** The task is told the client's address by a PROXY protocol header, through the user-space proxy. */
   readonly proxyProtocol?: 'v1' | 'v2';
 }

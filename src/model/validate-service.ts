@@ -7,6 +7,7 @@ import type { Result } from '../base/result.ts';
 import { defaultUpdateConfig } from './defaults.ts';
 import { resultOf, type Problems } from './field-reader.ts';
 import { checkDnsName, checkLabels } from './names.ts';
+import { canonicalHostIp } from './port-addresses.ts';
 import { readServiceSpec } from './service-shape.ts';
 import type { EndpointSpec, Placement, ServiceSpec, UpdateConfig } from './spec.ts';
 import { checkAutoscale } from './validate-autoscale.ts';
@@ -30,6 +31,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkMode(spec, problems);
   checkOwnAddresses(spec, problems);
   checkEndpoint(spec.endpoint, 'endpoint', problems);
+  checkHostIps(spec, problems);
   return resultOf(spec, problems);
 }
 
@@ -101,6 +103,26 @@ function isDefaultConfig(config: UpdateConfig): boolean {
   return (Object.keys(defaultUpdateConfig) as (keyof UpdateConfig)[]).every(
     (key) => config[key] === defaultUpdateConfig[key],
   );
+}
+
+function checkHostIps({ endpoint, task }: ServiceSpec, problems: Problems): void {
+  for (const [index, { hostIps, publishMode }] of endpoint.ports.entries()) {
+    if (hostIps === undefined) continue;
+    const at = `endpoint.ports[${index}].hostIps`;
+    if (hostIps.length === 0) problems.push(`${at}: needs an address; omit it to publish on all addresses`);
+    if (new Set(hostIps).size < hostIps.length) problems.push(`${at}: duplicate address`);
+    for (const address of hostIps) {
+      const canonical = canonicalHostIp(address);
+      if (canonical === null) problems.push(`${at}: invalid IP address "${address}"`);
+      else if (canonical === '') problems.push(`${at}: omit it to publish on all addresses`);
+      else if (canonical !== address) problems.push(`${at}: write "${address}" as "${canonical}"`);
+    }
+    if (publishMode === 'host' && task.runtime === 'process') {
+      problems.push(
+        `${at}: in host mode a process opens the port itself; set the address in the program's own configuration, or use ingress mode`,
+      );
+    }
+  }
 }
 
 function checkEndpoint(spec: EndpointSpec, path: string, problems: Problems): void {

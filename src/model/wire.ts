@@ -89,7 +89,10 @@ export interface ServiceRecord {
   /** Stack name, '' for none. */
   readonly stack: string;
   readonly mode: EndpointSpec['mode'];
+  /** Ports that answer on every address. `allPorts` adds {@link boundPorts}. */
   readonly ports: readonly PortConfig[];
+  /** Ports with `hostIps`. They are separate so that older workers, which would ignore that field, leave them closed. */
+  readonly boundPorts?: readonly PortConfig[];
   readonly virtualIps: readonly NetworkAttachment[];
   /** Absent: none. */
   readonly sessionAffinity?: EndpointSpec['sessionAffinity'];

@@ -210,9 +210,8 @@ export const probeKeys: KeyTable = {
 export const httpProbeKeys: KeyTable = { known: ['port', 'path', 'scheme', 'headers', 'status'] };
 
 export const portKeys: KeyTable = {
-  known: ['name', 'target', 'published', 'protocol', 'mode'],
+  known: ['name', 'target', 'published', 'host_ip', 'protocol', 'mode'],
   ignored: {
-    host_ip: 'a published port listens on every address of every node',
     app_protocol: 'the protocol above the port is not used',
   },
 };

@@ -1,10 +1,19 @@
 /** One service of a compose file as a service spec. Networks are names until resolved. */
 import { defaultServiceSpec, defaultTaskSpec } from '../model/defaults.ts';
 import { STACK_LABEL } from '../model/objects.ts';
+import { isLoopback } from '../model/port-addresses.ts';
 import type { EndpointSpec, PortConfig, RuntimeKind, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { composeError } from './compose-error.ts';
 import type { Declared, LoadContext } from './load-context.ts';
-import { isPort, parsePortShort, parseProtocol, samePublishedPort } from './ports.ts';
+import {
+  isPort,
+  mergeHostIps,
+  parseHostIp,
+  parsePortShort,
+  parseProtocol,
+  samePort,
+  samePublishedPort,
+} from './ports.ts';
 import {
   bool,
   checkKeys,
@@ -145,8 +154,19 @@ function readPorts(
   if (node === undefined) return [];
   const result: PortConfig[] = [];
   for (const [item, at] of itemsOf(node, `${path}.ports`)) {
-    for (const port of readPort(item, at, context)) {
-      if (result.some((other) => samePort(other, port))) continue;
+    const ports = readPort(item, at, context);
+    const address = ports[0]?.hostIps?.find((one) => !isLoopback(one));
+    if (address !== undefined) {
+      warn(
+        context.warnings,
+        item.mark,
+        at,
+        `the port answers only on a node that has the address ${address}`,
+      );
+    }
+    for (const port of ports) {
+      if (result.some((other) => samePort(other, port) && (other.hostIps ?? port.hostIps) === undefined))
+        continue;
       const clash = result.find(
         (other) => samePublishedPort(other, port) && other.targetPort !== port.targetPort,
       );
@@ -165,22 +185,11 @@ function readPorts(
       result.push(port);
     }
   }
-  return result.sort((a, b) => a.publishedPort - b.publishedPort);
-}
-
-function samePort(a: PortConfig, b: PortConfig): boolean {
-  return samePublishedPort(a, b) && a.targetPort === b.targetPort && a.publishMode === b.publishMode;
+  return mergeHostIps(result).sort((a, b) => a.publishedPort - b.publishedPort);
 }
 
 function readPort(node: YamlNode, path: string, context: LoadContext): readonly PortConfig[] {
-  if (node.kind !== 'mapping') {
-    const { ports, hostAddress } = parsed(parsePortShort(text(node, path)), node.mark, path);
-    if (hostAddress !== '' && hostAddress !== '0.0.0.0' && hostAddress !== '::') {
-      const message = `the address ${hostAddress} is ignored: a published port listens on every address of every node`;
-      warn(context.warnings, node.mark, path, message);
-    }
-    return ports;
-  }
+  if (node.kind !== 'mapping') return parsed(parsePortShort(text(node, path)), node.mark, path);
   checkKeys(node, path, portKeys, context.warnings);
   const port = (key: 'target' | 'published'): number | undefined => {
     const value = optional(node, path, key, integer(key === 'published' ? 0 : 1));
@@ -204,6 +213,7 @@ function readPort(node: YamlNode, path: string, context: LoadContext): readonly 
       targetPort: target,
       publishedPort: port('published') ?? 0,
       publishMode: optional(node, path, 'mode', choice(['ingress', 'host'])) ?? 'ingress',
+      ...parsed(parseHostIp(optional(node, path, 'host_ip', text) ?? ''), node.mark, `${path}.host_ip`),
       ...compact({ proxyProtocol: optional(node, path, 'x-proxy-protocol', choice(['v1', 'v2'])) }),
     },
   ];

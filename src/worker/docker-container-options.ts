@@ -8,7 +8,8 @@ import type Dockerode from 'dockerode';
 import { hasShortForm } from '../model/engine-needs.ts';
 import { STACK_LABEL, type Task } from '../model/objects.ts';
 import { barePath } from '../model/pod.ts';
-import type { HealthCheck, Mount, ResourceRequirements } from '../model/spec.ts';
+import { isBound } from '../model/port-addresses.ts';
+import type { HealthCheck, Mount, PortConfig, ResourceRequirements } from '../model/spec.ts';
 import { taskName } from '../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './docker-files.ts';
 import { fileVolumes, mountSettings, shortBind } from './docker-mounts.ts';
@@ -204,15 +205,37 @@ function extraHosts(line: string): string[] {
 }
 
 /** Ports on the node: those in host mode, and all of them where the node has no ingress of its own. */
-function portBindings(task: Task, publishOnNode: boolean): Record<string, { HostPort: string }[]> {
-  const bindings: Record<string, { HostPort: string }[]> = {};
-  for (const { protocol, targetPort, publishedPort, publishMode } of task.endpointPorts) {
-    if (publishMode === 'ingress' && !publishOnNode) continue;
-    const hostPort = publishMode === 'host' && publishedPort > 0 ? String(publishedPort) : '';
-    const list = (bindings[`${targetPort}/${protocol}`] ??= []);
-    if (!list.some((binding) => binding.HostPort === hostPort)) list.push({ HostPort: hostPort });
+function portBindings(task: Task, publishOnNode: boolean): Record<string, PortBinding[]> {
+  const bindings: Record<string, PortBinding[]> = {};
+  for (const port of task.endpointPorts) {
+    if (port.publishMode === 'ingress' && !publishOnNode) continue;
+    const list = (bindings[`${port.targetPort}/${port.protocol}`] ??= []);
+    for (const binding of bindingsOf(port, task.endpointPorts)) {
+      const isKnown = list.some(
+        ({ HostIp, HostPort }) => HostIp === binding.HostIp && HostPort === binding.HostPort,
+      );
+      if (!isKnown) list.push(binding);
+    }
   }
   return bindings;
+}
+
+interface PortBinding {
+  readonly HostIp?: string;
+  readonly HostPort: string;
+}
+
+function bindingsOf(port: PortConfig, all: readonly PortConfig[]): PortBinding[] {
+  const { protocol, targetPort, publishedPort, publishMode, hostIps } = port;
+  if (publishMode === 'host') {
+    const HostPort = publishedPort > 0 ? String(publishedPort) : '';
+    return hostIps?.map((HostIp) => ({ HostIp, HostPort })) ?? [{ HostPort }];
+  }
+  // The proxies connect to this port. Unless the target is public anyway, only this node's proxy may.
+  const isPublic = all.some(
+    (one) => one.protocol === protocol && one.targetPort === targetPort && !isBound(one),
+  );
+  return [isPublic ? { HostPort: '' } : { HostIp: '127.0.0.1', HostPort: '' }];
 }
 
 function isBuiltin(network: string): boolean {

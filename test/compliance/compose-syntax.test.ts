@@ -106,7 +106,7 @@ suite('env files', 'ut-env-file-parse', ({ in: { content }, env = {}, out, error
 suite('ports', 'ut-compose-port-short-syntax', ({ in: { value }, out }) => {
   const result = parsePortShort(value);
   const ports = result.ok
-    ? result.value.ports.map((port) => ({
+    ? result.value.map((port) => ({
         mode: port.publishMode,
         target: port.targetPort,
         ...(port.publishedPort === 0 ? {} : { published: port.publishedPort }),

@@ -191,7 +191,7 @@ describe('service create', () => {
       [['--mount', 'target=', 'x'], /--mount: .* needs target=PATH/],
       [['--limit-memory', 'lots', 'x'], /--limit-memory: "lots" is not a size/],
       [['--update-order', 'sideways', 'x'], /--update-order takes one of stop-first, start-first/],
-      [['-p', '127.0.0.1:80:80', 'x'], /--publish: .* names an address/],
+      [['-p', 'localhost:80:80', 'x'], /--publish: .* invalid IP address "localhost"/],
       [['--tty=maybe', 'x'], /"maybe" is not true or false, for the flag --tty/],
       [['--replicas'], /argument missing/],
     ] as const) {

@@ -457,9 +457,12 @@ describe('warnings', () => {
     );
   });
 
-  it('tell of an address a port cannot be bound to', () => {
-    const [warning] = load('services: {web: {image: x, ports: ["127.0.0.1:80:80"]}}').warnings;
-    assert.match(warning?.message ?? '', /127\.0\.0\.1 is ignored/);
+  it('note that a port on an address other than loopback needs a node with that address', () => {
+    const { warnings } = load('services: {web: {image: x, ports: ["127.0.0.1:80:80", "10.1.2.3:81:81"]}}');
+    assert.deepEqual(
+      warnings.map(({ message }) => message),
+      ['the port answers only on a node that has the address 10.1.2.3'],
+    );
   });
 });
 

@@ -107,7 +107,7 @@ describe('ports', () => {
     const ports = (text: string): unknown => {
       const result = parsePortShort(text);
       return result.ok
-        ? result.value.ports.map((port) => [port.publishedPort, port.targetPort, port.protocol])
+        ? result.value.map((port) => [port.publishedPort, port.targetPort, port.protocol])
         : null;
     };
     assert.deepEqual(ports('80-81:90-91/udp'), [

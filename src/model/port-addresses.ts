@@ -1,0 +1,40 @@
+/** Published ports that answer on some addresses of a node only, such as `127.0.0.1:8080:80`. See docs/FIREWALL.md. */
+import { formatIpAddress, parseIpAddress } from './ip-address.ts';
+import type { PortConfig } from './spec.ts';
+import type { ServiceRecord } from './wire.ts';
+
+/** The feature level from which managers store `hostIps` and workers honour it. */
+export const HOST_IPS_LEVEL = 2;
+
+/** Whether an address in canonical form is a loopback address. */
+export function isLoopback(address: string): boolean {
+  return address === '::1' || address.startsWith('127.');
+}
+
+/** The canonical form of an address that a port can be bound to; '' for a wildcard; null if it is not an IP address. */
+export function canonicalHostIp(text: string): string | null {
+  const address = parseIpAddress(text);
+  if (address === null) return null;
+  return address.value === 0n ? '' : formatIpAddress(address);
+}
+
+/** Whether a port is restricted to some addresses. */
+export function isBound(port: PortConfig): boolean {
+  return port.hostIps !== undefined;
+}
+
+/** Splits a service's ports for its record. Workers that predate `hostIps` do not read `boundPorts`, and leave them closed. */
+export function recordPorts(ports: readonly PortConfig[]): Pick<ServiceRecord, 'ports' | 'boundPorts'> {
+  if (!ports.some(isBound)) return { ports };
+  return { ports: ports.filter((port) => !isBound(port)), boundPorts: ports.filter(isBound) };
+}
+
+/** Every port of a service's record. */
+export function allPorts({ ports, boundPorts }: ServiceRecord): readonly PortConfig[] {
+  return boundPorts === undefined ? ports : [...ports, ...boundPorts];
+}
+
+/** `127.0.0.1:8080` or `[::1]:8080`. */
+export function hostAndPort(address: string, port: number | string): string {
+  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
+}
