@@ -1,5 +1,6 @@
 /** PURE: the uses of existing kinds of objects that need a higher feature level. Released entries never change. */
 import type { Service } from '../../model/objects.ts';
+import { HOST_IPS_LEVEL, isBound } from '../../model/port-addresses.ts';
 import type { Action } from './actions.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */
@@ -20,6 +21,7 @@ function serviceFeature(name: string, level: number, isUsed: (spec: Service['spe
 
 export const features: readonly Feature[] = [
   serviceFeature('API access for process tasks', 2, ({ task }) => task.apiAccess !== undefined),
+  serviceFeature('a port on one address', HOST_IPS_LEVEL, ({ endpoint }) => endpoint.ports.some(isBound)),
   serviceFeature('volume affinity', 2, ({ task }) => task.placement.volumeAffinity !== undefined),
   {
     name: "the echo of a Docker client's settings",
