@@ -213,6 +213,7 @@ function placementFromDocker(placement: DockerPlacement = {}, stored: Placement 
       architecture: Architecture,
     })),
     affinities: stored?.affinities,
+    volumeAffinity: stored?.volumeAffinity,
     strategy: stored?.strategy,
     preferredConstraints: stored?.preferredConstraints,
   });
