@@ -72,6 +72,7 @@ export function taskSpecFromDocker(
         : { name: log?.Name ?? '', options: log?.Options ?? {} },
     forceUpdate: spec.ForceUpdate ?? 0,
     whenCutOff: stored?.whenCutOff,
+    apiAccess: container.image === '' ? stored?.apiAccess : undefined,
   });
 }
 
