@@ -20,11 +20,10 @@ export function isMadeFrom(service: Pick<Service, 'spec' | 'specVersion'>, task:
  */
 export function taskEndpoint({ mode, ports }: EndpointSpec, { runtime }: Pick<TaskSpec, 'runtime'>): string {
   const targets = new Set(
-    ports.map(({ protocol, targetPort, publishedPort, publishMode }) =>
-      publishMode === 'host'
-        ? `${protocol}/${targetPort} at ${publishedPort}`
-        : `${protocol}/${targetPort} behind ingress`,
-    ),
+    ports.map(({ protocol, targetPort, publishedPort, publishMode, hostIps }) => {
+      const place = publishMode === 'host' ? `at ${publishedPort}` : 'behind ingress';
+      return `${protocol}/${targetPort} ${place}${hostIps === undefined ? '' : ` on ${hostIps.join(' ')}`}`;
+    }),
   );
   // A process is told of the first one as `PORT`.
   const ordered = runtime === 'process' ? [...targets] : [...targets].sort();

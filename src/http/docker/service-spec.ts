@@ -173,6 +173,7 @@ function portFromDocker(port: DockerPort, stored: EndpointSpec | undefined): Por
     targetPort,
     publishedPort,
     publishMode: port.PublishMode === 'host' ? 'host' : 'ingress',
+    hostIps: before?.hostIps,
     proxyProtocol: before?.proxyProtocol,
   });
 }
