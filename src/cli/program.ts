@@ -65,9 +65,10 @@ export function makeProgram(run: Run): SwarmdCommand {
     .version(`swarmd ${run.outside.version}`, '-v, --version', 'print the version')
     .enablePositionalOptions()
     .configureOutput({
-      writeOut: (text) => terminal.stdout.write(text),
+      // As bytes, so that the colors of the help are not escaped.
+      writeOut: (text) => terminal.stdout.write(Buffer.from(text)),
       // Help asked for by naming a group of commands alone is help, not an error.
-      writeErr: (text) => terminal.stdout.write(text),
+      writeErr: (text) => terminal.stdout.write(Buffer.from(text)),
       // Refusals are printed once, by main.
       outputError: () => {},
       getOutHelpWidth: () => (terminal.isTty ? terminal.columns : 110),
