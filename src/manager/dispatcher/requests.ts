@@ -7,7 +7,13 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { parseFeatureLevel } from '../../base/feature-level.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
-import type { ContainerStatus, NodeDescription, PortMapping, TaskStatus } from '../../model/objects.ts';
+import type {
+  ContainerStatus,
+  NodeDescription,
+  NodeVolumes,
+  PortMapping,
+  TaskStatus,
+} from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import { isTaskState, taskStateOwner } from '../../model/task-state.ts';
 import type { SessionRequest } from '../../model/wire.ts';
@@ -105,6 +111,9 @@ function parseDescription(description: Fields, resources: Fields): NodeDescripti
       const { type, name } = fieldsOf(plugin);
       return { type: textOf(type), name: textOf(name) };
     }),
+    ...(description['volumes'] === undefined
+      ? {}
+      : { volumes: parseVolumes(fieldsOf(description['volumes'])) }),
     swarmdVersion: textOf(description['swarmdVersion']),
     ...(featureLevel === undefined ? {} : { featureLevel }),
     networkRung: description['networkRung'] === 'overlay' ? 'overlay' : 'host-ports',
@@ -120,6 +129,11 @@ function parseDescription(description: Fields, resources: Fields): NodeDescripti
       : { goneContainers: listOf(description['goneContainers']).map((id) => textOf(id)) }),
     warnings: listOf(description['warnings']).map((warning) => textOf(warning, STATUS_TEXT_MAX)),
   };
+}
+
+function parseVolumes({ engineId, local, other }: Fields): NodeVolumes {
+  const names = (list: unknown): string[] => listOf(list).map((name) => textOf(name));
+  return { engineId: textOf(engineId), local: names(local), other: names(other) };
 }
 
 function parseServiceRung({ virtualIps, mesh, missing }: Fields): Pick<NodeDescription, 'serviceRung'> {
