@@ -52,6 +52,7 @@ import {
   servicesOf,
   withPeersInside,
 } from './items.ts';
+import { withDefaultUser } from './default-user.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -381,7 +382,8 @@ export class DispatcherCore {
       const known = before !== null && oldNode === newNode && sameAssignment(before, after);
       // A status below ASSIGNED was never sent, so the step to ASSIGNED is news even when nothing else changed.
       const wasSent = known && before.status.state !== 'new' && before.status.state !== 'pending';
-      if (!wasSent) this.#mark(newNode, 'task', id, { kind: 'task', id: after.id, value: after });
+      if (!wasSent)
+        this.#mark(newNode, 'task', id, { kind: 'task', id: after.id, value: withDefaultUser(view, after) });
     }
     if (after !== null && !(before !== null && isLeaving(before))) this.#withdraw(after);
     const was = before === null ? null : endpointOf(view, before);
@@ -435,7 +437,7 @@ export class DispatcherCore {
       if (endpointsChanged) this.#endpointChanged(view, task.id, task);
       // A task waits for its node's addresses; it may be complete now.
       if (attachmentsChanged && isDispatchable(view, task)) {
-        this.#mark(id, 'task', task.id, { kind: 'task', id: task.id, value: task });
+        this.#mark(id, 'task', task.id, { kind: 'task', id: task.id, value: withDefaultUser(view, task) });
       }
     }
   }

@@ -24,6 +24,7 @@ import type {
 } from '../../model/wire.ts';
 import { PartsWriter } from '../../model/shared-parts.ts';
 import type { StateView } from '../state/view.ts';
+import { withDefaultUser } from './default-user.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -253,7 +254,8 @@ export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
     if (network !== null) items.push({ kind: 'network', id: network.id, value: network });
   }
   for (const task of view.tasksOfNode(node.id)) {
-    if (isDispatchable(view, task)) items.push({ kind: 'task', id: task.id, value: task });
+    if (isDispatchable(view, task))
+      items.push({ kind: 'task', id: task.id, value: withDefaultUser(view, task) });
   }
   return items;
 }
