@@ -6,6 +6,7 @@
  */
 import { withPeers } from '../../model/network-peers.ts';
 import { containersOf } from '../../model/pod.ts';
+import { recordPorts } from '../../model/port-addresses.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
 import { isEncrypted } from '../../model/defaults.ts';
 import type { NetworkId, NodeId } from '../../model/ids.ts';
@@ -85,7 +86,7 @@ function serviceRecordOf(service: Service): ServiceRecord {
     name: service.spec.name,
     stack: service.spec.labels[STACK_LABEL] ?? '',
     mode: service.spec.endpoint.mode,
-    ports: service.endpoint.ports,
+    ...recordPorts(service.endpoint.ports),
     virtualIps: service.endpoint.virtualIps,
     ...(sessionAffinity === undefined ? {} : { sessionAffinity }),
     images: imagesOf(service),
