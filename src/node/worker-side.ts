@@ -34,6 +34,7 @@ import { dockerEngineNetworks } from '../worker/docker-networks.ts';
 import { DockerRuntime } from '../worker/docker-runtime.ts';
 import { PodRuntime } from '../worker/pod-runtime.ts';
 import { ProcessRuntime } from '../worker/process-runtime.ts';
+import type { TaskApi } from '../worker/task-api.ts';
 import { taskFigures } from '../worker/task-figures.ts';
 import { readListeners, TaskSockets } from '../worker/task-sockets.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
@@ -45,6 +46,7 @@ export interface WorkerSideDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
+  readonly taskApi?: TaskApi;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
   openWatch(address: string, token: string, signal: AbortSignal): Promise<Watch>;
   onManagers(peers: readonly ManagerPeer[]): void;
@@ -128,7 +130,7 @@ export class WorkerSide {
                     keep: { ...defaultKeepTimes, ...options.keep },
                   },
                 },
-                { clock, log },
+                dependencies,
               ),
               clock,
             ),

@@ -40,7 +40,7 @@ export function selfCommand(): readonly [string, ...string[]] {
 }
 
 /** Modules that run as threads, relative to `src/` and without extension. Each is an entry point of the bundle. */
-export const threadModules = ['node/consensus-worker'] as const;
+export const threadModules = ['node/consensus-worker', 'system/remount-thread'] as const;
 
 /** Starts a thread that runs one of {@link threadModules}. */
 export function startThread(module: (typeof threadModules)[number], options: WorkerOptions): Worker {
