@@ -264,6 +264,16 @@ export const methodShapes: { readonly [M in ApiMethod]: MethodShape<M> } = {
       node,
       container,
       address: { about: 'IPv4 address; null: any.', types: ['string', 'null'], absent: null },
+      names: {
+        about: 'DNS names on the network, beginning with the name of the container.',
+        types: ['array'],
+        absent: 'omitted',
+      },
+      nameservers: {
+        about: 'The name servers that the container was given.',
+        types: ['array'],
+        absent: 'omitted',
+      },
     },
   },
   'network.disconnect': {

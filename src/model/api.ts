@@ -303,7 +303,14 @@ export interface ApiMethods {
   'network.remove': { params: { ref: string } & Keyed; result: null };
   /** Puts a container (an id) of `node` (a ref) that is no task on an attachable network, or takes it off. */
   'network.connect': {
-    params: { ref: string; node: string; container: string; address: string | null };
+    params: {
+      ref: string;
+      node: string;
+      container: string;
+      address: string | null;
+      names?: readonly string[];
+      nameservers?: readonly string[];
+    };
     result: null;
   };
   'network.disconnect': { params: { ref: string; node: string; container: string }; result: null };

@@ -1,5 +1,13 @@
 /** PURE: who else is on a network. */
-import type { AssignedNetwork, NetworkRecord, PeerRecord } from './wire.ts';
+import type { AttachedContainer } from './objects.ts';
+import type { AssignedNetwork, ContainerRecord, NetworkRecord, PeerRecord } from './wire.ts';
+
+/** Those of a node's attached containers that have an address on the network. */
+export function containersOn(id: string, containers: readonly AttachedContainer[] = []): ContainerRecord[] {
+  return containers.flatMap(({ networkId, asked: _asked, ...record }) =>
+    networkId === id && record.address !== '' ? [record] : [],
+  );
+}
 
 /** The network with those of `nodes` that are on it, but for `ownNode`, by id. */
 export function withPeers(
@@ -8,9 +16,10 @@ export function withPeers(
   ownNode: string,
 ): AssignedNetwork {
   const peers: AssignedNetwork['peers'][number][] = [];
-  for (const { nodeId, address, attachments, wireguardKey, down } of nodes) {
+  for (const { nodeId, address, attachments, wireguardKey, down, containers: all } of nodes) {
     const theirs = attachments.find(({ networkId }) => networkId === network.id);
     if (theirs === undefined || nodeId === ownNode) continue;
+    const containers = containersOn(network.id, all);
     peers.push({
       nodeId,
       address,
@@ -18,6 +27,7 @@ export function withPeers(
       ...(theirs.address6 === undefined ? {} : { gateway6: theirs.address6 }),
       ...(network.encrypted && wireguardKey !== undefined ? { wireguardKey } : {}),
       ...(down ? { down } : {}),
+      ...(containers.length === 0 ? {} : { containers }),
     });
   }
   return { ...network, peers: peers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)) };

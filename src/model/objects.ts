@@ -147,6 +147,10 @@ export interface AttachedContainer extends NetworkAttachment {
   readonly container: string;
   /** IPv4 address that was asked for. */
   readonly asked?: string;
+  /** DNS names on the network: the container's name, then its host name and aliases. */
+  readonly names?: readonly string[];
+  /** Its own name servers (`--dns`). */
+  readonly nameservers?: readonly string[];
 }
 
 export interface ClusterNode {

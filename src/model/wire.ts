@@ -9,6 +9,7 @@
 import type { EndpointSpec, Labels, NetworkDriver, NodeSpec, PortConfig } from './spec.ts';
 import type { NetworkId, NodeId, ServiceId, TaskId, SecretId, ConfigId } from './ids.ts';
 import type {
+  AttachedContainer,
   Credential,
   NetworkAttachment,
   NodeDescription,
@@ -36,6 +37,9 @@ export interface ManagerPeer {
   readonly address: string;
 }
 
+/** A container that is not a task, on one network. */
+export type ContainerRecord = Omit<AttachedContainer, 'networkId' | 'asked'>;
+
 /** A network as one node sees it. */
 export interface AssignedNetwork {
   readonly id: NetworkId;
@@ -56,11 +60,7 @@ export interface AssignedNetwork {
   readonly subnet6?: string;
   readonly gateway6?: string;
   /** Containers of this node that are no tasks and are to be on the network, with their addresses. */
-  readonly containers?: readonly {
-    readonly container: string;
-    readonly address: string;
-    readonly address6?: string;
-  }[];
+  readonly containers?: readonly ContainerRecord[];
   /** The other nodes on the network: node address and their gateways. */
   readonly peers: readonly {
     readonly nodeId: NodeId;
@@ -71,6 +71,8 @@ export interface AssignedNetwork {
     readonly wireguardKey?: string;
     /** The managers hear nothing of the node: its tasks are replaced. */
     readonly down?: true;
+    /** Its containers on the network that are not tasks. */
+    readonly containers?: readonly ContainerRecord[];
   }[];
 }
 
@@ -78,8 +80,10 @@ export interface AssignedNetwork {
 export type NetworkRecord = Omit<AssignedNetwork, 'peers'> & Partial<Pick<AssignedNetwork, 'peers'>>;
 
 /** A node that is on networks, as all others see it. */
-export interface PeerRecord extends Omit<AssignedNetwork['peers'][number], 'gateway' | 'gateway6'> {
+export interface PeerRecord
+  extends Omit<AssignedNetwork['peers'][number], 'gateway' | 'gateway6' | 'containers'> {
   readonly attachments: readonly NetworkAttachment[];
+  readonly containers?: readonly AttachedContainer[];
 }
 
 /** A service as routing and DNS see it. */
@@ -111,6 +115,8 @@ export interface EndpointRecord {
   readonly networks: Task['networks'];
   /** Ports on the node's address; where present for a target port they are the way in. */
   readonly ports: readonly PortMapping[];
+  /** DNS names of this task alone: its host name and short container id. */
+  readonly names?: readonly string[];
 }
 
 /** A secret or config with its payload in base64. */

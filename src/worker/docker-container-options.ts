@@ -157,6 +157,7 @@ function hostConfig(
     ...(container.dns === undefined
       ? {}
       : { DnsSearch: [...container.dns.search], DnsOptions: [...container.dns.options] }),
+    ...(setup.networking.dnsOptions === undefined ? {} : { DnsOptions: [...setup.networking.dnsOptions] }),
     ...(container.hosts === undefined ? {} : { ExtraHosts: container.hosts.flatMap(extraHosts) }),
     ...(container.init === undefined ? {} : { Init: container.init }),
     ...(container.readOnly === undefined ? {} : { ReadonlyRootfs: container.readOnly }),

@@ -142,6 +142,10 @@ export interface TaskNetworking {
     readonly driverOptions?: Readonly<Record<string, string>>;
   }[];
   readonly dnsServers: readonly string[];
+  /** Resolver options for the engine, instead of the service's and the host's. */
+  readonly dnsOptions?: readonly string[];
+  /** Content of a file to mount over the engine's /etc/resolv.conf. */
+  readonly resolvConf?: string;
   /** The host-ports rung: publish every endpoint port on the node's address. */
   readonly publishOnNode: boolean;
   /** A task without an engine is connected by the worker itself; absent: it uses the node's network. */
@@ -160,6 +164,8 @@ export interface TaskNamespace {
     readonly gateway?: string;
   }[];
   readonly dnsServers: readonly string[];
+  /** Content of its /etc/resolv.conf; absent: only `dnsServers`. */
+  readonly resolvConf?: string;
 }
 
 /** Makes task networks on this node (implemented in src/network). */

@@ -1,0 +1,66 @@
+/** PURE: the settings of a stub resolver, as resolv.conf(5) holds them. */
+import { isIP } from 'node:net';
+
+export interface ResolverConfig {
+  readonly nameservers: readonly string[];
+  readonly search: readonly string[];
+  readonly options: readonly string[];
+}
+
+/** Invalid lines are skipped, and the last `search` or `domain` line wins, as in the C library. */
+export function parseResolvConf(text: string): ResolverConfig {
+  const nameservers: string[] = [];
+  const options: string[] = [];
+  let search: string[] = [];
+  for (const line of text.split('\n')) {
+    const [keyword, ...values] = (line.split(/[#;]/, 1)[0] ?? '').trim().split(/\s+/);
+    if (keyword === 'nameserver') nameservers.push(...values.slice(0, 1).filter((one) => isIP(one) !== 0));
+    else if (keyword === 'search' || keyword === 'domain') search = values;
+    else if (keyword === 'options') options.push(...values);
+  }
+  return { nameservers, search, options };
+}
+
+/** The `dns`, `dns-search` and `dns-opts` settings in the text of an engine's daemon.json; empty if it is invalid. */
+export function parseEngineDns(text: string): ResolverConfig {
+  let settings: Readonly<Record<string, unknown>> | null = null;
+  try {
+    settings = JSON.parse(text.trim()) as Readonly<Record<string, unknown>> | null;
+  } catch {
+    // The engine does not start with such a file, and says why.
+  }
+  const list = (key: string): string[] => [settings?.[key]].flat().filter((one) => typeof one === 'string');
+  return {
+    nameservers: list('dns').filter((one) => isIP(one) !== 0),
+    search: list('dns-search'),
+    options: list('dns-opts'),
+  };
+}
+
+export function formatResolvConf({ nameservers, search, options }: ResolverConfig): string {
+  // A lone dot stands for "no search domains".
+  const domains = search.filter((domain) => domain !== '.');
+  return [
+    ...nameservers.map((address) => `nameserver ${address}\n`),
+    ...(domains.length === 0 ? [] : [`search ${domains.join(' ')}\n`]),
+    ...(options.length === 0 ? [] : [`options ${options.join(' ')}\n`]),
+  ].join('');
+}
+
+/** The value of the last `ndots` option; null without one. */
+export function ndotsOf(options: readonly string[]): number | null {
+  const values = [...options.join(' ').matchAll(/\bndots:(\d+)/g)];
+  const last = values.at(-1)?.[1];
+  return last === undefined ? null : Number(last);
+}
+
+/**
+ * `options` for the engine. Once its embedded resolver has seen any `ndots`, it stops forwarding single-label names, which
+ * service names are. The result is never empty, because the engine would then take the host's options.
+ */
+export function engineDnsOptions(options: readonly string[]): string[] {
+  const kept = options
+    .flatMap((one) => one.split(/\s+/))
+    .filter((one) => one !== '' && !one.includes('ndots'));
+  return kept.length > 0 ? kept : ['attempts:2'];
+}
