@@ -91,18 +91,21 @@ export class FakeManager {
     session.wake();
   }
 
-  connect(handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection> {
+  connect(handlers: RpcHandlers, _signal: AbortSignal): Promise<RpcConnection> {
     if (this.down) return Promise.reject(new SwarmdError('UNAVAILABLE', `${this.address} does not answer`));
     this.handlers = handlers;
     let close = (_reason: string): void => {};
     const closed = new Promise<string>((resolve) => (close = resolve));
-    signal.addEventListener('abort', () => this.endSession(), { once: true });
     return Promise.resolve({
       id: ++this.#count,
-      peer: { nodeId: 'manager', role: 'manager', clusterId: 'cluster' },
+      peer: { nodeId: this.address, role: 'manager', clusterId: 'cluster' },
       remoteAddress: this.address,
       call: (method, params) => this.#call(method, params),
-      openStream: (_method, params) => this.#open(params as SessionRequest),
+      openStream: (_method, params, { signal }) => {
+        const stream = this.#open(params as SessionRequest);
+        signal.addEventListener('abort', () => stream.destroy(), { once: true });
+        return stream;
+      },
       notify: () => true,
       notifyNow: () => {},
       allowSilence: () => {},
