@@ -2,11 +2,12 @@
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
 import { constants } from 'node:os';
 import type { Readable } from 'node:stream';
+import type { Clock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { TaskCgroups } from './process-cgroup.ts';
 import type { ProcessRecord, ProcessRun } from './process-folder.ts';
 import { insideNamespace } from './process-network.ts';
-import { firstInside } from './process-session.ts';
+import { enterableProcess } from './process-session.ts';
 import { sendSignal, sessionOf } from './process-shim.ts';
 import { asUser, enterCommand } from './process-surroundings.ts';
 import { userOf } from './process-user.ts';
@@ -48,11 +49,12 @@ export interface TaskSurroundings {
   /** null: it does not run; commands run on the node itself. */
   readonly run: ProcessRun | null;
   readonly cgroups: TaskCgroups;
+  readonly clock: Clock;
 }
 
 /** `argv` as it runs inside the task: with its files, limits, environment and user. */
 export async function commandBeside(
-  { record, run, cgroups }: TaskSurroundings,
+  { record, run, cgroups, clock }: TaskSurroundings,
   argv: readonly string[],
   overrides: CommandOverrides = {},
 ): Promise<Command> {
@@ -65,7 +67,7 @@ export async function commandBeside(
   const folder = overrides.dir ?? record.cwd;
   const other = await userOf(overrides.user);
   const { uid, gid } = other ?? record;
-  const inside = run === null ? null : await firstInside(run);
+  const inside = run === null ? null : await enterableProcess(run, clock);
   const [file = '', ...args] = argv;
   if (inside === null && (run === null || record.namespace === undefined))
     return { file, args, env, cwd: folder, uid, gid };

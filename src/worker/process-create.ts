@@ -22,6 +22,7 @@ import type { Random } from '../base/random.ts';
 import type { PortMapping, Task } from '../model/objects.ts';
 import { checkProcessSpec } from '../model/validate-process.ts';
 import { healthPlan } from './core/health.ts';
+import { apiHostOf } from './process-api-socket.ts';
 import { downloadsOf, unpackArtifacts } from './process-artifacts.ts';
 import { SECRETS_PATH, writeConfigs, writeSecrets } from './process-files.ts';
 import { partialFolder, type ProcessRecord, taskFolder, writeRecord } from './process-folder.ts';
@@ -43,6 +44,8 @@ export interface ProcessCreateOptions {
   /** Folder of all tasks' secrets. */
   readonly secretsRoot: string;
   readonly downloads: string;
+  /** The daemon's API socket. */
+  readonly socketPath: string;
 }
 
 /** Ports for everything the task's service publishes. */
@@ -122,7 +125,9 @@ export async function makeTaskFolder(
     surroundings: options.isolate ? await surroundingsOf(task, setup, partial, folder, secrets) : null,
     stopSignal: signalName(container.stopSignal || 'SIGTERM'),
     stopGraceMs: container.stopGraceMs,
-    ...(container.secrets.length === 0 ? {} : { secretsFolder: secrets }),
+    ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),
+    // Even an empty one keeps the directory of all secrets in place, and with it the mount that hides that.
+    ...(container.secrets.length > 0 || options.isolate ? { secretsFolder: secrets } : {}),
     downloads: downloadsOf(container, task.id),
     ...(container.ulimits === undefined ? {} : { ulimits: container.ulimits }),
     ...(container.oomScoreAdj === undefined ? {} : { oomScoreAdj: container.oomScoreAdj }),
@@ -281,7 +286,7 @@ function ownPorts(task: Task): PortMapping[] {
 export function environment(
   task: Task,
   setup: Pick<TaskSetup, 'nodeAddress' | 'hostname'>,
-  options: Pick<ProcessCreateOptions, 'path' | 'nodeId' | 'ports' | 'isolate' | 'secretsRoot'>,
+  options: Pick<ProcessCreateOptions, 'path' | 'nodeId' | 'ports' | 'isolate' | 'secretsRoot' | 'socketPath'>,
   user: ProcessUser | null,
   folder: string,
 ): Record<string, string> {
@@ -297,6 +302,7 @@ export function environment(
     SWARMD_NODE_ADDRESS: setup.nodeAddress,
     SWARMD_HOSTNAME: setup.hostname,
     SWARMD_SECRETS: options.isolate ? `/${SECRETS_PATH}` : join(options.secretsRoot, task.id, SECRETS_PATH),
+    ...(task.spec.apiAccess === true ? { SWARMD_HOST: apiHostOf(folder, options.socketPath) } : {}),
     ...portEnvironment(options.ports.length > 0 ? options.ports : ownPorts(task)),
   };
   for (const entry of task.spec.container.env) {

@@ -32,7 +32,7 @@ export const SECRETS_PATH = 'run/secrets';
 
 /**
  * The folder for the secrets of all tasks below `root`; beside them where nothing on this node is in memory. It is there
- * only while a task has secrets.
+ * only while a task has a directory in it.
  */
 export async function secretsRoot(root: string): Promise<string> {
   const name = `swarmd-${createHash('sha256').update(root).digest('hex').slice(0, 12)}`;

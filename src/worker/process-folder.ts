@@ -3,7 +3,7 @@
  *
  * Layout of `<dataDir>/tasks/<task id>/`: task.json (the record, written last at create), run.json (the process,
  * written before the command begins), exit (its code, by the supervisor), setup (what went wrong before the command),
- * stdout.log, stderr.log with their `.times`, work/ (working folder) and tmp/.
+ * stdout.log, stderr.log with their `.times`, work/ (working folder), tmp/ and, with API access, api.sock.
  * Invariant: a folder under its own name is complete; one in the making is called `<task id>.partial`.
  */
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -35,6 +35,8 @@ export interface ProcessRecord {
   readonly oomScoreAdj?: number;
   /** null or absent: it shares everything with the node. */
   readonly surroundings?: Surroundings | null;
+  /** Its service asked for the API socket. */
+  readonly apiAccess?: boolean;
   /** Where its secrets are, in memory. */
   readonly secretsFolder?: string;
   /** Downloads it was made of. */
@@ -53,6 +55,8 @@ export interface ProcessRecord {
 export interface ProcessRun extends ProcessIdentity {
   /** It has namespaces of its own: its first child is the one that supervises. */
   readonly isolated?: boolean;
+  /** The daemon's files are hidden from it; absent for tasks that 0.1.0 started. */
+  readonly hidesDaemon?: boolean;
   readonly startedAtMs: number;
   /** What this host could not do for the task; empty when nothing. */
   readonly note: string;

@@ -5,13 +5,14 @@
  */
 import { execFile } from 'node:child_process';
 import { constants, readFileSync } from 'node:fs';
-import { open, writeFile } from 'node:fs/promises';
+import { mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { TaskCgroups } from './process-cgroup.ts';
 import { type ProcessRecord, type ProcessRun, writeRun } from './process-folder.ts';
+import { withHiddenFiles } from './process-hiding.ts';
 import { logPath } from './process-logs.ts';
 import { insideNamespace, makeNamespace } from './process-network.ts';
 import { startShim, supervised, type WaitingShim } from './process-shim.ts';
@@ -20,6 +21,8 @@ import { asUser } from './process-surroundings.ts';
 export interface LaunchOptions {
   readonly clock: Clock;
   readonly cgroups: TaskCgroups;
+  /** The daemon's API socket. */
+  readonly socketPath: string;
 }
 
 /** A task whose command begins with `release`. */
@@ -32,7 +35,7 @@ export interface Launch {
 export async function prepareLaunch(
   folder: string,
   record: ProcessRecord,
-  { clock, cgroups }: LaunchOptions,
+  { clock, cgroups, socketPath }: LaunchOptions,
 ): Promise<Launch> {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND;
   const outputs = (['stdout', 'stderr'] as const).map((stream) =>
@@ -41,11 +44,15 @@ export async function prepareLaunch(
   const paths = [...outputs, join(folder, 'exit'), join(folder, 'setup')];
   const files = await Promise.all(paths.map((path) => open(path, flags, 0o600)));
   const [stdoutFd = 1, stderrFd = 1, exitFd = 1, setupFd = 1] = files.map(({ fd }) => fd);
-  const surroundings = record.surroundings ?? null;
+  const surroundings = record.surroundings
+    ? withHiddenFiles(record.surroundings, record, folder, socketPath)
+    : null;
   const { uid, gid, groups = [], noNewPrivileges = false } = record;
   const isolated = surroundings !== null;
   let shim: WaitingShim | null = null;
   try {
+    if (isolated && record.secretsFolder !== undefined)
+      await mkdir(record.secretsFolder, { recursive: true, mode: 0o711 });
     const prefix = isolated ? asUser({ uid, gid, groups, noNewPrivileges }) : [];
     const command = supervised([...prefix, ...record.argv], surroundings, record.cwd);
     const { namespace, taskId } = record;
@@ -69,7 +76,13 @@ export async function prepareLaunch(
     if (record.oomScoreAdj !== undefined)
       await writeFile(`/proc/${pid}/oom_score_adj`, String(record.oomScoreAdj));
     const note = await cgroups.apply(record.taskId, pid, record.limits);
-    const run: ProcessRun = { ...shim.identity, isolated, startedAtMs: clock.nowMs(), note };
+    const run: ProcessRun = {
+      ...shim.identity,
+      isolated,
+      hidesDaemon: isolated,
+      startedAtMs: clock.nowMs(),
+      note,
+    };
     await writeRun(folder, run);
     return { run, shim };
   } catch (error) {

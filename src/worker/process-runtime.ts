@@ -14,6 +14,7 @@ import type { TaskId } from '../model/ids.ts';
 import type { NodeDescription, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import { healthPlan } from './core/health.ts';
+import { TaskApiSocket } from './process-api-socket.ts';
 import { downloadsOf, fetchArtifacts, removeDownloads } from './process-artifacts.ts';
 import { hostCgroupLayout, TaskCgroups } from './process-cgroup.ts';
 import { openProcessChannel } from './process-channels.ts';
@@ -70,10 +71,14 @@ export const DEFAULT_TASK_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/
 /** A running task is looked at this often, besides the events of its own. */
 export const PROCESS_POLL_MS = 500;
 
+const NOT_ISOLATED =
+  "this daemon cannot create mount namespaces; process tasks that run as the daemon's user can read its data directory and use its API socket";
+
 /** A running task under watch. */
 interface Watch {
   readonly recorder: LogRecorder;
   readonly health: HealthMonitor | null;
+  readonly api: TaskApiSocket;
   readonly run: ProcessRun;
   timer: Timer | null;
 }
@@ -84,6 +89,7 @@ export class ProcessRuntime implements Runtime {
   readonly #options: ProcessRuntimeOptions;
   readonly #dependencies: ProcessRuntimeDependencies;
   readonly #root: string;
+  readonly #socketPath: string;
   readonly #cgroups: TaskCgroups;
   readonly #watches = new Map<TaskId, Watch>();
   readonly #ports: PortBook;
@@ -99,6 +105,7 @@ export class ProcessRuntime implements Runtime {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#root = join(options.dataDir, 'tasks');
+    this.#socketPath = options.socketPath ?? join(options.dataDir, 'swarmd.sock');
     this.#cgroups = new TaskCgroups(hostCgroupLayout(options.hasDelegatedCgroup === true));
     const range = options.portRange ?? { first: PROCESS_PORT_FIRST, last: PROCESS_PORT_LAST };
     this.#ports = new PortBook(range, dependencies.random);
@@ -135,6 +142,7 @@ export class ProcessRuntime implements Runtime {
         nodeId: this.#options.nodeId,
         path: this.#options.path ?? DEFAULT_TASK_PATH,
         downloads: this.#downloads,
+        socketPath: this.#socketPath,
         ports,
         fixedPorts: fixed,
       });
@@ -162,10 +170,15 @@ export class ProcessRuntime implements Runtime {
     const ready = await this.#ports.renew(record);
     if (ready !== record) await writeRecord(folder, ready);
     const { clock } = this.#dependencies;
-    const { run, shim } = await prepareLaunch(folder, ready, { clock, cgroups: this.#cgroups });
+    const { run, shim } = await prepareLaunch(folder, ready, {
+      clock,
+      cgroups: this.#cgroups,
+      socketPath: this.#socketPath,
+    });
     this.#warnOfLimits(taskId, run.note);
-    this.#watch(taskId, folder, ready, run);
+    const { api } = this.#watch(taskId, folder, ready, run);
     shim.child.once('exit', () => this.#noticeSoon(taskId));
+    await api.refresh().catch((error: unknown) => this.#warn(taskId, error));
     await shim.release();
   }
 
@@ -265,6 +278,7 @@ export class ProcessRuntime implements Runtime {
       isRunning,
       run: isRunning ? await readRun(taskFolder(this.#root, taskId)) : null,
       cgroups: this.#cgroups,
+      clock: this.#dependencies.clock,
       follow: (inner: AbortSignal) =>
         this.logs({ taskId, follow: true, tail: null, sinceMs: null, after }, inner),
       exitCode: async () => (await readExit(taskFolder(this.#root, taskId)))?.code ?? null,
@@ -310,12 +324,14 @@ export class ProcessRuntime implements Runtime {
 
   async close(): Promise<void> {
     this.#closed = true;
-    for (const watch of this.#watches.values()) {
+    const watches = [...this.#watches.values()];
+    for (const watch of watches) {
       watch.timer?.cancel();
       watch.health?.stop();
       watch.recorder.close();
     }
     this.#watches.clear();
+    await Promise.all(watches.map(({ api }) => api.close()));
   }
 
   get #downloads(): string {
@@ -333,7 +349,9 @@ export class ProcessRuntime implements Runtime {
       }
       const secrets = await secretsRoot(this.#root);
       await removeStraySecrets(secrets, ids);
-      return { isolate: this.#options.isolate ?? (await canIsolate()), secretsRoot: secrets };
+      const isolate = this.#options.isolate ?? (await canIsolate());
+      if (!isolate) this.#dependencies.log.warn(NOT_ISOLATED);
+      return { isolate, secretsRoot: secrets };
     })();
     return this.#facts;
   }
@@ -354,14 +372,15 @@ export class ProcessRuntime implements Runtime {
     const { clock } = this.#dependencies;
     const plan = healthPlan(record.healthCheck);
     const changed = (): void => this.#emit(taskId);
-    const task = { record, run, cgroups: this.#cgroups };
+    const task = { record, run, cgroups: this.#cgroups, clock };
     const health =
       plan.ok && plan.value !== null
         ? new HealthMonitor(plan.value, task, { clock, startedAtMs: run.startedAtMs, changed })
         : null;
     const bytesMax = record.logBytesMax ?? this.#options.logBytesMax;
     const recorder = new LogRecorder(folder, { clock, ...(bytesMax === undefined ? {} : { bytesMax }) });
-    const watch: Watch = { recorder, health, run, timer: null };
+    const api = new TaskApiSocket({ directory: folder, record, run, socketPath: this.#socketPath });
+    const watch: Watch = { recorder, health, api, run, timer: null };
     this.#watches.set(taskId, watch);
     this.#poll(taskId, watch);
     return watch;
@@ -379,6 +398,7 @@ export class ProcessRuntime implements Runtime {
 
   async #look(taskId: TaskId, watch: Watch): Promise<void> {
     await watch.recorder.look();
+    await watch.api.refresh().catch((error: unknown) => this.#warn(taskId, error));
     if (!isAlive(watch.run)) await this.#noticeEnd(taskId);
     else if (!this.#closed && this.#watches.get(taskId) === watch) this.#poll(taskId, watch);
   }
@@ -411,7 +431,7 @@ export class ProcessRuntime implements Runtime {
     this.#watches.delete(taskId);
     watch.timer?.cancel();
     watch.health?.stop();
-    await watch.recorder.end();
+    await Promise.all([watch.recorder.end(), watch.api.close()]);
   }
 
   #emit(taskId: TaskId): void {

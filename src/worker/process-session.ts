@@ -1,4 +1,5 @@
 /** The session of a process task: who is in it, and how it ends. */
+import { existsSync } from 'node:fs';
 import { type Clock, sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ProcessRun } from './process-folder.ts';
@@ -8,11 +9,33 @@ import { isAlive, type ProcessStat, sendSignal, sessionMembers } from './process
 export const KILL_WAIT_MS = 5_000;
 /** How often the end of a process is looked for while it is waited for. */
 export const STOP_POLL_MS = 20;
+/** How long a command waits for the mounts of a task that has just started. */
+const SETUP_WAIT_MS = 30_000;
 
 /** The first process inside the task's namespaces, which writes its exit code; null where it has none of its own. */
 export async function firstInside(run: ProcessRun): Promise<number | null> {
   if (run.isolated !== true) return null;
   return (await sessionMembers(run)).find(({ parent }) => parent === run.pid)?.pid ?? null;
+}
+
+/** Whether the mounts of a task are complete: its first process opens descriptor 4 right after them (process-shim.ts). */
+export function isSetUp(inside: number): boolean {
+  return existsSync(`/proc/${inside}/fd/4`);
+}
+
+/**
+ * The first process inside the task's namespaces, once their mounts are complete; null where it has none of its own.
+ * Throws FAILED_PRECONDITION if the task exits first: a command must never run outside of them instead.
+ */
+export async function enterableProcess(run: ProcessRun, clock: Clock): Promise<number | null> {
+  if (run.isolated !== true) return null;
+  const deadline = clock.monotonicMs() + SETUP_WAIT_MS;
+  while (isAlive(run) && clock.monotonicMs() < deadline) {
+    const inside = await firstInside(run);
+    if (inside !== null && isSetUp(inside)) return inside;
+    await sleep(clock, STOP_POLL_MS, new AbortController().signal);
+  }
+  throw new SwarmdError('FAILED_PRECONDITION', 'the task has exited, or has not finished starting');
 }
 
 /** Everything of a task but its supervisors. */

@@ -27,6 +27,8 @@ export interface Surroundings {
   readonly hostname?: string;
   readonly ownProcesses: boolean;
   readonly ownIpc: boolean;
+  /** Shell commands that run before the mounts. Added at the launch, never stored. */
+  readonly prelude?: readonly string[];
 }
 
 const run = promisify(execFile);
@@ -70,7 +72,7 @@ export function unshareCommand(surroundings: Surroundings, inner: string): strin
 }
 
 /** What makes the surroundings, run inside before the command. Ends the shell with 125 when a step fails. */
-export function setupScript({ mounts, hostname, writableOnly }: Surroundings): string {
+export function setupScript({ mounts, hostname, writableOnly, prelude = [] }: Surroundings): string {
   const isReadOnly = writableOnly !== undefined;
   const kept = (writableOnly ?? []).map((path) => ({
     source: path,
@@ -81,6 +83,7 @@ export function setupScript({ mounts, hostname, writableOnly }: Surroundings): s
   const steps = [
     // First, while every mount that is there can still be reached.
     ...(isReadOnly ? [READ_ONLY] : []),
+    ...prelude,
     ...[...kept, ...mounts].flatMap((mount) => mountSteps(mount, isReadOnly)),
     ...(hostname === undefined ? [] : [`echo ${quoted(hostname)} >/proc/sys/kernel/hostname`]),
   ];
@@ -96,7 +99,9 @@ function mountSteps(
     const settings = [options ?? '', readOnly ? 'ro' : ''].filter((option) => option !== '').join(',');
     return [`mount -t tmpfs ${settings === '' ? '' : `-o ${quoted(settings)} `}tmpfs ${at}`];
   }
-  const bind = `mount ${recursive ? '--rbind' : '--bind'} ${quoted(source)} ${at}`;
+  // A descriptor's path must reach the kernel as it is: resolved, it would name the cover over the directory.
+  const verbatim = source.startsWith('/proc/self/fd/') ? '--no-canonicalize ' : '';
+  const bind = `mount ${verbatim}${recursive ? '--rbind' : '--bind'} ${quoted(source)} ${at}`;
   // It begins as what it was taken from.
   const mode = readOnly ? 'ro' : isRootReadOnly ? 'rw' : null;
   return mode === null ? [bind] : [bind, `mount -o remount,bind,${mode} ${at}`];
@@ -130,6 +135,11 @@ export function asUser(user: {
     ...(noNewPrivileges ? ['--no-new-privs'] : []),
   ];
   return words.length === 0 ? [] : [SETPRIV, ...words, '--'];
+}
+
+/** Runs `script` as root in the namespaces of the process `pid`, to change its mounts. */
+export function mountCommand(pid: number, script: string): string[] {
+  return [NSENTER, '--target', String(pid), '--all', '--', '/bin/sh', '-c', TOOLS_PATH + script];
 }
 
 /** Runs a command inside the namespaces of the process `pid`, in `folder`, under the control groups given. */

@@ -12,6 +12,7 @@ import { withApi, withConnectionFlags } from '../host.ts';
 import { fetchIds } from '../lookup.ts';
 import { printLine } from '../output.ts';
 import { resolveImage, withImage } from '../image-digest.ts';
+import { warnOfRootProcesses } from '../process-flags.ts';
 import { registryAuthFor } from '../registry-auth.ts';
 import { addServiceFlags } from '../service-flags.ts';
 import { createSpec } from '../service-spec.ts';
@@ -47,6 +48,7 @@ async function create(outside: Outside, command: SwarmdCommand, args: readonly s
       environment,
       ids: await fetchIds(outside, api, isForecast ? [] : flags.list('network')),
     });
+    await warnOfRootProcesses(outside, api, [spec]);
     if (isForecast) {
       const forecast = await api.call(
         'service.forecast',

@@ -11,6 +11,7 @@ import { onLatest, requireSameSpec } from '../latest.ts';
 import { fetchIds, forEachRef } from '../lookup.ts';
 import { printError, printLine } from '../output.ts';
 import { type ResolvedImage, resolveImage, withImage } from '../image-digest.ts';
+import { warnOfRootProcesses } from '../process-flags.ts';
 import { registryAuthFor } from '../registry-auth.ts';
 import { changeSpec } from '../service-change.ts';
 import { addServiceFlags } from '../service-flags.ts';
@@ -62,6 +63,7 @@ async function update(outside: Outside, command: SwarmdCommand, ref: string): Pr
       const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
       await api.call('service.update', params, { signal });
+      if (flags.has('user')) await warnOfRootProcesses(outside, api, [spec]);
       return latest;
     });
     printLine(outside, ref);
