@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { API_PORT } from '../daemon-flags.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import { withApi, withConnectionFlags } from '../host.ts';
-import { printLine } from '../output.ts';
+import { printError, printLine } from '../output.ts';
 
 /** How a client names what listens on `address`; HOST stands for a name that only the reader knows. */
 function clientAddress(address: string): string {
@@ -35,6 +35,12 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
         writeFileSync(join(path, file), text, { mode: 0o600 });
       }
       printLine(outside, `Whoever has ${path} may do everything with this cluster for 90 days.\n`);
+      const { rootRotation } = await api.call('cluster.inspect', {}, options);
+      if (rootRotation !== undefined)
+        printError(
+          outside,
+          'warning: the root certificate is being rotated; this certificate ends when that has finished',
+        );
       const { apiAddress } = await api.call('info', {}, options);
       const address = clientAddress(apiAddress ?? `:${API_PORT}`);
       printLine(outside, `    export SWARMD_HOST=tcp://${address} SWARMD_CERT_PATH=${path}`);

@@ -1,11 +1,12 @@
 /** `swarm …`: the commands of the cluster under docker's names; `init`, `join`, `leave` and `join-token` also stand alone. */
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
+import { compact } from '../../stack/reader.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../daemon-flags.ts';
 import { FlagReader } from '../flag-values.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
+import { hostOf, withApi, withConnectionFlags } from '../host.ts';
 import { onLatest } from '../latest.ts';
 import { printError, printLine } from '../output.ts';
 import { readGiven } from '../stack-files.ts';
@@ -27,12 +28,19 @@ export function registerSwarm(program: SwarmdCommand, run: Run): void {
 
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
   const { outside } = run;
-  const command = parent.sub('update', 'change the settings of the cluster');
+  const command = parent
+    .sub('update', 'change the settings of the cluster')
+    .value(
+      '--default-process-user <user>',
+      'user (and group) of process tasks whose service names none; "" removes it',
+    );
   withSettingsFlags(withConnectionFlags(command)).run(run, (_args, self) => {
-    const settings = settingsOf(new FlagReader(self.opts()));
-    if (Object.keys(settings).length === 0) {
+    const flags = new FlagReader(self.opts());
+    const settings = settingsOf(flags);
+    const user = flags.text('default-process-user');
+    if (Object.keys(settings).length === 0 && user === undefined) {
       throw new UsageError(
-        'nothing to change; give --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy or --autolock',
+        'nothing to change; give --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user or --autolock',
         fullName(self),
         1,
       );
@@ -41,10 +49,17 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       const options = { signal: outside.interrupt };
       const before = await onLatest(async () => {
         const { meta, spec } = await api.call('cluster.inspect', {}, options);
-        await api.call('cluster.update', { version: meta.version, spec: { ...spec, ...settings } }, options);
+        const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
+        const changed = compact({ ...spec, ...settings, defaultProcessUser });
+        await api.call('cluster.update', { version: meta.version, spec: changed }, options);
         return spec;
       });
       printLine(outside, 'Swarm updated.');
+      if (user !== undefined)
+        printError(
+          outside,
+          'Running process tasks keep their user until they are replaced: swarmd service update --force SERVICE',
+        );
       if (settings.autolock === true && before.autolock !== true) await printUnlockKey(outside, api);
       return 0;
     });
@@ -66,7 +81,10 @@ function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
   const { outside } = run;
   const command = parent
     .sub('ca', "show or replace the cluster's root certificate")
-    .flag('--rotate', 'replace the root certificate; nodes renew theirs, and join tokens change')
+    .flag(
+      '--rotate',
+      'replace the root certificate; nodes renew theirs, join tokens change, API certificates end',
+    )
     .flag('--ca-cert <file>', 'with --rotate: the new root certificate, PEM; a new one is made without it')
     .flag('--ca-key <file>', 'with --ca-cert: its private key, PEM')
     .flag('-d, --detach', 'do not wait until every node has renewed')
@@ -85,7 +103,9 @@ function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
       if (flags.rotate === true) {
         await api.call('cluster.rotate-root', newRoot(outside, flags), options);
         if (flags.detach === true) return 0;
-        if (!(await waitForRenewal(outside, api, flags.quiet === true))) return 0;
+        const waiting = waitForRenewal(outside, api, flags.quiet === true);
+        const isOverTcp = hostOf(self, outside).startsWith('tcp://');
+        if (!(await (isOverTcp ? untilDisconnected(outside, waiting) : waiting))) return 0;
       }
       const { rootCertificatePem, rootRotation } = await api.call('cluster.inspect', {}, options);
       if (rootRotation !== undefined) printError(outside, waitingLine(rootRotation.waitingFor));
@@ -118,6 +138,22 @@ async function waitForRenewal(outside: Outside, api: ApiConnection, quiet: boole
   }
   printError(outside, 'the rotation goes on; "swarmd swarm ca" says whom it waits for');
   return false;
+}
+
+/** A client with a certificate of the old root never sees the rotation finish: it is disconnected at that moment. */
+async function untilDisconnected(outside: Outside, waiting: Promise<boolean>): Promise<boolean> {
+  try {
+    return await waiting;
+  } catch (error) {
+    const isDisconnected =
+      error instanceof SwarmdError && error.code === 'UNAVAILABLE' && error.cause !== undefined;
+    if (!isDisconnected) throw error;
+    printError(
+      outside,
+      'The connection ended, as it does when the rotation finishes: certificates of the old root are refused from then on. On a manager, check with "swarmd swarm ca" and create a new one with "swarmd api-cert".',
+    );
+    return false;
+  }
 }
 
 function waitingLine(nodes: readonly string[]): string {

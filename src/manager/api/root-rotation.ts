@@ -7,7 +7,7 @@ import {
   createCertificateAuthority,
   crossSign,
 } from '../../pki/certificate-authority.ts';
-import { rootDigest } from '../../pki/join-token.ts';
+import { createJoinSecret, rootDigest } from '../../pki/join-token.ts';
 import { nodesToRenew, signingAuthority } from './root-trust.ts';
 import type { Action } from '../state/actions.ts';
 import { type ApiContext, commit, commitLatest } from './commit.ts';
@@ -63,7 +63,13 @@ export async function finishRotation(context: ApiContext, signal: AbortSignal): 
     if (cluster === undefined || next === undefined || nodesToRenew(context.view, cluster).length > 0)
       return [];
     const { rootRotation: _done, ...rest } = cluster;
-    const object: Cluster = { ...rest, rootCertificatePem: next.certificatePem, rootKeyPem: next.keyPem };
+    const object: Cluster = {
+      ...rest,
+      rootCertificatePem: next.certificatePem,
+      rootKeyPem: next.keyPem,
+      // A token's digest is public: with its old secret, a leaked token would be easy to repair.
+      joinSecrets: { worker: createJoinSecret(context.random), manager: createJoinSecret(context.random) },
+    };
     return [{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }];
   };
   if (build().length === 0) return false;
