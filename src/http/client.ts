@@ -15,7 +15,7 @@ import type {
 import { ClientChannel } from './channel-client.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, errorFrom, SocketChannel } from './socket-channel.ts';
 import { parseTarget, type Target } from './target.ts';
-import { API_PREFIX, LOGS_METHOD } from './wire.ts';
+import { API_PREFIX, LOGS_METHOD, REQUEST_BYTES_MAX, tooLargeMessage } from './wire.ts';
 
 export { parseTarget };
 
@@ -204,6 +204,9 @@ function post(
   signal: AbortSignal,
 ): Promise<IncomingMessage> {
   const body = JSON.stringify(params);
+  // Checked here too: that saves the upload, and a daemon of 0.1.0 would close the connection in the middle of it.
+  if (Buffer.byteLength(body) > REQUEST_BYTES_MAX)
+    return Promise.reject(new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage));
   return new Promise((resolve, reject) => {
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) };
     const options = {

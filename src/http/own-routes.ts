@@ -17,9 +17,9 @@ import {
   API_PREFIX,
   type ErrorBody,
   LOGS_METHOD,
-  REQUEST_BYTES_MAX,
   SNAPSHOT_METHOD,
   statusOfCode,
+  tooLargeMessage,
 } from './wire.ts';
 
 /** What the server serves: the node's end of the API. */
@@ -130,12 +130,7 @@ function errorBody(error: SwarmdError): ErrorBody {
 function fromFastify(error: unknown): SwarmdError {
   if (error instanceof SwarmdError) return error;
   const status = (error as { statusCode?: number } | null)?.statusCode ?? 500;
-  if (status === 413) {
-    return new SwarmdError(
-      'RESOURCE_EXHAUSTED',
-      `the request is larger than ${REQUEST_BYTES_MAX} bytes; send less at once`,
-    );
-  }
+  if (status === 413) return new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage);
   return toSwarmdError(error, status >= 400 && status < 500 ? 'INVALID_ARGUMENT' : 'INTERNAL');
 }
 

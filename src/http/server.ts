@@ -24,13 +24,12 @@ import type { EventFeed } from './docker/event-feed.ts';
 import type { SwarmCalls } from './docker/request.ts';
 import { addDockerRoutes, addEngineRoute, isEnginePath } from './docker/routes.ts';
 import { pathOf, withoutVersion } from './docker/url.ts';
+import { HEADER_BYTES_MAX, refuseLargeBodies, refuseMalformed } from './oversized.ts';
 import { addOwnRoutes, type ApiEndpoint } from './own-routes.ts';
 import { Requests } from './requests.ts';
 import { removeStaleSocket, requireSocketPath } from './unix-socket.ts';
 import { REQUEST_BYTES_MAX } from './wire.ts';
 
-/** Some clients repeat the body in the query of their requests. */
-const HEADER_BYTES_MAX = 1024 * 1024;
 /** Time after which an unused connection is closed: longer than a stall of the daemon, in which a request may wait on it. */
 const UNUSED_MS = 120_000;
 
@@ -66,6 +65,10 @@ export class HttpServer {
   readonly #channels: ChannelServer;
   /** Connections that were joined with the engine's. */
   readonly #joined = new Set<Duplex>();
+  /** Every open connection over TLS, also those still in their handshake. */
+  readonly #connections = new Set<Duplex>();
+  /** Who signs the certificates of clients. */
+  #caPem: string;
   #closing: Promise<void> | null = null;
 
   private constructor(
@@ -78,9 +81,11 @@ export class HttpServer {
         `${socketPath} is where swarmd itself will answer, not a container engine; name the engine's own socket`,
       );
     }
+    this.#caPem = tls?.credentials.caPem ?? '';
     const engine = engineHost === null ? null : new EngineDoor(engineHost);
     this.#app = Fastify({
       bodyLimit: REQUEST_BYTES_MAX,
+      clientErrorHandler: refuseMalformed,
       forceCloseConnections: true,
       exposeHeadRoutes: false,
       rewriteUrl: (request) => withoutVersion(request.url ?? '/'),
@@ -96,6 +101,7 @@ export class HttpServer {
         return tls === null ? createServer(common, handler) : secureServer(common, tls, handler);
       },
     });
+    refuseLargeBodies(this.#app);
     const signalOf = (reply: FastifyReply): AbortSignal => this.#requests.signalOf(reply.raw);
     const docker = {
       swarm: swarmCalls(endpoint),
@@ -140,6 +146,10 @@ export class HttpServer {
   /** Listens on TCP for clients with a certificate. Throws PORT_IN_USE when the address is taken. */
   static async listenTls(options: HttpServerOptions, tls: TlsOptions): Promise<HttpServer> {
     const server = new HttpServer(options, tls);
+    server.#app.server.on('connection', (socket) => {
+      server.#connections.add(socket);
+      socket.once('close', () => server.#connections.delete(socket));
+    });
     try {
       await server.#app.listen({ host: tls.host, port: tls.port });
     } catch (error) {
@@ -159,9 +169,11 @@ export class HttpServer {
     return typeof address === 'object' ? (address?.port ?? 0) : 0;
   }
 
-  /** New certificates for connections from now on. */
+  /** New certificates for connections from now on. With another authority, the clients of the former one are disconnected. */
   setCredentials(credentials: TlsCredentials): void {
     (this.#app.server as SecureServer).setSecureContext(contextOf(credentials));
+    if (credentials.caPem !== this.#caPem) for (const socket of this.#connections) socket.destroy();
+    this.#caPem = credentials.caPem;
   }
 
   /** Ends every request, then stops listening. Safe to call twice. */

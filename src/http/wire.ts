@@ -11,6 +11,9 @@ export const SNAPSHOT_METHOD = 'cluster.snapshot';
 /** Largest request body, bytes: a stack's biggest config in base64, with room. */
 export const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 
+/** Why a larger request is refused, in the words of both server and client. */
+export const tooLargeMessage = `the request is larger than ${REQUEST_BYTES_MAX} bytes (${REQUEST_BYTES_MAX / 2 ** 20} MiB), the limit of the API; send less at once`;
+
 export interface ErrorBody {
   readonly code: ErrorCode;
   readonly message: string;

@@ -1,0 +1,71 @@
+/**
+ * Refuses requests that exceed a limit in a way that every client can read.
+ *
+ * Closing a connection while the client still writes gives it EPIPE or a reset in place of the response. So the response
+ * goes out at once, and the rest of the request is read and discarded before the connection closes.
+ */
+import { STATUS_CODES } from 'node:http';
+import type { Duplex } from 'node:stream';
+import type { FastifyInstance } from 'fastify';
+import { systemErrorCode } from '../base/errors.ts';
+import { tooLargeMessage } from './wire.ts';
+
+/** Largest request line and headers, bytes. Some clients repeat the body in the query of their requests. */
+export const HEADER_BYTES_MAX = 1024 * 1024;
+/** How long the rest of a refused request is discarded, milliseconds. */
+const DISCARD_MS = 60_000;
+
+/** Applies to every route that is added afterwards. Each API still formats the error in its own way. */
+export function refuseLargeBodies(app: FastifyInstance): void {
+  const refused = new WeakSet<object>();
+  app.addHook('onError', (request, _reply, error, done) => {
+    if (error.code === 'FST_ERR_CTP_BODY_TOO_LARGE') {
+      error.message = tooLargeMessage;
+      refused.add(request);
+    }
+    done();
+  });
+  app.addHook('onSend', (request, reply, payload, done) => {
+    if (refused.has(request)) {
+      const { socket } = request.raw;
+      // With "close", Node would end the connection right after the response.
+      void reply.header('connection', 'keep-alive');
+      const cancel = limitDiscarding(socket);
+      const wantsClose = !reply.raw.shouldKeepAlive;
+      request.raw.resume().once('end', () => {
+        cancel();
+        if (wantsClose) socket.end();
+      });
+    }
+    done(null, payload);
+  });
+}
+
+/** Answers a request that could not be parsed. Node calls this again for each further chunk of it. */
+export function refuseMalformed(error: Error, socket: Duplex): void {
+  if (socket.writableEnded) return;
+  const code = systemErrorCode(error);
+  if (!socket.writable || code === 'ECONNRESET') {
+    socket.destroy();
+    return;
+  }
+  const [status, message] =
+    code === 'HPE_HEADER_OVERFLOW'
+      ? [431, `the request's URL and headers are larger than the limit of ${HEADER_BYTES_MAX} bytes`]
+      : [code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400, `invalid request: ${error.message}`];
+  const body = JSON.stringify({ code: 'INVALID_ARGUMENT', message, details: {} });
+  const headers = `Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close`;
+  socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${body}`);
+  limitDiscarding(socket);
+}
+
+/** Destroys the connection unless it closes in time or the returned function is called. */
+function limitDiscarding(socket: Duplex): () => void {
+  const timer = setTimeout(() => socket.destroy(), DISCARD_MS).unref();
+  const cancel = (): void => {
+    clearTimeout(timer);
+    socket.off('close', cancel);
+  };
+  socket.once('close', cancel);
+  return cancel;
+}
