@@ -1,13 +1,16 @@
 /** `inspect --pretty`: objects as indented lines. Pure. */
+import { escapeValue } from '../base/control-characters.ts';
 import type { NodeView } from '../model/api.ts';
-import type { PodContainer, UpdateConfig } from '../model/spec.ts';
+import type { Network } from '../model/objects.ts';
+import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../model/spec.ts';
 import { durationText } from '../stack/quantities.ts';
 import { autoscaleFacts, type ScaledView } from './autoscale-view.ts';
 import { bytesText } from './output.ts';
+import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
 import { workOf } from './rows.ts';
 import { scheduleFacts } from './schedule-view.ts';
 
-type Lines = (readonly [label: string, value: string | number | undefined])[];
+type Lines = Line[];
 /** Lines that have something to say. */
 type ToldLines = readonly (readonly [label: string, value: string | number])[];
 
@@ -17,15 +20,11 @@ function told(lines: Lines): ToldLines {
 
 function render(lines: ToldLines): string {
   return lines
-    .map(([label, value]) => `${label}${' '.repeat(Math.max(1, 20 - label.length))}${value}\n`)
+    .map(
+      ([label, value]) =>
+        `${label}${' '.repeat(Math.max(1, 20 - label.length))}${escapeValue(String(value))}\n`,
+    )
     .join('');
-}
-
-function labelLines(labels: Readonly<Record<string, string>>): Lines {
-  const entries = Object.entries(labels);
-  return entries.length === 0
-    ? []
-    : [['Labels:', entries.map(([key, value]) => `${key}=${value}`).join(', ')]];
 }
 
 function updateLines(title: string, config: UpdateConfig): Lines {
@@ -42,36 +41,62 @@ function updateLines(title: string, config: UpdateConfig): Lines {
 const podText = ({ name, container, sidecar }: PodContainer): string =>
   `${name} (${container.image}${sidecar === true ? ', sidecar' : ''})`;
 
-/** A service for people. */
-export function prettyService(service: ScaledView, nowMs: number): string {
-  return render(serviceLines(service, nowMs));
+function amounts(amount: ResourceAmount | undefined): string {
+  return [
+    amount?.nanoCpus === undefined ? '' : `${amount.nanoCpus / 1e9} CPU`,
+    amount?.memoryBytes === undefined ? '' : bytesText(amount.memoryBytes),
+    amount?.pids === undefined ? '' : `${amount.pids} processes`,
+    ...Object.entries(amount?.generic ?? {}).map(([kind, count]) => `${kind}=${count}`),
+  ]
+    .filter((part) => part !== '')
+    .join(', ');
+}
+
+function modeText(mode: ServiceMode): string {
+  if (mode.kind === 'replicated') return `replicated, ${mode.replicas} replicas`;
+  if (mode.kind !== 'replicated-job') return mode.kind;
+  return `${mode.kind}, ${mode.totalCompletions} completions, ${mode.maxConcurrent} at a time`;
+}
+
+function networksText(task: TaskSpec, networks: readonly Network[]): string {
+  return task.networks
+    .map(({ target, aliases }) =>
+      withDetails(
+        networks.find(({ id }) => id === target)?.spec.name ?? target,
+        aliases.map((alias) => `alias ${alias}`),
+      ),
+    )
+    .join(', ');
+}
+
+function timeText(ms: number | undefined): string {
+  return ms === undefined ? '' : new Date(ms).toISOString();
+}
+
+/** A service for people. `networks` give the names of those that it uses. */
+export function prettyService(service: ScaledView, networks: readonly Network[], nowMs: number): string {
+  return render(serviceLines(service, networks, nowMs));
 }
 
 /** What there is to say of a service, by label. */
-export function serviceLines(service: ScaledView, nowMs: number): ToldLines {
+export function serviceLines(service: ScaledView, networks: readonly Network[], nowMs: number): ToldLines {
   const { spec } = service;
   const { task, mode } = spec;
   const { container } = task;
   const { running, desired } = service.taskCounts;
-  const limits = task.resources.limits;
-  const reservations = task.resources.reservations;
-  const amounts = (amount: typeof limits): string =>
-    [
-      amount?.nanoCpus === undefined ? '' : `${amount.nanoCpus / 1e9} CPU`,
-      amount?.memoryBytes === undefined ? '' : bytesText(amount.memoryBytes),
-      amount?.pids === undefined ? '' : `${amount.pids} processes`,
-    ]
-      .filter((part) => part !== '')
-      .join(', ');
+  const { limits, reservations } = task.resources;
+  const { placement } = task;
   return told([
     ['ID:', service.id],
     ['Name:', spec.name],
-    ...labelLines(spec.labels),
-    ['Mode:', mode.kind === 'replicated' ? `replicated, ${mode.replicas} replicas` : mode.kind],
+    ['Labels:', pairsText(spec.labels)],
+    ['Mode:', modeText(mode)],
     ['Tasks:', `${running} of ${desired} running`],
     ...scheduleFacts(service, nowMs),
     ...autoscaleFacts(service, nowMs),
     ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
+    ['Update started:', timeText(service.updateStatus?.startedAt)],
+    ['Update completed:', timeText(service.updateStatus?.completedAt)],
     ['Runtime:', task.runtime],
     ['Init containers:', task.initContainers?.map(podText).join(', ')],
     ['Sidecars:', task.sidecars?.map(podText).join(', ')],
@@ -82,16 +107,20 @@ export function serviceLines(service: ScaledView, nowMs: number): ToldLines {
         ...(container.args ?? []),
       ].join(' '),
     ],
-    ['Environment:', container.env.join(' ')],
+    ['Entrypoint:', task.runtime === 'docker' ? container.command?.join(' ') : ''],
+    ['Image digest:', container.image.split('@')[1]],
+    ['API access:', task.apiAccess === true ? 'true' : ''],
+    ...containerLines(container),
+    ['Networks:', networksText(task, networks)],
     [
-      'Mounts:',
-      container.mounts
-        .map((m) => `${m.type} ${m.source ?? ''}:${m.target}${m.readOnly ? ' (read only)' : ''}`)
-        .join(', '),
+      'Log driver:',
+      task.logDriver && withDetails(task.logDriver.name || 'default', [pairsText(task.logDriver.options)]),
     ],
     ['Limits:', amounts(limits)],
     ['Reserved:', amounts(reservations)],
-    ['Placement:', task.placement.constraints.join(', ')],
+    ['Placement:', placement.constraints.join(', ')],
+    ['Preferences:', placement.preferences.map(({ spread }) => `spread=${spread}`).join(', ')],
+    ['Max per node:', placement.maxReplicasPerNode || ''],
     ['Restart:', `${task.restart.condition}, after ${durationText(task.restart.delayMs)}`],
     ...updateLines('Update config:', spec.update),
     ...updateLines('Rollback config:', spec.rollback),
@@ -106,6 +135,13 @@ export function serviceLines(service: ScaledView, nowMs: number): ToldLines {
   ]);
 }
 
+/** `Log: json-file, local; Volume: local` */
+function pluginsText(plugins: NodeView['description']['plugins']): string {
+  return [...Map.groupBy(plugins, ({ type }) => type)]
+    .map(([type, group]) => `${type}: ${group.map(({ name }) => name).join(', ')}`)
+    .join('; ');
+}
+
 /** A node for people. */
 export function prettyNode(node: NodeView): string {
   const warnings = (node.description.warnings ?? []).map((text) => ['Warning:', text] as const);
@@ -117,7 +153,7 @@ export function nodeLines(node: NodeView): ToldLines {
   const { description, status, spec, managerStatus } = node;
   return told([
     ['ID:', node.id],
-    ...labelLines(spec.labels),
+    ['Labels:', pairsText(spec.labels)],
     ['Hostname:', description.hostname],
     ['Joined:', new Date(node.meta.createdAt).toISOString()],
     ['State:', `${status.state} ${status.message}`.trim()],
@@ -135,6 +171,8 @@ export function nodeLines(node: NodeView): ToldLines {
     ['Memory:', bytesText(description.resources.memoryBytes)],
     ['Runtimes:', description.runtimes.join(', ')],
     ['Engine:', description.engineVersion],
+    ['Engine labels:', pairsText(description.engineLabels)],
+    ['Plugins:', pluginsText(description.plugins)],
     ['swarmd:', description.swarmdVersion],
   ]);
 }

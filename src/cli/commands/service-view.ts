@@ -211,10 +211,11 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
         },
         (error) => printError(outside, `Error: ${error.message}`),
       );
-      if (pretty === true)
+      if (pretty === true) {
+        const networks = await api.call('network.list', { stack: null }, { signal: outside.interrupt });
         for (const service of found)
-          outside.terminal.stdout.write(prettyService(service, outside.clock.nowMs()));
-      else printInspect(outside, found, format);
+          outside.terminal.stdout.write(prettyService(service, networks, outside.clock.nowMs()));
+      } else printInspect(outside, found, format);
       return exitCode;
     });
   });

@@ -44,14 +44,15 @@ export class Answers {
   }
 
   async #service(ref: string, signal: AbortSignal): Promise<ServicePage> {
-    const [found, tasks, nodes, explanation] = await Promise.all([
+    const [found, tasks, nodes, networks, explanation] = await Promise.all([
       this.#api.call('service.inspect', { ref }, { signal }),
       this.#api.call('task.list', { service: ref, node: null, stack: null }, { signal }),
       this.#api.call('node.list', {}, { signal }),
+      this.#api.call('network.list', { stack: null }, { signal }),
       this.#api.call('service.explain', { ref }, { signal }),
     ]);
     const [service = found] = await withAutoscaling(this.#api, [found], signal);
-    return servicePageOf({ service, tasks, nodes, explanation }, this.#clock.nowMs());
+    return servicePageOf({ service, tasks, nodes, networks, explanation }, this.#clock.nowMs());
   }
 
   async #node(ref: string, signal: AbortSignal): Promise<NodePage> {

@@ -45,7 +45,12 @@ export function findingsOf(
       ? []
       : [{ tone, subjects: [{ kind: 'service', id, name: spec.name }], ...finding }],
   );
-  return together([...managerFindings(nodes), ...nodes.flatMap(nodeFindings), ...ofServices]).toSorted(
+  return grouped([...managerFindings(nodes), ...nodes.flatMap(nodeFindings), ...ofServices]);
+}
+
+/** Merges findings that read the same, and puts the worst first. */
+export function grouped(findings: readonly Finding[]): Finding[] {
+  return together(findings).toSorted(
     (a, b) => compareTones(a.tone, b.tone) || reach(b) - reach(a) || byName(a, b),
   );
 }
@@ -63,10 +68,14 @@ function together(findings: readonly Finding[]): Finding[] {
   const groups = Map.groupBy(findings, ({ tone, subjects, what, why, help }) =>
     JSON.stringify([tone, subjects[0]?.kind, what, why, help]),
   );
-  return [...groups.values()].map((group) => ({
-    ...(group[0] as Finding),
-    subjects: group.flatMap((one) => one.subjects).toSorted((a, b) => naturalCompare(a.name, b.name)),
-  }));
+  return [...groups.values()].map((group) => {
+    const failed = group.flatMap(({ failedTasks = {} }) => Object.entries(failedTasks));
+    return {
+      ...(group[0] as Finding),
+      subjects: group.flatMap((one) => one.subjects).toSorted((a, b) => naturalCompare(a.name, b.name)),
+      ...(failed.length === 0 ? {} : { failedTasks: Object.fromEntries(failed) }),
+    };
+  });
 }
 
 /** Whether the managers can lose another one and still decide. */

@@ -228,13 +228,13 @@ function updateTrouble({ updateStatus }: ServiceView): UpdateTrouble | null {
   return null;
 }
 
-type Reason = Pick<Finding, 'why' | 'failedTask'>;
+type Reason = Pick<Finding, 'why' | 'failedTasks'>;
 
 /** What became of a task, and the task where it has run and may have printed more. */
 function failureOf(task: Task | undefined): Reason {
   if (task === undefined) return { why: '' };
   const { state, error } = task.status;
-  return state === 'failed' ? { why: error, failedTask: task.id } : { why: error };
+  return state === 'failed' ? { why: error, failedTasks: { [task.serviceId]: task.id } } : { why: error };
 }
 
 /** The nearest reason: no place, what failed last, what is waited for, what the update says. */

@@ -1,7 +1,7 @@
 /** The lists of the API as the pages of the dashboard. Pure. */
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
-import { STACK_LABEL, type Task } from '../../model/objects.ts';
+import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { autoscaleText, type ScaledView } from '../autoscale-view.ts';
@@ -171,6 +171,7 @@ export interface ServiceFacts {
   readonly service: ScaledView;
   readonly tasks: readonly Task[];
   readonly nodes: readonly NodeView[];
+  readonly networks: readonly Network[];
   readonly explanation: ServiceExplanation;
 }
 
@@ -199,7 +200,7 @@ export function servicePageOf(facts: ServiceFacts, nowMs: number): ServicePage {
       .slice(0, PAST_TASKS)
       .map(rowOf),
     verdicts: explanation.nodes.map(verdictOf),
-    facts: factsOf(serviceLines(service, nowMs), ['ID', 'Name', 'Environment']),
+    facts: factsOf(serviceLines(service, facts.networks, nowMs), ['ID', 'Name', 'Environment']),
     environment: service.spec.task.container.env,
     actions: serviceActions(service),
   };

@@ -7,13 +7,14 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
+import { grouped } from './findings.ts';
 import { NO_PLACE } from './judge-service.ts';
 import { pieceOf } from './logs.ts';
 import { placementHelp } from './placement-help.ts';
 import type { Finding, LogPiece, Overview } from './views.ts';
 
-/** Findings of each kind that are explained. */
-const EXPLAINED = 5;
+/** Services that are explained, for each of the two questions. */
+const EXPLAINED = 25;
 /** Lines of a failed task that are looked at. */
 const LAST_LINES = 5;
 /** Characters of a line that are told. */
@@ -48,26 +49,27 @@ export class Reasons {
       page.services.filter((service) => service.state === NO_PLACE).map((service) => service.id),
     );
     const known = new Map<string, Answer>();
-    const ask = async (question: Question, finding: Finding, ref: string): Promise<string> => {
-      const key = `${question.name} ${finding.subjects[0]?.id}`;
+    const ask = async (question: Question, service: string, ref: string): Promise<string> => {
+      const key = `${question.name} ${service}`;
       const answer = this.#ask(key, question, ref);
       known.set(key, answer);
       return await answer.text;
     };
     let [places, words] = [0, 0];
-    const findings = page.findings.map(async (finding): Promise<Finding> => {
+    const findings = page.findings.flatMap(bySubject).map(async (finding): Promise<Finding> => {
       const service = finding.subjects[0]?.id ?? '';
-      if (placeless.has(service) && places++ < EXPLAINED) {
-        return { ...finding, help: (await ask(placementOf, finding, service)) || finding.help };
+      if (placeless.has(service)) {
+        const help = places++ < EXPLAINED ? await ask(placementOf, service, service) : '';
+        return { ...finding, help: help || finding.help || 'the page of each service has its reason' };
       }
-      if (finding.failedTask === undefined || words++ >= EXPLAINED) return finding;
-      const last = await ask(lastWordsOf, finding, finding.failedTask);
-      const who = finding.subjects.length > 1 ? 'one of them' : 'it';
-      return last === '' ? finding : { ...finding, why: `${finding.why}; ${who} printed last: ${last}` };
+      const task = finding.failedTasks?.[service];
+      if (task === undefined || words++ >= EXPLAINED) return finding;
+      const last = await ask(lastWordsOf, service, task);
+      return last === '' ? finding : { ...finding, why: `${finding.why}; it printed last: ${last}` };
     });
     // Everything was asked by now, and nothing of it awaited.
     this.#known = known;
-    return { ...page, findings: await Promise.all(findings) };
+    return { ...page, findings: grouped(await Promise.all(findings)) };
   }
 
   #ask(key: string, question: Question, ref: string): Answer {
@@ -78,6 +80,20 @@ export class Reasons {
     // What is gone, or on a node that does not answer, has nothing more to say.
     return { untilMs: nowMs + LIFE_MS, text: question(this.#api, ref, signal).catch(() => '') };
   }
+}
+
+/** One finding for each subject: services with the same symptom may have different causes. */
+function bySubject(finding: Finding): Finding[] {
+  if (finding.subjects.length < 2) return [finding];
+  const { failedTasks = {}, ...common } = finding;
+  return finding.subjects.map((subject) => {
+    const task = failedTasks[subject.id];
+    return {
+      ...common,
+      subjects: [subject],
+      ...(task === undefined ? {} : { failedTasks: { [subject.id]: task } }),
+    };
+  });
 }
 
 type Question = (api: ApiClient, id: string, signal: AbortSignal) => Promise<string>;

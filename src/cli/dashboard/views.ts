@@ -28,8 +28,8 @@ export interface Finding {
   readonly why: string;
   /** What to do; may be empty. */
   readonly help: string;
-  /** Id of the task whose failure is the reason. */
-  readonly failedTask?: string;
+  /** The task whose failure is the reason, by the id of each subject that has one. */
+  readonly failedTasks?: Readonly<Record<string, string>>;
 }
 
 export interface NodeRow {
