@@ -3,6 +3,7 @@
  *
  * Invariant: no field ever carries a secret, token or key.
  */
+import { escapeText } from './control-characters.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFields = Readonly<Record<string, unknown>>;
@@ -41,7 +42,7 @@ export function createLogger(
     const tail = merged.map(
       ([key, value]) => ` ${key}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
     );
-    options.write(`${time} ${level.toUpperCase().padEnd(5)} ${message}${tail.join('')}`);
+    options.write(escapeText(`${time} ${level.toUpperCase().padEnd(5)} ${message}${tail.join('')}`));
   };
   return {
     debug: (message, fields) => emit('debug', message, fields),

@@ -9,7 +9,7 @@ import type { TerminalSize } from '../model/task-io.ts';
 import type { NodeOptions, RunningNode, StartMode } from '../node/types.ts';
 import type { SshSettings } from '../remote/ssh.ts';
 
-/** Where a command prints. */
+/** Where a command prints. Control characters in text are escaped (`withEscapedOutput`); bytes pass unchanged. */
 export interface Terminal {
   readonly stdout: { write(text: string | Uint8Array): unknown };
   readonly stderr: { write(text: string | Uint8Array): unknown };

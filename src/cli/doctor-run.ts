@@ -1,6 +1,7 @@
 /** Runs `swarmd doctor` and prints its report. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { escapeValue } from '../base/control-characters.ts';
 import { counted, listed } from '../doctor/core/checks.ts';
 import type { Finding } from '../doctor/core/findings.ts';
 import { diagnose, type LocalHost, type Report } from '../doctor/diagnose.ts';
@@ -11,7 +12,7 @@ import type { Outside } from './context.ts';
 import { daemonSettingsOf, engineHostFrom } from './daemon-flags.ts';
 import { dataDirOf, localSocketOf } from './data-dir.ts';
 import { hostOf, withApi } from './host.ts';
-import { printLine, styled } from './output.ts';
+import { printLine, printRaw, styled } from './output.ts';
 import { readSavedOptions } from './saved-options.ts';
 
 /** From best to worst. */
@@ -28,13 +29,12 @@ export async function runDoctor(
   const local = localHostOf(command, outside);
   const report = await withApi(command, outside, (api) => diagnose(api, local, nodes, outside.interrupt));
   outside.interrupt.throwIfAborted();
-  const findings = report.findings.map(sanitized);
+  const { host, findings } = report;
   const has = (level: CheckStatus): boolean => findings.some(({ status }) => status === level);
-  const host = escaped(report.host);
   if (command.opts()['format'] === 'json') {
     const status = has('fault') ? 'fault' : has('warning') ? 'warning' : 'ok';
     printLine(outside, JSON.stringify({ status, host, findings }));
-  } else printReport(outside, { host, findings });
+  } else printReport(outside, { host: escapeValue(host), findings: findings.map(sanitized) });
   return has('fault') ? 1 : 0;
 }
 
@@ -62,22 +62,14 @@ function localHostOf(command: SwarmdCommand, outside: Outside): LocalHost | null
   };
 }
 
-/** Control characters and direction overrides from other nodes are shown as escapes, so the terminal does not act on them. */
-function escaped(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Bidi_Control}]/gu,
-    (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
-
 function sanitized({ id, status, nodes, peers, message, remedy }: Finding): Finding {
   return {
-    id: escaped(id),
+    id: escapeValue(id),
     status,
-    nodes: nodes.map(escaped),
-    peers: peers.map(escaped),
-    message: escaped(message),
-    remedy: remedy.split('\n').map(escaped).join('\n'),
+    nodes: nodes.map(escapeValue),
+    peers: peers.map(escapeValue),
+    message: escapeValue(message),
+    remedy: remedy.split('\n').map(escapeValue).join('\n'),
   };
 }
 
@@ -89,9 +81,9 @@ function printReport(outside: Outside, { host, findings }: Report): void {
   const idWidth = Math.max(...shown.map(({ id }) => id.length)) + 2;
   for (const { id, status, nodes, message, remedy } of shown) {
     const subject = nodes.length === 0 ? '' : `${listed(nodes)}: `;
-    printLine(
+    printRaw(
       outside,
-      `${styled(outside, STYLES[status], status.padEnd(STATUS_WIDTH))}${id.padEnd(idWidth)}${subject}${message}`,
+      `${styled(outside, STYLES[status], status.padEnd(STATUS_WIDTH))}${id.padEnd(idWidth)}${subject}${message}\n`,
     );
     for (const line of remedy === '' ? [] : remedy.split('\n'))
       printLine(outside, `${' '.repeat(STATUS_WIDTH + 2)}${line}`);

@@ -1,6 +1,7 @@
 /** Printing: tables, `--format`, ids, times and the other small forms every listing shares. */
 import { styleText } from 'node:util';
-import type { Outside } from './context.ts';
+import { escapeText, escapeValue } from '../base/control-characters.ts';
+import type { Outside, Terminal } from './context.ts';
 import { renderTemplate, templateFields } from './template.ts';
 
 /** A row of a listing by field name, such as `{ID: '…', Name: 'web'}`. */
@@ -15,6 +16,23 @@ export interface ListOptions {
   readonly quiet?: boolean | undefined;
 }
 
+/** `outside` with a terminal that escapes the control characters in all text. Commands only ever get this one. */
+export function withEscapedOutput(outside: Outside): Outside {
+  const { terminal } = outside;
+  const escaping = (stream: Terminal['stdout']): Terminal['stdout'] => ({
+    write: (text) => stream.write(typeof text === 'string' ? escapeText(text) : text),
+  });
+  return {
+    ...outside,
+    terminal: { ...terminal, stdout: escaping(terminal.stdout), stderr: escaping(terminal.stderr) },
+  };
+}
+
+/** Prints without escaping: for our own colors and cursor movements, and for data that must stay exact. */
+export function printRaw(outside: Outside, text: string, stream: 'stdout' | 'stderr' = 'stdout'): void {
+  outside.terminal[stream].write(Buffer.from(text));
+}
+
 export function printLine(outside: Outside, line: string): void {
   outside.terminal.stdout.write(`${line}\n`);
 }
@@ -25,13 +43,20 @@ export function printError(outside: Outside, line: string): void {
 
 type Style = 'bold' | 'green' | 'red' | 'yellow';
 
-/** `text` in colour, where the terminal shows any. */
+/** `text` in colour, where the terminal shows any. To be printed with {@link printRaw}. */
 export function styled({ terminal }: Outside, style: Style, text: string): string {
   return terminal.color ? styleText(style, text, { validateStream: false }) : text;
 }
 
 /** Columns padded to their widest cell, three blanks between them. */
-export function formatTable(headers: readonly string[], rows: readonly (readonly string[])[]): string {
+export function formatTable(headers: readonly string[], cells: readonly (readonly string[])[]): string {
+  return alignColumns(
+    headers,
+    cells.map((row) => row.map(escapeValue)),
+  );
+}
+
+function alignColumns(headers: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = headers.map((header, i) =>
     Math.max(header.length, ...rows.map((row) => (row[i] ?? '').length)),
   );
@@ -54,7 +79,7 @@ export function printList(
   const { stdout } = outside.terminal;
   const format = options.format ?? 'table';
   if (options.quiet === true && (format === 'table' || format === '')) {
-    for (const row of rows) printLine(outside, String(row[quietField] ?? ''));
+    for (const row of rows) printLine(outside, escapeValue(String(row[quietField] ?? '')));
   } else if (format === 'table' || format === '') {
     stdout.write(
       formatTable(
@@ -67,8 +92,18 @@ export function printList(
   } else if (format.startsWith('table ')) {
     printTemplateTable(outside, rows, columns, format.slice('table '.length));
   } else {
-    for (const row of rows) printLine(outside, renderTemplate(format, row));
+    for (const row of rows) printRaw(outside, `${renderRow(format, row)}\n`);
   }
+}
+
+/** The template's own control characters stay; those of the row are escaped, after `json` so that its output is exact. */
+function renderRow(template: string, row: Row): string {
+  if (/\bjson\b/.test(template)) return escapeText(renderTemplate(template, row));
+  const fields = Object.entries(row).map(([name, value]) => [
+    name,
+    typeof value === 'string' ? escapeValue(value) : value,
+  ]);
+  return renderTemplate(template, Object.fromEntries(fields));
 }
 
 function printTemplateTable(
@@ -83,11 +118,14 @@ function printTemplateTable(
       return [field, column?.[0] ?? field.replace(/([a-z])([A-Z])/g, '$1 $2').toUpperCase()];
     }),
   );
-  const cells = (row: Row): string[] => renderTemplate(template, row).split('\t');
-  outside.terminal.stdout.write(formatTable(cells(headers), rows.map(cells)));
+  const cells = (row: Row): string[] => renderRow(template, row).split('\t');
+  printRaw(outside, alignColumns(cells(headers), rows.map(cells)));
 }
 
-/** Prints objects as `inspect` does: a JSON list, one JSON object a line, or a template for each. */
+/**
+ * Prints objects as `inspect` does: a JSON list, one JSON object a line, or a template for each. A template is how scripts
+ * extract a value, so its output is escaped only on a terminal.
+ */
 export function printInspect(
   outside: Outside,
   objects: readonly unknown[],
@@ -95,7 +133,9 @@ export function printInspect(
 ): void {
   if (format === undefined || format === '') printLine(outside, JSON.stringify(objects, null, 4));
   else if (format === 'json') for (const object of objects) printLine(outside, JSON.stringify(object));
-  else for (const object of objects) printLine(outside, renderTemplate(format, object));
+  else if (outside.terminal.isTty)
+    for (const object of objects) printLine(outside, renderTemplate(format, object));
+  else for (const object of objects) printRaw(outside, `${renderTemplate(format, object)}\n`);
 }
 
 /** Characters of an id shown unless `--no-trunc`. */

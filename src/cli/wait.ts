@@ -1,10 +1,11 @@
 /** Waiting for services: polls the daemon and shows the progress view until it settles. */
+import { escapeValue } from '../base/control-characters.ts';
 import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { Task, UpdateStatus } from '../model/objects.ts';
 import type { ApiConnection, Outside } from './context.ts';
-import { durationWords, printError, printLine, styled } from './output.ts';
+import { durationWords, printError, printLine, printRaw, styled } from './output.ts';
 import { Patience } from './patience.ts';
 import { progressView, type ProgressView } from './progress-view.ts';
 import { dueText } from './schedule-view.ts';
@@ -214,12 +215,12 @@ class ProgressScreen {
       return;
     }
     const width = Math.max(20, terminal.columns);
-    const cut = (line: string): string => line.slice(0, width - 1);
+    const cut = (line: string): string => escapeValue(line).slice(0, width - 1);
     const lines = view.lines.map(cut);
     if (note !== '') lines.push(styled(this.#outside, STYLES[view.state], cut(note)));
     const text = `${this.#up()}${lines.map((line) => `\r\u001B[2K${line}\n`).join('')}\u001B[J`;
     this.#drawn = lines.length;
-    terminal.stdout.write(text);
+    printRaw(this.#outside, text);
   }
 
   /** Ctrl-C: the lines drawn stay. */
@@ -236,14 +237,14 @@ class ProgressScreen {
       if (line === '' || line === this.#last) continue;
       if (line === view.lines[0] && this.#last.startsWith('verify') && note !== '') continue;
       this.#last = line;
-      printLine(this.#outside, line);
+      printLine(this.#outside, escapeValue(line));
     }
     for (const error of view.errors) {
       // The same failure is not news because it came through another port, or in another task.
       const key = error.replaceAll(/:\d+/g, '').replace(/^task \w+ /, '');
       if (this.#errors.has(key)) continue;
       this.#errors.add(key);
-      printLine(this.#outside, `  ${error}`);
+      printLine(this.#outside, `  ${escapeValue(error)}`);
     }
   }
 }
@@ -254,7 +255,7 @@ export function reportOutcome(outside: Outside, outcome: WaitOutcome, strict: bo
   if (outcome.kind === 'interrupted') {
     printError(outside, `The work goes on without this command. To look: swarmd service ps ${name}`);
   } else if (outcome.kind !== 'converged') {
-    printError(outside, `${exitCode === 0 ? 'warning' : 'Error'}: ${outcome.message}`);
+    printError(outside, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
     if (outcome.kind === 'failing' || outcome.kind === 'timeout')
       printError(outside, `The service stays as it is. To look: swarmd service ps ${name}`);
     if (outcome.message.includes('update paused'))

@@ -1,4 +1,5 @@
 /** `service explain`, `task explain` and `whatif`. */
+import { escapeValue } from '../../base/control-characters.ts';
 import type { NodeExplanation, TaskExplanation } from '../../model/forecast.ts';
 import { autoscaleFacts } from '../autoscale-view.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
@@ -104,7 +105,8 @@ function printExplanation(
       ),
     );
   }
-  for (const help of new Set(tasks.flatMap((task) => task.help))) printLine(outside, `  help: ${help}`);
+  for (const help of new Set(tasks.flatMap((task) => task.help)))
+    printLine(outside, `  help: ${escapeValue(help)}`);
   const able = nodes.filter((node) => node.rank !== null).length;
   printLine(outside, `\n${subject} could run on ${able} of ${nodes.length} nodes, in this order:`);
   stdout.write(

@@ -107,7 +107,7 @@ function upload(outside: Outside, name: string, binary: Binary): Readable {
   if (terminal.isTty) {
     // The cursor returns to the start of the line, so that the next line of output replaces the percentage.
     file.on('data', () =>
-      terminal.stdout.write(`${Math.floor((100 * file.bytesRead) / binary.sizeBytes)}%\r`),
+      terminal.stdout.write(Buffer.from(`${Math.floor((100 * file.bytesRead) / binary.sizeBytes)}%\r`)),
     );
   }
   compressed.once('end', () => report(outside, name, 'verifying, installing and starting'));

@@ -1,7 +1,9 @@
 /** `secret …` and `config …`: create, ls, inspect and rm. The two differ in name and in that secrets never show. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { escapeValue } from '../../base/control-characters.ts';
 import { systemErrorCode } from '../../base/errors.ts';
+import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
 import type { Config, Secret } from '../../model/objects.ts';
 import { FlagReader, keyValues } from '../flag-values.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
@@ -63,7 +65,16 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
   if (kind === 'secret')
     command.refuses({ '-d, --driver <driver>': 'secrets are kept by the managers, not by a plugin' });
   withConnectionFlags(command).run(run, async (args, self) => {
-    const data = Buffer.from(await readContent(outside, args[1] ?? '-', kind)).toString('base64');
+    const content = await readContent(outside, args[1] ?? '-', kind);
+    const limit = kind === 'secret' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
+    if (content.length >= limit) {
+      throw new UsageError(
+        `the ${kind} has ${content.length} bytes; it must have fewer than ${limit}`,
+        '',
+        1,
+      );
+    }
+    const data = Buffer.from(content).toString('base64');
     const flags = new FlagReader(self.opts());
     const templating = flags.oneOf('template-driver', ['golang']);
     const spec = {
@@ -157,15 +168,19 @@ function withoutData(secret: Secret): Secret {
 }
 
 function prettyFile(object: Secret | Config, kind: Kind): string {
-  const labels = Object.entries(object.spec.labels).map(([key, value]) => `${key}=${value}`);
+  const labels = Object.entries(object.spec.labels).map(([key, value]) => escapeValue(`${key}=${value}`));
   const head = [
     `ID:       ${object.id}`,
     `Name:     ${object.spec.name}`,
     ...(labels.length === 0 ? [] : [`Labels:   ${labels.join(', ')}`]),
+    ...(object.spec.templating === undefined ? [] : [`Template: ${object.spec.templating}`]),
     `Created:  ${new Date(object.meta.createdAt).toISOString()}`,
+    `Updated:  ${new Date(object.meta.updatedAt).toISOString()}`,
   ];
   const data =
-    kind === 'config' ? `Data:\n${Buffer.from(object.spec.data, 'base64').toString('utf8')}\n` : '';
+    kind === 'config'
+      ? `Data:\n${Buffer.from(object.spec.data, 'base64').toString('utf8').replaceAll('\r\n', '\n')}\n`
+      : '';
   return `${head.join('\n')}\n${data}`;
 }
 

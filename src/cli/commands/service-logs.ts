@@ -1,11 +1,12 @@
 /** `service logs`: lines of all tasks of a service, or of one task. */
+import { escapeValue } from '../../base/control-characters.ts';
 import type { ServiceLogBatch } from '../../model/api.ts';
 import type { LogRecord } from '../../model/task-io.ts';
 import { parseDurationMs } from '../../stack/quantities.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import type { Outside } from '../context.ts';
 import { withApi, withConnectionFlags } from '../host.ts';
-import { shortId } from '../output.ts';
+import { printRaw, shortId } from '../output.ts';
 import { withNearestService } from './service-view.ts';
 
 interface LogFlags {
@@ -63,28 +64,29 @@ async function logs(outside: Outside, command: SwarmdCommand, ref: string): Prom
 }
 
 /** Prints a batch in as few writes as its changes between stdout and stderr allow. */
-function printBatch({ terminal }: Outside, batch: ServiceLogBatch, flags: LogFlags): void {
+function printBatch(outside: Outside, batch: ServiceLogBatch, flags: LogFlags): void {
+  const { terminal } = outside;
   if (batch.kind === 'notice') {
-    terminal.stderr.write(`${formatNotice(batch, flags)}\n`);
+    terminal.stderr.write(`${escapeValue(formatNotice(batch, flags))}\n`);
     return;
   }
-  const prefix = flags.raw === true ? '' : `${nameOf(batch, flags)}    | `;
+  const prefix = flags.raw === true ? '' : `${escapeValue(nameOf(batch, flags))}    | `;
   let text = '';
   let stream: LogRecord['stream'] = 'stdout';
   for (const record of batch.records) {
     if (record.stream !== stream && text !== '') {
-      terminal[stream].write(text);
+      printRaw(outside, text, stream);
       text = '';
     }
     stream = record.stream;
     const before = prefixOf(batch, record, prefix, flags);
     if (flags.raw === true && record.bytes !== undefined) {
-      terminal[stream].write(text + before);
+      printRaw(outside, text + before, stream);
       terminal[stream].write(Buffer.from(record.bytes, 'base64'));
       text = record.partial === true ? '' : '\n';
     } else text += `${before}${record.line}${flags.raw === true && record.partial === true ? '' : '\n'}`;
   }
-  if (text !== '') terminal[stream].write(text);
+  if (text !== '') printRaw(outside, text, stream);
 }
 
 function formatNotice(notice: Extract<ServiceLogBatch, { kind: 'notice' }>, flags: LogFlags): string {

@@ -1,7 +1,7 @@
 /** `stack config`. */
 import type { StackWarning } from '../../stack/reader.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
-import { printError } from '../output.ts';
+import { printError, printRaw } from '../output.ts';
 import { ENV_FILE, loadSources, readSources, type StackFiles, warningText } from '../stack-files.ts';
 
 export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
@@ -23,7 +23,7 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
       warnings.push(...(await loadSources(outside, input, flags)).warnings);
     const text = renderStack(input, flags.skipInterpolation !== true, warnings);
     for (const line of new Set(warnings.map(warningText))) printError(outside, `warning: ${line}`);
-    outside.terminal.stdout.write(text);
+    printRaw(outside, text);
     return 0;
   });
 }

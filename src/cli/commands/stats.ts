@@ -4,7 +4,7 @@ import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { withApi, withConnectionFlags } from '../host.ts';
-import { bytesText, type Column, printError, printList, type Row, shortId } from '../output.ts';
+import { bytesText, type Column, printError, printList, printRaw, type Row, shortId } from '../output.ts';
 
 interface StatsFlags {
   readonly stream?: boolean;
@@ -48,9 +48,9 @@ async function stats(outside: Outside, command: SwarmdCommand, service: string |
       for (;;) {
         await sleep(clock, STATS_INTERVAL_MS, interrupt);
         const now = await look(api, service, interrupt);
-        if (isLive) outside.terminal.stdout.write(HOME);
+        if (isLive) printRaw(outside, HOME);
         printList(outside, statsRows(before, now, flags.trunc === false), COLUMNS, flags);
-        if (isLive) outside.terminal.stdout.write(CLEAR_REST);
+        if (isLive) printRaw(outside, CLEAR_REST);
         for (const { hostname, reason } of now.missing)
           printError(outside, `warning: node ${hostname}: ${reason}`);
         if (!isLive) return now.missing.length === 0 ? 0 : 1;
