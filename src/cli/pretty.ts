@@ -3,6 +3,7 @@ import { escapeValue } from '../base/control-characters.ts';
 import type { NodeView } from '../model/api.ts';
 import type { Network } from '../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../model/spec.ts';
+import { hostAndPort } from '../model/port-addresses.ts';
 import { durationText } from '../stack/quantities.ts';
 import { autoscaleFacts, type ScaledView } from './autoscale-view.ts';
 import { bytesText } from './output.ts';
@@ -128,7 +129,11 @@ export function serviceLines(service: ScaledView, networks: readonly Network[], 
     [
       'Ports:',
       service.endpoint.ports
-        .map((p) => `${p.publishedPort}->${p.targetPort}/${p.protocol} (${p.publishMode})`)
+        .flatMap((p) =>
+          (p.hostIps?.map((ip) => hostAndPort(ip, p.publishedPort)) ?? [p.publishedPort]).map(
+            (place) => `${place}->${p.targetPort}/${p.protocol} (${p.publishMode})`,
+          ),
+        )
         .join(', '),
     ],
     ['Created:', new Date(service.meta.createdAt).toISOString()],

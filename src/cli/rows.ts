@@ -1,6 +1,7 @@
 /** Rows of the listings: objects as the texts their columns show. Pure. */
 import type { NodeView, ServiceView } from '../model/api.ts';
 import type { ClusterNode, Task } from '../model/objects.ts';
+import { hostAndPort } from '../model/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../model/spec.ts';
 import { isTerminalState } from '../model/task-state.ts';
 import { autoscaleText, type ScaledView } from './autoscale-view.ts';
@@ -60,9 +61,10 @@ export function workOf(spec: ServiceSpec['task']): string {
 export function portsText(ports: readonly PortConfig[]): string {
   return ports
     .filter((port) => port.publishMode === 'ingress')
-    .map(
-      (port) =>
-        `*:${port.publishedPort === 0 ? '' : port.publishedPort}->${port.targetPort}/${port.protocol}`,
+    .flatMap(({ hostIps = ['*'], publishedPort, targetPort, protocol }) =>
+      hostIps.map(
+        (ip) => `${hostAndPort(ip, publishedPort === 0 ? '' : publishedPort)}->${targetPort}/${protocol}`,
+      ),
     )
     .join(', ');
 }
@@ -160,7 +162,19 @@ function taskError(task: Task, full: boolean): string {
 
 function taskPorts(task: Task): string {
   const ports = task.spec.runtime === 'process' ? [] : (task.status.ports ?? []);
-  return ports.map((port) => `*:${port.hostPort}->${port.targetPort}/${port.protocol}`).join(', ');
+  return ports
+    .flatMap(({ hostPort, targetPort, protocol }) => {
+      const { hostIps = ['*'] } =
+        task.endpointPorts.find(
+          (port) =>
+            port.publishMode === 'host' &&
+            port.protocol === protocol &&
+            port.targetPort === targetPort &&
+            [0, hostPort].includes(port.publishedPort),
+        ) ?? {};
+      return hostIps.map((ip) => `${hostAndPort(ip, hostPort)}->${targetPort}/${protocol}`);
+    })
+    .join(', ');
 }
 
 /** A node as a row of `node ls`. */
