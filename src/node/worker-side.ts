@@ -140,6 +140,7 @@ export class WorkerSide {
             new ProcessRuntime(
               {
                 dataDir: options.dataDir,
+                socketPath: options.socketPath,
                 nodeId,
                 path: environment.path,
                 hasDelegatedCgroup: options.hasDelegatedCgroup,
