@@ -5,4 +5,6 @@
  * Node is started with `--`: it would take `service create --env-file` for its own flag, and the variables meant for
  * containers for its own.
  */
-require('./start.cjs')(() => import('../src/cli/main.ts'));
+require('./start.cjs')(() =>
+  process.argv[2] === 'data-plane' ? import('../src/data-plane/main.ts') : import('../src/cli/main.ts'),
+);

@@ -129,6 +129,19 @@ export class IngressProxy {
     );
   }
 
+  /** Whether a connection is open, also to a port that has been removed. */
+  get hasConnections(): boolean {
+    return (
+      this.#draining.size > 0 || this.#ports.values().some(({ listener }) => (listener?.connections ?? 0) > 0)
+    );
+  }
+
+  /** Ignores further updates and stops retrying ports: they are a successor's now. */
+  retire(): void {
+    this.#closed = true;
+    for (const open of this.#ports.values()) this.#cancel(open);
+  }
+
   /** Closes every port and connection. */
   async close(): Promise<void> {
     this.#closed = true;

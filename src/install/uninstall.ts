@@ -1,13 +1,14 @@
 /**
- * `swarmd uninstall`: stops the service and removes what `swarmd install` wrote.
+ * `swarmd uninstall`: stops the service and its data plane, and removes what `swarmd install` wrote.
  *
  * Invariants: it never stops a task or leaves a cluster; data is deleted only with `purge`, only in the default data
  * directory, and never under a running daemon; the executable is removed last, so that a failed run can be repeated.
  */
-import { existsSync, lstatSync } from 'node:fs';
+import { existsSync, lstatSync, realpathSync } from 'node:fs';
 import { access, constants, readdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SwarmdError } from '../base/errors.ts';
+import { stopDataPlane } from '../data-plane/stop.ts';
 import { onPath, removeLeftovers } from './file-transaction.ts';
 import { type InstallContext, isClusterMember, isPackaged, overridingUnit } from './host.ts';
 import { CONFIG_FILE, DEFAULT_DATA_DIR, installLayout, OVERRIDING_UNIT, UNIT_NAME } from './paths.ts';
@@ -38,6 +39,7 @@ export async function uninstall(options: UninstallOptions, context: InstallConte
     await systemd.controlUnit('stop', context.signal);
   }
   if (state?.isLoaded === true) await systemd.controlUnit('disable');
+  if (otherDaemon === null && existsSync(context.dataDir)) await stopDataPlane(realpathSync(context.dataDir));
   if (options.purge) await purge(context);
   for (const path of files) {
     await onPath(path, async () => {

@@ -42,6 +42,12 @@ const ofNodes = {
     'Connections to published ports that the user-space proxy carries; those that the kernel carries are not counted.',
   ),
   swarmd_dns_listeners: gauge('Addresses at which this node answers DNS, by state.', 'state'),
+  swarmd_data_plane_resident_memory_bytes: gauge(
+    'Resident memory of the data-plane process; 0 while none runs.',
+  ),
+  swarmd_data_plane_restarts_total: counter(
+    'Times that the data-plane process exited or hung under this daemon.',
+  ),
 } as const satisfies Definitions;
 
 const ofTasks = {

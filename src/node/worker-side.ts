@@ -1,20 +1,22 @@
 /**
- * The worker half of a node, put together: runtimes, task networks, DNS, ingress and the agent that feeds them.
+ * The worker half of a node, put together: runtimes, task networks, the data plane and the agent that feeds them.
  *
- * Data owned: one of each. Invariants: started and stopped in dependency order; routing reaches networks before DNS
- * and ingress, which need their addresses; stopping leaves tasks and their networks up.
+ * Data owned: one of each. Invariants: started and stopped in dependency order; routing reaches networks before the data
+ * plane, which needs their addresses; stopping leaves tasks, their networks and the data-plane process up.
  */
+import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
-import type { Figures, Sample } from '../model/metrics.ts';
+import type { Figures } from '../model/metrics.ts';
 import type { AssignedNetwork, ManagerPeer } from '../model/wire.ts';
-import { DnsServer } from '../dns/server.ts';
+import { planeCommand } from '../data-plane/command.ts';
+import { planeFigures } from '../data-plane/figures.ts';
+import { DataPlane } from '../data-plane/supervisor.ts';
 import { VxlanProbe } from '../doctor/vxlan-probe.ts';
-import { IngressProxy } from '../ingress/proxy.ts';
 import { systemCommands } from '../network/commands.ts';
 import { OverlayNetworks } from '../network/driver.ts';
 import { kernelNetworks } from '../network/kernel-networks.ts';
@@ -26,6 +28,7 @@ import { Wireguard } from '../network/wireguard.ts';
 import { detectRung, type NetworkRung } from '../network/rung.ts';
 import { formatAddress } from '../rpc/address.ts';
 import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
+import { installedBuild } from '../system/program.ts';
 import { Agent } from '../worker/agent.ts';
 import { stuckWarning } from '../worker/core/local-task.ts';
 import { engineAddress } from '../worker/docker-engine.ts';
@@ -68,12 +71,13 @@ export class WorkerSide {
   readonly #networks: OverlayNetworks;
   readonly #rung: NetworkRung;
   readonly #monitor: OverlayMonitor;
-  readonly #dns: DnsServer;
-  readonly #ingress: IngressProxy;
+  readonly #dataPlane: DataPlane;
   readonly #agent: Agent;
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
-  /** Where the host's own DNS listener is; '' when there is none. */
-  #dnsAddress = '';
+  /** Whether the agent has started: until then, its routing state is the one that it read from the disk. */
+  #isStarted = false;
+  /** Whether the networks have followed a routing state, so that it is known whether virtual IPs work. */
+  #hasNetworks = false;
   /** Whether the engine has responded since the start. */
   #hadEngine = false;
 
@@ -171,12 +175,9 @@ export class WorkerSide {
         watch: (listener) => new KernelWatch(clock, listener),
         clock,
         logger: log.child({ part: 'network' }),
-        foreignPorts: () => this.#ingress.foreignPorts(),
+        foreignPorts: () => new Set(this.#dataPlane.status.foreignPorts),
         // A new gateway address is one more to answer on, and virtual addresses may have begun to work.
-        onChange: () => {
-          this.#updateNames();
-          this.#dns.retry();
-        },
+        onChange: () => void this.#configureDns(),
       },
     );
     this.#rung = rung;
@@ -189,22 +190,18 @@ export class WorkerSide {
     });
     const dataPath = { nodeId, address: identity.dataPathAddress, mtu: rung.pathMtu };
     this.vxlanProbe = new VxlanProbe(dataPath, systemCommands(), clock);
-    this.#dns = new DnsServer(
-      { host: options.dns, gateways: overlay },
+    this.#dataPlane = new DataPlane(
       {
-        clock,
-        random,
-        logger: log.child({ part: 'dns' }),
-        networksOf: (address) => this.#networks.networksOf(address),
-        isCutOff: () => !this.#agent.hearsManagers,
+        dataDir: realpathSync(options.dataDir),
+        settings: { nodeId, overlay, dnsHost: options.dns },
+        command: planeCommand(process.env),
+        build: installedBuild,
       },
-    );
-    this.#ingress = new IngressProxy(
-      { nodeId, overlay },
       {
         clock,
-        logger: log.child({ part: 'ingress' }),
-        onForeignPort: () => this.#networks.refresh(),
+        log: log.child({ part: 'data-plane' }),
+        isPartitioned: () => !this.#agent.hearsManagers,
+        onForeignPorts: () => this.#networks.refresh(),
       },
     );
     const describe = nodeDescriber(
@@ -225,7 +222,14 @@ export class WorkerSide {
       },
       {
         runtimes: this.#runtimes,
-        networks: this.#networks,
+        networks: {
+          prepare: async (task, networks, signal) => {
+            const networking = await this.#networks.prepare(task, networks, signal);
+            // The task's first lookup, and the first connection to it, must work.
+            await this.#configureDns();
+            return networking;
+          },
+        },
         sockets: new TaskSockets(readListeners, clock),
         connect: (address, handlers, signal) => dependencies.connect(address, handlers, signal),
         openWatch: (address, token, signal) => dependencies.openWatch(address, token, signal),
@@ -252,18 +256,17 @@ export class WorkerSide {
   }
 
   get dnsAddress(): string {
-    return this.#dnsAddress;
+    return this.#dataPlane.status.dnsAddress;
   }
 
   async start(): Promise<void> {
-    await this.#dns.start();
-    const listener = this.#dns.status().find((status) => status.networkId === null);
-    if (listener !== undefined) this.#dnsAddress = `${listener.host}:${listener.port}`;
+    await this.#dataPlane.start();
     if (this.#rung.rung === 'overlay') {
       await this.vxlanProbe.clear();
       this.#monitor.start();
     }
     await this.#agent.start();
+    this.#isStarted = true;
   }
 
   /** What `swarmd doctor` needs to know. `networks` are the overlay networks that are built here. */
@@ -290,12 +293,14 @@ export class WorkerSide {
   async stop({ stopTasks = false, restarts = false }: StopOptions): Promise<void> {
     if (stopTasks) await this.#stopTasks();
     else await this.#agent.stop(restarts);
+    await (stopTasks ? this.#dataPlane.stop() : this.#dataPlane.detach());
     await this.#close();
   }
 
   /** Stops and removes every task and network of this node. */
   async leave(): Promise<void> {
     await this.#stopTasks();
+    await this.#dataPlane.stop();
     try {
       const left = await this.#networks.removeAll(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
       if (left.length > 0)
@@ -314,14 +319,11 @@ export class WorkerSide {
 
   /** What this half of the node measures; without tasks whose runtime does not answer before the signal aborts. */
   async figures(signal: AbortSignal): Promise<Figures> {
-    const ports = this.#ingress.status();
     return {
       ...(await taskFigures(this.#agent.tasks(), this.#runtimes, signal)),
       swarmd_node_connected: this.#agent.connected ? 1 : 0,
       swarmd_node_warnings: this.#agent.warnings.length,
-      swarmd_ingress_ports: byState(ports),
-      swarmd_ingress_connections: ports.reduce((sum, { connections }) => sum + connections, 0),
-      swarmd_dns_listeners: byState(this.#dns.status()),
+      ...planeFigures(this.#dataPlane.status, this.#dataPlane.restarts),
     };
   }
 
@@ -330,12 +332,10 @@ export class WorkerSide {
     const inKernel = this.#networks.virtualIps;
     const failed = [
       // What the proxy does not carry does no harm where the kernel does.
-      ...this.#ingress
-        .status()
-        .map(({ state, error, protocol }) =>
-          state === 'failed' && !(inKernel && protocol === 'sctp') ? error : '',
-        ),
-      ...this.#dns.status().map(({ state, error }) => (state === 'failed' ? error : '')),
+      ...this.#dataPlane.status.failures.map(({ error, protocol }) =>
+        inKernel && protocol === 'sctp' ? '' : error,
+      ),
+      this.#dataPlane.problem,
       ...this.#networks.status().map(({ error }) => error),
       ...this.#networks.problems,
       ...this.#monitor.warnings,
@@ -344,35 +344,29 @@ export class WorkerSide {
     return failed.filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
   }
 
-  /** Names and ports follow at once, the kernel a moment later. */
-  #route(routing: RoutingState): Promise<void> {
+  /** Resolves when the data plane and the kernel both follow. */
+  async #route(routing: RoutingState): Promise<void> {
     this.#routing = routing;
     this.#networks.update(routing);
-    this.#updateNames();
-    this.#ingress.update(routing);
-    return this.#networks.followed;
+    const served = this.#dataPlane.update(routing, this.#isStarted);
+    await this.#networks.followed;
+    if (!this.#hasNetworks) {
+      this.#hasNetworks = true;
+      await this.#configureDns();
+    }
+    await served;
   }
 
-  /** Names lead to virtual addresses where these work; other networks than overlays have the engine's own. */
-  #updateNames(): void {
-    const { networks } = this.#routing;
-    const overlays = new Map([...networks].filter(([, { driver }]) => driver === undefined));
-    this.#dns.update({ ...this.#routing, networks: overlays }, this.#networks.virtualIps);
+  /** Names lead to virtual IPs where these work. An adopted data plane keeps its settings until that is known. */
+  #configureDns(): Promise<void> {
+    if (!this.#hasNetworks) return this.#dataPlane.sync();
+    return this.#dataPlane.configureDns({ hasVirtualIps: this.#networks.virtualIps, isPartitioned: false });
   }
 
   async #close(): Promise<void> {
     await this.#monitor.close();
     if (this.#rung.rung === 'overlay') await this.vxlanProbe.clear();
-    await this.#ingress.close();
-    await this.#dns.close();
     await this.#networks.close();
     for (const runtime of this.#runtimes) await runtime.close();
   }
-}
-
-function byState(listeners: readonly { readonly state: string }[]): Sample[] {
-  return ['listening', 'starting', 'failed'].map((wanted) => [
-    listeners.filter(({ state }) => state === wanted).length,
-    wanted,
-  ]);
 }

@@ -39,6 +39,24 @@ export function releaseRegularly(): () => void {
   };
 }
 
+/** Growth of a small process's memory at which {@link keepMemoryLow} returns what is free, bytes. */
+const GROWTH_BYTES = 12 * 1024 * 1024;
+const GROWTH_CHECK_MS = 2_000;
+
+/** For a small process that has loaded its code: keeps the young generation small, and returns free memory early. */
+export function keepMemoryLow(): void {
+  let baseBytes = 0;
+  setInterval(() => {
+    if (process.memoryUsage.rss() < baseBytes + GROWTH_BYTES) return;
+    // Under load V8 would grow it to more than the rest of the process.
+    setFlagsFromString('--semi-space-growth-factor=1');
+    if (getHeapStatistics().used_heap_size <= STARTUP_COLLECTION_BYTES_MAX) shrinkHeap();
+    releaseFreeMemory();
+    if (baseBytes === 0) unmapProgramPages();
+    baseBytes = process.memoryUsage.rss();
+  }, GROWTH_CHECK_MS).unref();
+}
+
 /** Collects garbage and shrinks this thread's heap. Loading code grows the young generation, which V8 keeps for minutes. */
 export function shrinkHeap(): void {
   setFlagsFromString('--expose-gc');

@@ -4,8 +4,8 @@
  * Everything that depends on the form is here: where the program's own files are, how it starts itself again and how
  * it starts a thread. Other code uses neither `import.meta.url` nor `process.execPath` for these.
  */
-import { readFileSync } from 'node:fs';
-import { extname } from 'node:path';
+import { globSync, readFileSync, statSync } from 'node:fs';
+import { extname, join } from 'node:path';
 import { getAsset, getAssetKeys, isSea } from 'node:sea';
 import { fileURLToPath } from 'node:url';
 import type { Worker, WorkerOptions } from 'node:worker_threads';
@@ -37,6 +37,20 @@ export function selfCommand(): readonly [string, ...string[]] {
   return executable === null
     ? [process.execPath, ...process.execArgv, process.argv[1] as string]
     : [executable];
+}
+
+/** The first argument with which the program runs as the data-plane process. The entry points repeat it. */
+export const DATA_PLANE_ARGUMENT = 'data-plane';
+
+/** A text that changes when the code that {@link selfCommand} starts is replaced, even by a build of the same version. */
+export function installedBuild(): string {
+  const root = executable ?? fileURLToPath(new URL('..', import.meta.url));
+  const files =
+    executable === null ? globSync('**/*.{js,ts}', { cwd: root }).map((path) => join(root, path)) : [];
+  const changedMs = [process.execPath, ...files].map(
+    (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0,
+  );
+  return `${version} ${root} ${changedMs.reduce((sum, ms) => sum + Math.floor(ms), 0)}`;
 }
 
 /** Modules that run as threads, relative to `src/` and without extension. Each is an entry point of the bundle. */

@@ -3,6 +3,9 @@
 /** The chunk that runs the command line. */
 export const MAIN_CHUNK = 'main.js';
 
+/** The chunk that runs the data-plane process. */
+export const DATA_PLANE_CHUNK = 'data-plane-process.js';
+
 /** Source of a chunk, wrapped as a function of `exports`, `require` and `module`. */
 export const codeAsset = (chunk: string): string => `code/${chunk}`;
 

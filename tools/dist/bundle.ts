@@ -4,7 +4,7 @@ import { type Plugin, rolldown, type RolldownOptions } from 'rolldown';
 import { threadModules } from '../../src/system/program.ts';
 import { unusedPackages } from '../../src/worker/docker-library.ts';
 import { addons } from './addons.ts';
-import { MAIN_CHUNK } from './assets.ts';
+import { DATA_PLANE_CHUNK, MAIN_CHUNK } from './assets.ts';
 import { root } from './project.ts';
 
 /** The JavaScript of the executable; the same for every architecture. */
@@ -86,6 +86,7 @@ export async function bundle(): Promise<Bundle> {
   const threads = threadModules.map((name) => [name.replaceAll('/', '-'), join(root, `src/${name}.ts`)]);
   const { chunks, inputs } = await generate({
     [MAIN_CHUNK.replace(/\.js$/, '')]: runtime('main.ts'),
+    [DATA_PLANE_CHUNK.replace(/\.js$/, '')]: runtime('data-plane.ts'),
     ...(Object.fromEntries(threads) as Record<string, string>),
   });
   const [loader = ''] = (await generate([runtime('loader.ts')])).chunks.values();

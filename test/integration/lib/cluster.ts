@@ -15,10 +15,10 @@ import { waitFor } from '../../support/wait.ts';
 /** The first port that process tasks may be given: published ports of tests stay below. */
 const TASK_PORT_FIRST = 20_000;
 
-/** Where daemons of tests listen: loopback, any free port, no engine, no fixed DNS port. */
+/** Where daemons of tests listen: loopback, any free port, no engine. */
 export const NODE_FLAGS: readonly string[] = [
   ...['--listen-addr', '127.0.0.1:0', '--advertise-addr', '127.0.0.1'],
-  ...['--dns-addr', '127.0.0.1:0', '--engine-host', 'none'],
+  ...['--engine-host', 'none'],
 ];
 
 /** The command of test services, {@link file://./answer.ts}. */

@@ -5,7 +5,7 @@
  */
 import { getAsset, getAssetKeys, getRawAsset } from 'node:sea';
 import { Script } from 'node:vm';
-import { codeAsset, codeCacheAsset, MAIN_CHUNK } from '../assets.ts';
+import { codeAsset, codeCacheAsset, DATA_PLANE_CHUNK, MAIN_CHUNK } from '../assets.ts';
 
 interface Module {
   exports: unknown;
@@ -44,4 +44,5 @@ function compile(name: string): Chunk {
 
 // A thread is started with its module as the only argument; see `startThread`.
 const isThread = process.argv[1] === '[worker eval]';
-load(`./${isThread ? `${process.argv[2]?.replaceAll('/', '-')}.js` : MAIN_CHUNK}`);
+const processChunk = process.argv[2] === 'data-plane' ? DATA_PLANE_CHUNK : MAIN_CHUNK;
+load(`./${isThread ? `${process.argv[2]?.replaceAll('/', '-')}.js` : processChunk}`);

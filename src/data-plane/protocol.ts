@@ -1,0 +1,96 @@
+/**
+ * Messages between the daemon and its data-plane process, one JSON object a line.
+ *
+ * Invariant: `hello`, `spawn`, `spawned`, `retire` and `exit` never change, because a daemon uses them to replace a process
+ * of any other version. All other messages are exchanged only at equal {@link PROTOCOL_VERSION}.
+ */
+import type { ErrorCode } from '../base/errors.ts';
+import type { LogFields, LogLevel } from '../base/log.ts';
+import type { DnsSettings } from './names.ts';
+import type { RoutingDiff } from './routing-diff.ts';
+
+export const PROTOCOL_VERSION = 1;
+
+/** What a process is configured with, once. A daemon with other settings replaces it. */
+export interface PlaneSettings {
+  readonly nodeId: string;
+  /** Whether this node reaches the addresses of task networks. */
+  readonly overlay: boolean;
+  /** Address of the DNS listener for the host's own programs; null: none. */
+  readonly dnsHost: { readonly host: string; readonly port: number } | null;
+}
+
+/** Opaque labels that a daemon gives to its process, and that the next daemon compares with its own. */
+export interface PlaneLabels {
+  /** If it differs, the process serves nothing that the daemon wants, and is stopped. */
+  readonly owner: string;
+  /** If it differs, the process serves until a successor has taken over. */
+  readonly build: string;
+}
+
+/** How to start a data-plane process; the data directory is appended to `argv`. */
+export interface PlaneCommand {
+  readonly argv: readonly [string, ...string[]];
+  readonly env: Readonly<Record<string, string>>;
+}
+
+/** Listeners by state. */
+export type ListenerCounts = Readonly<Record<'listening' | 'starting' | 'failed', number>>;
+
+/** What the process serves, and what it cannot. */
+export interface PlaneStatus {
+  /** `host:port` of the host's DNS listener; '' if there is none. */
+  readonly dnsAddress: string;
+  readonly dnsListeners: ListenerCounts;
+  readonly ports: ListenerCounts;
+  /** Open TCP connections and UDP sessions of the proxy. */
+  readonly connections: number;
+  /** Published ports that another program has, as `tcp/80`. */
+  readonly foreignPorts: readonly string[];
+  /** Why listeners failed; `protocol` is that of a published port. */
+  readonly failures: readonly { readonly error: string; readonly protocol?: string }[];
+  readonly residentBytes: number;
+}
+
+/** Changes of what is served. An absent member stays as it is. */
+export interface PlaneUpdate {
+  readonly routing?: RoutingDiff;
+  readonly dns?: DnsSettings;
+  /** Whether the node has lost its managers. Absent for long, it counts as true. */
+  readonly isPartitioned?: boolean;
+}
+
+/** From the daemon. */
+export type DaemonMessage =
+  | {
+      readonly kind: 'configure';
+      readonly settings: PlaneSettings;
+      readonly labels: PlaneLabels;
+    }
+  /** Part of a large difference; it takes effect with the next `update`. */
+  | { readonly kind: 'records'; readonly routing: RoutingDiff }
+  /** Answered with `applied`, in order. An empty one is the health check. */
+  | ({ readonly kind: 'update' } & PlaneUpdate)
+  /** Start a successor that inherits the listening sockets. */
+  | { readonly kind: 'spawn'; readonly command: PlaneCommand }
+  /** The successor serves: stop receiving, close this connection, and exit when the work in flight is done. */
+  | { readonly kind: 'retire' }
+  | { readonly kind: 'exit' };
+
+/** The first message on every connection. `labels` is null before the process is configured. */
+export interface Hello {
+  readonly kind: 'hello';
+  readonly protocol: number;
+  readonly pid: number;
+  readonly labels: PlaneLabels | null;
+}
+
+/** From the process. */
+export type PlaneMessage =
+  | Hello
+  | { readonly kind: 'applied' | 'status'; readonly status: PlaneStatus }
+  /** The process cannot serve its settings, and exits. */
+  | { readonly kind: 'failed'; readonly code: ErrorCode; readonly message: string }
+  /** The successor's process id, or why there is none. */
+  | { readonly kind: 'spawned'; readonly pid: number | null; readonly error: string }
+  | { readonly kind: 'log'; readonly level: LogLevel; readonly message: string; readonly fields: LogFields };

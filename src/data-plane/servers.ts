@@ -1,0 +1,115 @@
+/**
+ * What the data-plane process runs: the DNS server and the ingress proxy, with the state that they serve.
+ *
+ * Invariant: the state changes only by a whole update; records of an update that never completes are dropped.
+ */
+import { setImmediate } from 'node:timers/promises';
+import type { Clock } from '../base/clock.ts';
+import type { Logger } from '../base/log.ts';
+import { systemRandom } from '../base/random.ts';
+import { IngressProxy } from '../ingress/proxy.ts';
+import { type DnsSettings, Names } from './names.ts';
+import type { ListenerCounts, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
+import { applyDiffs, NO_ROUTING, type RoutingDiff } from './routing-diff.ts';
+import { hasWork } from './work.ts';
+
+/** Time without a connected daemon after which the data plane treats its records as possibly stale, milliseconds. */
+export const STALE_AFTER_MS = 10_000;
+
+export interface ServersDependencies {
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Called when the status has changed in a way that the kernel's rules depend on. */
+  onStatus(): void;
+}
+
+export class Servers {
+  readonly #clock: Clock;
+  readonly #settings: PlaneSettings;
+  readonly #dns: Names;
+  readonly #ingress: IngressProxy;
+  #routing = NO_ROUTING;
+  #dnsSettings: DnsSettings | null = null;
+  #isPartitioned = false;
+  /** When a daemon last reported `isPartitioned`. */
+  #reportedMs: number;
+  #isStarted = false;
+
+  constructor(settings: PlaneSettings, { clock, log, onStatus }: ServersDependencies) {
+    this.#clock = clock;
+    this.#settings = settings;
+    this.#reportedMs = clock.monotonicMs();
+    this.#dns = new Names(settings, { clock, random: systemRandom(), logger: log.child({ part: 'dns' }) });
+    this.#ingress = new IngressProxy(settings, {
+      clock,
+      logger: log.child({ part: 'ingress' }),
+      onForeignPort: onStatus,
+    });
+  }
+
+  /** Whether anything would be missed if the process exited. */
+  get hasWork(): boolean {
+    return hasWork(this.#settings, this.#routing);
+  }
+
+  /** Resolves when new lookups and connections follow the update. The first one rejects if the host's listener fails. */
+  async apply(earlier: readonly RoutingDiff[], { routing, dns, isPartitioned }: PlaneUpdate): Promise<void> {
+    if (routing !== undefined) {
+      this.#routing = applyDiffs(this.#routing, [...earlier, routing]);
+      this.#dns.update(this.#routing);
+      this.#ingress.update(this.#routing);
+    }
+    if (isPartitioned !== undefined) this.#reportedMs = this.#clock.monotonicMs();
+    const isStale = this.#clock.monotonicMs() - this.#reportedMs >= STALE_AFTER_MS;
+    const wasPartitioned = this.#isPartitioned;
+    this.#isPartitioned = isPartitioned ?? (wasPartitioned || isStale);
+    this.#dnsSettings = dns ?? this.#dnsSettings;
+    const hasChanged = routing !== undefined || dns !== undefined || wasPartitioned !== this.#isPartitioned;
+    if (hasChanged && this.#dnsSettings !== null) {
+      await this.#dns.configure({ ...this.#dnsSettings, isPartitioned: this.#isPartitioned });
+    }
+    // Only now: an inherited socket receives queries at once, and they need the names.
+    if (!this.#isStarted) await this.#dns.start();
+    this.#isStarted = true;
+    // New ports are bound within this turn of the event loop.
+    await setImmediate();
+  }
+
+  status(): PlaneStatus {
+    const ports = this.#ingress.status();
+    const listeners = this.#dns.status();
+    const host = listeners.find(({ networkId }) => networkId === null);
+    return {
+      dnsAddress: host === undefined ? '' : `${host.host}:${host.port}`,
+      dnsListeners: countByState(listeners),
+      ports: countByState(ports),
+      connections: ports.reduce((sum, { connections }) => sum + connections, 0),
+      foreignPorts: [...this.#ingress.foreignPorts()],
+      failures: [
+        ...ports.filter(hasFailed).map(({ error, protocol }) => ({ error, protocol })),
+        ...listeners.filter(hasFailed).map(({ error }) => ({ error })),
+      ],
+      residentBytes: process.memoryUsage.rss(),
+    };
+  }
+
+  /** Stops opening listeners: a successor serves now. */
+  retire(): void {
+    this.#ingress.retire();
+  }
+
+  /** Whether the proxy still carries a connection. */
+  get hasConnections(): boolean {
+    return this.#ingress.hasConnections;
+  }
+}
+
+function hasFailed({ state }: { readonly state: string }): boolean {
+  return state === 'failed';
+}
+
+function countByState(listeners: readonly { readonly state: keyof ListenerCounts }[]): ListenerCounts {
+  const counts = { listening: 0, starting: 0, failed: 0 };
+  for (const { state } of listeners) counts[state]++;
+  return counts;
+}

@@ -1,0 +1,12 @@
+/** PURE: whether a node needs a data-plane process. */
+import type { RoutingState } from '../worker/types.ts';
+import type { PlaneSettings } from './protocol.ts';
+
+/** True with a DNS listener for the host, a network on which tasks look up names, or a port published in ingress mode. */
+export function hasWork({ dnsHost, overlay }: PlaneSettings, { networks, services }: RoutingState): boolean {
+  return (
+    dnsHost !== null ||
+    (overlay && networks.values().some(({ ingress, driver }) => !ingress && driver === undefined)) ||
+    services.values().some(({ ports }) => ports.some(({ publishMode }) => publishMode === 'ingress'))
+  );
+}
