@@ -7,6 +7,7 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { recordedPid } from '../../../src/data-plane/files.ts';
 import { connectApi } from '../../../src/http/client.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
@@ -226,7 +227,12 @@ export class Daemon {
     });
   }
 
-  /** Ends the daemon and its process tasks at once. Synchronous, so that it also runs while the process exits. */
+  /** Id of the data-plane process; null if none runs. */
+  dataPlanePid(): number | null {
+    return recordedPid(this.dataDir);
+  }
+
+  /** Ends the daemon, its data plane and its process tasks at once. Synchronous, so that it also runs while the process exits. */
   destroy(): void {
     this.signal('SIGKILL');
     // Until it is dead it may still start a task.
@@ -234,6 +240,8 @@ export class Daemon {
     for (let tries = 0; pid !== undefined && startTicksOf(pid) !== null && tries < 500; tries++) {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
     }
+    const dataPlane = this.dataPlanePid();
+    if (dataPlane !== null) killQuietly(dataPlane);
     for (const { pid } of this.taskProcesses()) {
       for (const member of sessionOf(pid)) killQuietly(member);
       killQuietly(pid);
