@@ -48,7 +48,16 @@ export function portsAgree(service: Service): boolean {
   const wanted = service.spec.endpoint.ports;
   const given = service.endpoint.ports;
   return (
-    wanted.length === given.length && wanted.every((port, index) => answers(given[index] as PortConfig, port))
+    wanted.length === given.length && wanted.every((port, index) => agrees(given[index] as PortConfig, port))
+  );
+}
+
+/** Settings that change how a port is served are updated too, but do not cost it a dynamic number. */
+function agrees(given: PortConfig, wanted: PortConfig): boolean {
+  return (
+    answers(given, wanted) &&
+    given.hostIps?.join() === wanted.hostIps?.join() &&
+    given.proxyProtocol === wanted.proxyProtocol
   );
 }
 
