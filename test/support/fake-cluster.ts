@@ -19,6 +19,7 @@ import { planDelayedStarts } from '../../src/manager/orchestrator/restart.ts';
 import { planSchedules, scheduled } from '../../src/manager/orchestrator/schedules.ts';
 import { isActive, isUp } from '../../src/manager/orchestrator/slots.ts';
 import { planScheduling } from '../../src/manager/scheduler/scheduler.ts';
+import { planVolumeRecords } from '../../src/manager/scheduler/volume-records.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import { earlier, type Plan, type Planner, type PlanContext } from '../../src/manager/state/planner.ts';
 import { Store } from '../../src/manager/state/store.ts';
@@ -49,6 +50,7 @@ function planNaiveAllocation(view: StateView, context: PlanContext): Plan {
 
 /** The planners under test, in the order of the control loop. */
 export const orchestratorPlanners: readonly Planner[] = [
+  planVolumeRecords,
   planReaping,
   planReplicated,
   planGlobal,

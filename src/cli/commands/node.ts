@@ -299,8 +299,19 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
         refs,
         async (ref) => {
           const node = await inspectNode(outside, api, ref);
-          await api.call('node.remove', { ref: node.id, force }, { signal: outside.interrupt });
+          const removed = await api.call(
+            'node.remove',
+            { ref: node.id, force },
+            { signal: outside.interrupt },
+          );
           printLine(outside, ref);
+          for (const { name, services } of removed?.volumes ?? []) {
+            const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
+            printError(
+              outside,
+              `warning: gave up volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
+            );
+          }
         },
         (error) => printError(outside, `Error: ${error.message}`),
       ),

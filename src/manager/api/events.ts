@@ -4,7 +4,8 @@
  * Invariant: a change that shows in no command is no event: addresses given to nodes, tasks placed, reports taken.
  */
 import type { ClusterEvent } from '../../model/api.ts';
-import type { ClusterNode, Service } from '../../model/objects.ts';
+import { volumeName } from '../../model/local-volumes.ts';
+import type { ClusterNode, Service, VolumeLocation } from '../../model/objects.ts';
 import type { Change } from '../state/actions.ts';
 
 type Difference = readonly [name: string, before: string | undefined, after: string | undefined];
@@ -19,7 +20,8 @@ export function eventsOf(changes: readonly Change[], nowMs: number): ClusterEven
 
 function eventOf(change: Change, nowMs: number): ClusterEvent | null {
   const { table, id } = change;
-  if (table === 'task' || table === 'cluster' || table === 'credential' || table === 'volume') return null;
+  if (table === 'volume') return volumeEvent(change.before, change.after);
+  if (table === 'task' || table === 'cluster' || table === 'credential') return null;
   const object = change.after ?? change.before;
   if (object === null) return null;
   const name = 'description' in object ? object.description.hostname : object.spec.name;
@@ -29,6 +31,21 @@ function eventOf(change: Change, nowMs: number): ClusterEvent | null {
   if (change.after === null) return { ...base, action: 'remove', attributes: {} };
   if (table === 'node') return nodeEvent(change.before, change.after, base);
   return change.before.spec === change.after.spec ? null : { ...base, action: 'update', attributes: {} };
+}
+
+/** A task that is placed away from its data is an event of its service. */
+function volumeEvent(before: VolumeLocation | null, after: VolumeLocation | null): ClusterEvent | null {
+  if (after?.displaced === undefined || after.displaced.taskId === before?.displaced?.taskId) return null;
+  const { serviceId, service, taskId, nodeId, warning } = after.displaced;
+  const attributes = { volume: volumeName(after), 'task.id': taskId, 'node.id': nodeId, warning };
+  return {
+    kind: 'service',
+    action: 'update',
+    id: serviceId,
+    name: service,
+    attributes,
+    atMs: after.meta.updatedAt,
+  };
 }
 
 type Base = Omit<ClusterEvent, 'action' | 'attributes'>;

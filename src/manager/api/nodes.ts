@@ -2,7 +2,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Claims } from '../turns.ts';
-import type { ApiParams, ApiResult, AutoscaleView, ClusterView, NodeView } from '../../model/api.ts';
+import type {
+  ApiParams,
+  ApiResult,
+  AutoscaleView,
+  ClusterView,
+  NodeView,
+  RemovedNode,
+} from '../../model/api.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import { parseClusterSpec, parseNodeSpec } from '../../model/validate-objects.ts';
@@ -13,6 +20,7 @@ import { createUnlockKey } from '../../pki/unlock-key.ts';
 import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 import type { DraftStore } from '../forecast/forecast.ts';
+import { removeNodeVolumes } from '../scheduler/volume-records.ts';
 import type { Action } from '../state/actions.ts';
 import { levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from './root-trust.ts';
@@ -23,6 +31,7 @@ import { findNode } from './lookup.ts';
 import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
 import { required } from './services.ts';
+import { givenUpData } from './volume-views.ts';
 
 /** What node methods need besides the state. */
 export interface NodeApiContext extends ApiContext {
@@ -73,7 +82,7 @@ export async function removeNode(
   context: NodeApiContext,
   params: ApiParams<'node.remove'>,
   signal: AbortSignal,
-): Promise<null> {
+): Promise<RemovedNode | null> {
   const { view } = context;
   const node = findNode(view, params.ref);
   const name = node.description.hostname;
@@ -85,12 +94,13 @@ export async function removeNode(
   }
   const raftId = node.manager?.raftId ?? 0;
   if (node.manager !== undefined) requireRemovable(context, node, params.force);
+  const givenUp = givenUpData(view, node, removeNodeVolumes(view, node).givenUp);
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
     // A caller that gives up now does not end this: the member would be brought back, and its node be gone after all.
     await forgetNode(context, node.id, new AbortController().signal);
   });
-  return null;
+  return givenUp;
 }
 
 /** Takes the node out of the state and refuses its certificate from now on. */
@@ -100,11 +110,9 @@ async function forgetNode(context: NodeApiContext, id: NodeId, signal: AbortSign
     const current = view.get('node', id);
     const [cluster] = view.all('cluster');
     if (current === undefined || cluster === undefined) return [];
-    // Who removes a node gives up the data on it: its slots start anew elsewhere.
-    const volumes = [...view.all('volume')].filter((volume) => volume.nodeId === id);
     return [
       { kind: 'delete', table: 'node', id, expect: null },
-      ...volumes.map((volume): Action => ({ kind: 'delete', table: 'volume', id: volume.id, expect: null })),
+      ...removeNodeVolumes(view, current).actions,
       blockNode(cluster, current, context.nowMs()),
     ];
   };

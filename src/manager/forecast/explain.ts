@@ -14,17 +14,18 @@ import type {
   TaskPlacementExplanation,
 } from '../../model/forecast.ts';
 import type { TaskId } from '../../model/ids.ts';
+import { localVolumes } from '../../model/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/resource-claims.ts';
-import { slotVolumes } from '../../model/slot-volumes.ts';
 import { taskStateRank } from '../../model/task-state.ts';
 import { byCreation, isGlobal, isJob, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
-import { AWAITS_PLACE_MESSAGE } from '../scheduler/scheduler.ts';
+import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE } from '../scheduler/scheduler.ts';
 import { clusterUsage, holdsPlace, type ClusterUsage } from '../scheduler/usage.ts';
+import { volumeBinding } from '../scheduler/volume-affinity.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
@@ -41,7 +42,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
     mode: service.spec.mode.kind,
     tasks: tasks.map((task) => {
       // Where its slot's data is binds this task, not the next one.
-      const isBound = task.status.state === 'pending' && slotVolumes(task).length > 0;
+      const isBound = task.status.state === 'pending' && localVolumes(task).length > 0;
       return explainState(view, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
     nodes,
@@ -104,7 +105,9 @@ function judgeNodes(
   nowMs: number,
 ): NodeExplanation[] {
   const { nodes } = usage;
-  const pipeline = preparePipeline(task, usage, replaced);
+  // One more task of a service has no slot, and no data yet.
+  const binding = task.id === '' ? null : volumeBinding(view, task, { nowMs });
+  const pipeline = preparePipeline(task, usage, replaced, binding?.nodes);
   const { placement } = task.spec;
   const keys = placement.preferences.map((preference) => preference.spread);
   const branches = branchCounts(nodes, keys, task);
@@ -224,7 +227,9 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
       };
     case 'volumes':
       return {
-        reason: `has no data of volume ${slotVolumes(task).join(', ')}`,
+        reason: `has no data of volume ${localVolumes(task)
+          .map(({ name }) => name)
+          .join(', ')}`,
         help: 'bring back the node that has it; removing that node gives the data up',
       };
     case 'max-replicas':
@@ -338,13 +343,17 @@ function delayOf(view: StateView, task: Task): string | null {
 }
 
 function waiting(task: Task, said: string, nodes: readonly NodeExplanation[]): Reason {
-  if (said === AWAITS_PLACE_MESSAGE) return { reason: said, help: [] };
+  if (said === AWAITS_PLACE_MESSAGE || said.startsWith(AWAITS_VOLUME_MESSAGE))
+    return { reason: said, help: [] };
   const looked = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
   if (looked.some((node) => node.refusals.length === 0))
     return { reason: 'a node can take it; it will be placed in the next turn', help: [] };
   if (looked.length === 0) return { reason: 'the cluster has no node for it', help: ['add a node'] };
   // What stands alone between a node and the task helps most.
-  const first = looked.toSorted((a, b) => a.refusals.length - b.refusals.length);
+  const lacksData = (node: NodeExplanation): number => Number(node.refusals[0]?.filter === 'volumes');
+  const first = looked.toSorted(
+    (a, b) => a.refusals.length - b.refusals.length || lacksData(a) - lacksData(b),
+  );
   const help = first.flatMap((node) =>
     node.refusals.length === 1
       ? node.refusals.map((refusal) => `${node.hostname} ${refusal.reason}: ${refusal.help}`)

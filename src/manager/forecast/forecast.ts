@@ -9,6 +9,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { isActive, isGlobal, slotKey, slotsOf } from '../orchestrator/slots.ts';
+import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { Action, Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { settle } from './settle.ts';
@@ -131,7 +132,7 @@ function compare(
   const moves: ForecastMove[] = [];
   for (const [key, place] of after) {
     const old = before.get(key);
-    const move = moveOf(old, place);
+    const move = moveOf(view, old, place);
     if (move !== null) moves.push(move);
   }
   for (const [key, old] of before) {
@@ -152,7 +153,7 @@ function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-function moveOf(old: Place | undefined, place: Place): ForecastMove | null {
+function moveOf(view: StateView, old: Place | undefined, place: Place): ForecastMove | null {
   const { service, name, task } = place;
   const from = old?.hostname ?? '';
   if (isWaiting(place)) {
@@ -161,7 +162,7 @@ function moveOf(old: Place | undefined, place: Place): ForecastMove | null {
   }
   if (old?.task.id === task.id && old.hostname === place.hostname) return null;
   const kind = from === '' ? 'create' : from === place.hostname ? 'replace' : 'move';
-  return { kind, service, name, from, to: place.hostname, reason: '' };
+  return { kind, service, name, from, to: place.hostname, reason: volumeWarnings(view, task).join('; ') };
 }
 
 function whyGone(view: StateView, old: Place): string {

@@ -9,6 +9,7 @@ import { planReplicated } from '../orchestrator/replicated.ts';
 import { planDelayedStarts } from '../orchestrator/restart.ts';
 import { planSchedules } from '../orchestrator/schedules.ts';
 import { planScheduling } from '../scheduler/scheduler.ts';
+import { planVolumeRecords } from '../scheduler/volume-records.ts';
 import { emptyPlan, type Planner } from '../state/planner.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
 import { planUpdates } from '../update/updates.ts';
@@ -36,6 +37,8 @@ const place: Planner = (view, context) => {
 
 /** Every planner, in the order of a turn: what exists, what should, where it goes, what it is given there. */
 export const planners: readonly NamedPlanner[] = [
+  // Before the reaper deletes the tasks that show where volumes are.
+  { name: 'volumes', plan: planVolumeRecords },
   { name: 'reaper', plan: planReaping },
   { name: 'enforcer', plan: planEnforcement },
   // Before those that would replace a moved task that failed beside one that still runs.

@@ -10,6 +10,7 @@
  * 3. At most `maxMoves` moves of a service are under way; none begins while an update runs or a slot is not up.
  * 4. A node gets tasks only after its record has been unchanged for `cooldownMs`; after a move that failed the service
  *    waits as long. Both follow from stored times, so a new leader goes on where the old one stopped.
+ * 5. A task with a local volume is never moved.
  */
 import { spreadValue } from '../../model/constraint.ts';
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
@@ -20,6 +21,7 @@ import { preparePipeline } from '../scheduler/filters.ts';
 import { recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { clusterUsage, type ClusterUsage } from '../scheduler/usage.ts';
+import { homesOf } from '../scheduler/volume-affinity.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { isDue } from './deadline.ts';
@@ -43,7 +45,7 @@ export function planRebalancing(view: StateView, context: PlanContext): Plan {
     if (config === undefined || underWay >= config.maxMoves) continue;
     if (isSettled(draft, view, service, config, slots)) {
       const usage = view.derived(clusterUsage);
-      usage.attempt(() => beginMoves({ draft, usage, service, config }, slots, underWay));
+      usage.attempt(() => beginMoves({ draft, usage, service, config }, view, slots, underWay));
     }
   }
   return finishPlan(draft);
@@ -120,11 +122,11 @@ interface Work {
   readonly config: RebalanceConfig;
 }
 
-function beginMoves(work: Work, slots: readonly Slot[], underWay: number): void {
+function beginMoves(work: Work, view: StateView, slots: readonly Slot[], underWay: number): void {
   const { usage, service, config } = work;
   const still = slots.flatMap((slot) => {
     const task = slot.active.length === 1 ? slot.active[0] : undefined;
-    return task !== undefined && isUp(task) ? [task] : [];
+    return task !== undefined && isUp(task) && homesOf(view, task).length === 0 ? [task] : [];
   });
   const sample = still[0];
   if (sample === undefined) return;

@@ -12,6 +12,7 @@
  *    even be prepared is not tried again and again at full speed.
  */
 import { STOP_WAIT_MS, WINDOW_RESTARTS_MAX } from '../../model/defaults.ts';
+import { sharesLocalVolume } from '../../model/local-volumes.ts';
 import type { ClusterNode, RestartHistory, Service, Task } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
@@ -216,6 +217,8 @@ function startWhenDue(draft: Draft, view: StateView, service: Service, task: Tas
       if (node !== undefined && isLost(node)) wakeBy(draft, fenceEnd(view, node, before, context));
       return;
     }
+    // Two tasks must not write to one volume, however long the old one takes to stop.
+    if ((task.nodeId === '' || task.nodeId === before.nodeId) && sharesLocalVolume(task, before)) return;
     if (!isDue(createdAt, STOP_WAIT_MS, context.nowMs)) {
       wakeBy(draft, createdAt + STOP_WAIT_MS);
       return;

@@ -6,7 +6,7 @@
  * service comes beside the other; a task that runs is never moved for a term.
  */
 import { spreadValue } from '../../model/constraint.ts';
-import type { NodeId, ServiceId } from '../../model/ids.ts';
+import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { AffinityTerm } from '../../model/spec.ts';
 import { tasksOf, type NodeInfo } from './node-info.ts';
@@ -19,8 +19,6 @@ export interface Surroundings {
   readonly services: Iterable<Service>;
   /** Services with a required anti-affinity. */
   readonly repellers: ReadonlyMap<ServiceId, Service>;
-  /** Where the data of a volume is that belongs to a slot. */
-  volumeNode(name: string): NodeId | undefined;
 }
 
 /** A term made ready for one group of tasks. */

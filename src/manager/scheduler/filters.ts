@@ -9,7 +9,9 @@ import { engineNeeds, unmetNeed } from '../../model/engine-needs.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/platform.ts';
 import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
+import { HOST_IPS_LEVEL, isBound } from '../../model/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/resource-claims.ts';
+import { reportedLevel } from '../state/feature-levels.ts';
 import { prepareTerms, type PreparedTerm, type Surroundings } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 import { volumeFilter } from './volume-filter.ts';
@@ -20,8 +22,11 @@ export type NodeCheck = (info: NodeInfo) => boolean;
 /** One reason a node cannot take a task. */
 export interface Filter {
   readonly name: string;
-  /** @param terms the task's affinities, and those of others that concern it. */
-  prepare(task: Task, terms?: readonly PreparedTerm[], around?: Surroundings): NodeCheck | null;
+  /**
+   * @param terms the task's affinities, and those of others that concern it.
+   * @param holders the nodes to which its volumes bind it.
+   */
+  prepare(task: Task, terms?: readonly PreparedTerm[], holders?: ReadonlySet<NodeInfo>): NodeCheck | null;
   /** `count` is the number of nodes left out, 1 or more. */
   explain(count: number, task: Task): string;
 }
@@ -51,6 +56,14 @@ const podFilter: Filter = {
     return (info) => info.node.description[ability] === true;
   },
   explain: (count) => `swarmd is too old for init containers and sidecars ${onNodes(count)}`,
+};
+
+/** An older worker would ignore `hostIps` and publish the port on every address. */
+const hostIpFilter: Filter = {
+  name: 'host-ips',
+  prepare: ({ endpointPorts }) =>
+    endpointPorts.some(isBound) ? ({ node }) => reportedLevel(node) >= HOST_IPS_LEVEL : null,
+  explain: (count) => `swarmd is too old to publish a port on one address ${onNodes(count)}`,
 };
 
 const engineFilter: Filter = {
@@ -163,6 +176,7 @@ export const filters: readonly Filter[] = [
   readyFilter,
   runtimeFilter,
   podFilter,
+  hostIpFilter,
   engineFilter,
   resourceFilter,
   pluginFilter,
@@ -174,7 +188,7 @@ export const filters: readonly Filter[] = [
   volumeFilter,
 ];
 
-/** Filters that say the same of all nodes of a class, but for those that an affinity or a volume singles out. */
+/** Filters that say the same of all nodes of a class, but for those that an affinity singles out. */
 const classFilters: ReadonlySet<Filter> = new Set([
   runtimeFilter,
   podFilter,
@@ -182,7 +196,6 @@ const classFilters: ReadonlySet<Filter> = new Set([
   pluginFilter,
   platformFilter,
   affinityFilter,
-  volumeFilter,
 ]);
 
 /** The constraints of a spec; none where they cannot be read. */
@@ -214,12 +227,13 @@ export function preparePipeline(
   task: Task,
   around: Surroundings,
   replaced?: ReadonlyMap<string, number>,
+  holders?: ReadonlySet<NodeInfo>,
 ): Pipeline {
   const terms = prepareTerms(task, around, replaced);
   const own = terms.filter((term) => term.isOwn);
   const active: ActiveFilter[] = [];
   for (const filter of filters) {
-    const check = filter.prepare(task, terms, around);
+    const check = filter.prepare(task, terms, holders);
     if (check !== null) active.push({ filter, check });
   }
   const checks = active.map((entry) => entry.check);

@@ -9,6 +9,7 @@ const words: Readonly<Record<string, string>> = {
   ready: 'not available for new tasks',
   runtime: 'is not available on',
   pods: 'too old for init containers',
+  'host-ips': 'too old to publish a port on one address',
   engine: 'engine older than',
   resources: 'insufficient resources',
   plugins: 'missing plugin',

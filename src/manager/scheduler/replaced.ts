@@ -7,10 +7,12 @@
 import { tally } from '../../base/tally.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
+import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { preparePipeline } from './filters.ts';
 import { isWanted } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
+import { volumeBinding } from './volume-affinity.ts';
 
 /** How many such tasks of the service each node has, by node id. `without`: a task that is not counted anyway. */
 export function replacedTasks(
@@ -36,13 +38,13 @@ export function replacedTasks(
 }
 
 /** Whether the scheduler refused `task`, and the filters would give it a place if `old` were gone, and not before. */
-export function standsInTheWay(view: StateView, old: Task, task: Task): boolean {
+export function standsInTheWay(view: StateView, old: Task, task: Task, context: PlanContext): boolean {
   if (task.status.state !== 'pending' || task.status.error === '' || !holdsPlace(old)) return false;
   const usage = view.derived(clusterUsage);
   const home = usage.get(old.nodeId);
   if (home === undefined) return false;
   const fits = (): boolean => {
-    const pipeline = preparePipeline(task, usage);
+    const pipeline = preparePipeline(task, usage, undefined, volumeBinding(view, task, context)?.nodes);
     // Only through an affinity does a task matter beyond its node.
     const nodes = task.nodeId === '' && pipeline.terms.length > 0 ? usage.nodes : [home];
     return nodes.some((info) => pipeline.accepts(info));

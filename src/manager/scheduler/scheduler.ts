@@ -5,9 +5,9 @@
  * counted; preassigned tasks go first; the same input gives the same placement; a task that cannot be placed keeps
  * its reason, rewritten only when the reason changes (counts alone at most once in REASON_REFRESH_MS).
  */
-import type { NodeId, VolumeId } from '../../model/ids.ts';
+import type { NodeId, ServiceId } from '../../model/ids.ts';
+import { localVolumes } from '../../model/local-volumes.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
-import { slotVolumes } from '../../model/slot-volumes.ts';
 import type { Action } from '../state/actions.ts';
 import {
   type Arrivals,
@@ -22,10 +22,18 @@ import type { StateView } from '../state/view.ts';
 import { waitingTasks } from '../state/waiting-tasks.ts';
 import { preparePipeline, type Pipeline } from './filters.ts';
 import { chooseNames, versionKey, type NodeInfo } from './node-info.ts';
-import type { Ranking } from './ranking.ts';
+import { rankAll, type Ranking } from './ranking.ts';
 import { replacedTasks } from './replaced.ts';
 import { rankFor } from './shortlist.ts';
 import { clusterUsage, type ClusterUsage, holdsPlace } from './usage.ts';
+import {
+  describeWait,
+  hasKnownVolumes,
+  stoppingUser,
+  type VolumeBinding,
+  volumeBinding,
+} from './volume-affinity.ts';
+import { recordPlacement } from './volume-records.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
@@ -33,22 +41,28 @@ export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
 /** Status text of a task whose best place is still its predecessor's. */
 export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
 
+/** Begins the status text of a task whose volume is still in use by its predecessor. */
+export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volume to stop';
+
 /** Node counts in a reason are brought up to date at most this often, however often nodes come and go. */
 export const REASON_REFRESH_MS = 30_000;
-
-const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 
 /** A plan under construction. */
 interface Draft {
   readonly view: StateView;
   readonly usage: ClusterUsage;
+  readonly context: PlanContext;
   readonly nowMs: number;
   /** Of every task that is assigned. */
   readonly status: TaskStatus;
   readonly actions: Action[];
   readonly arrivals: Map<string, Set<string>>;
-  /** Volumes of slots that this plan gives their node. */
-  readonly volumes: Set<string>;
+  /** The service for which this plan writes the records of a volume, by the volume's name. */
+  readonly volumes: Map<string, ServiceId>;
+  /** Ids of the volume records that this plan writes. */
+  readonly records: Set<string>;
+  /** {@link replacedTasks} by service. */
+  readonly replaced: Map<ServiceId, ReadonlyMap<string, number>>;
   /** Tasks that found no node, to be explained once all others are placed, so that the reason holds. */
   readonly unplaced: Unplaced[];
   assigned: number;
@@ -61,6 +75,7 @@ interface Unplaced {
   readonly pipeline: Pipeline;
   /** The nodes that were looked at; null: all. */
   readonly node: NodeInfo | null;
+  readonly binding: VolumeBinding | null;
 }
 
 /** Plans the placement of every task in PENDING. */
@@ -74,11 +89,14 @@ export function planScheduling(
   const draft: Draft = {
     view,
     usage,
+    context,
     nowMs: context.nowMs,
     status: { state: 'assigned', at: context.nowMs, message: ASSIGNED_MESSAGE, error: '' },
     actions: [],
     arrivals: new Map(),
-    volumes: new Set(),
+    volumes: new Map(),
+    records: new Set(),
+    replaced: new Map(),
     unplaced: [],
     assigned: 0,
     wakeAt: null,
@@ -94,7 +112,7 @@ function notesOf(draft: Draft): readonly PlanNote[] {
 }
 
 function planGroups(draft: Draft, pending: Iterable<Task>): void {
-  const { preassigned, free } = groupTasks(pending);
+  const { preassigned, free } = groupTasks(draft.view, pending);
   for (const [key, tasks] of preassigned) placePreassigned(draft, key, tasks);
   const refusedBefore = new Map(draft.usage.refusals);
   draft.usage.refusals.clear();
@@ -113,7 +131,10 @@ function planGroups(draft: Draft, pending: Iterable<Task>): void {
 type Groups = ReadonlyMap<string, Task[]>;
 
 /** Tasks by service and spec version, which all pass or fail the same filters; the oldest group first. */
-function groupTasks(tasks: Iterable<Task>): { readonly preassigned: Groups; readonly free: Groups } {
+function groupTasks(
+  view: StateView,
+  tasks: Iterable<Task>,
+): { readonly preassigned: Groups; readonly free: Groups } {
   const preassigned = new Map<string, Task[]>();
   const free = new Map<string, Task[]>();
   let last: Task | undefined;
@@ -125,7 +146,7 @@ function groupTasks(tasks: Iterable<Task>): { readonly preassigned: Groups; read
     last = task;
     const groups = task.nodeId === '' ? free : preassigned;
     // A slot with data of its own goes where that is.
-    const key = slotVolumes(task).length === 0 ? version : `${version}/${task.slot}`;
+    const key = hasKnownVolumes(view, task) ? `${version}/${task.slot}` : version;
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [task]);
     else group.push(task);
@@ -155,33 +176,66 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
     const info = draft.usage.get(task.nodeId as NodeId);
     // Without its node the task is the orchestrator's to remove.
     if (info === undefined) continue;
-    if (pipeline.accepts(info)) assign(draft, task, info, pipeline);
-    else draft.unplaced.push({ key, tasks: [task], pipeline, node: info });
+    if (!pipeline.accepts(info))
+      draft.unplaced.push({ key, tasks: [task], pipeline, node: info, binding: null });
+    else if (!awaitsVolume(draft, task, info)) assign(draft, task, info, pipeline);
   }
 }
 
 function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
   const first = group[0] as Task;
-  const replaced = replacedTasks(draft.view, first.serviceId);
-  const waiting = new Set(awaitingPlaces(draft, group, replaced));
-  for (const task of waiting) tellAwaited(draft, task);
+  const replaced = draft.replaced.get(first.serviceId) ?? replacedTasks(draft.view, first.serviceId);
+  draft.replaced.set(first.serviceId, replaced);
+  const binding = volumeBinding(draft.view, first, draft.context);
+  const waiting = new Set(awaitingPlaces(draft, group, replaced, binding));
+  for (const task of waiting) tellAwaited(draft, task, AWAITS_PLACE_MESSAGE);
   const tasks = waiting.size === 0 ? group : group.filter((task) => !waiting.has(task));
   if (tasks.length === 0) return;
-  const pipeline = preparePipeline(first, draft.usage, replaced);
-  const ranking = rank(draft, tasks, pipeline, replaced);
+  const pipeline = preparePipeline(first, draft.usage, replaced, binding?.nodes);
+  const ranking = rank(draft, tasks, pipeline, replaced, binding);
   for (const [index, task] of tasks.entries()) {
-    // The filters see where such a volume is in the next turn.
-    if (draft.volumes.size > 0 && slotVolumes(task).some((name) => draft.volumes.has(name))) return;
+    if (isRecordPending(draft, task)) return;
     const info = ranking.best();
     if (info === null) {
-      draft.unplaced.push({ key, tasks: tasks.slice(index), pipeline, node: null });
+      draft.unplaced.push({ key, tasks: tasks.slice(index), pipeline, node: null, binding });
       return;
     }
+    if (awaitsVolume(draft, task, info)) continue;
+    recordVolumes(draft, task, info);
     const changesOthers = assign(draft, task, info, pipeline);
     if (index === tasks.length - 1) return;
     if (changesOthers) ranking.othersChanged();
     else ranking.placed(pipeline.accepts(info));
   }
+}
+
+/** Whether this plan writes a record that decides where the task goes. The next turn sees it. */
+function isRecordPending({ volumes, records }: Draft, task: Task): boolean {
+  if (volumes.size === 0) return false;
+  return localVolumes(task).some(
+    ({ id, name }) => records.has(id) || (volumes.get(name) ?? task.serviceId) !== task.serviceId,
+  );
+}
+
+function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
+  const actions = recordPlacement(draft.view, task, info.node, draft.nowMs);
+  if (actions.length === 0) return;
+  draft.actions.push(...actions);
+  for (const { id, name } of localVolumes(task)) {
+    draft.volumes.set(name, task.serviceId);
+    draft.records.add(id);
+  }
+}
+
+/**
+ * Holds a task back while its predecessor still uses their volume, as on a node that returns after a partition. A task that
+ * starts after that very predecessor anyway is assigned, so that it can pull its image meanwhile.
+ */
+function awaitsVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
+  const awaited = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
+  const old = stoppingUser(draft.view, task, info, awaited);
+  if (old !== undefined) tellAwaited(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);
+  return old !== undefined;
 }
 
 /**
@@ -192,6 +246,7 @@ function awaitingPlaces(
   draft: Draft,
   tasks: readonly Task[],
   replaced: ReadonlyMap<string, number>,
+  binding: VolumeBinding | null,
 ): readonly Task[] {
   const { view, usage } = draft;
   if (tasks.every(({ update }) => update === undefined)) return [];
@@ -208,8 +263,8 @@ function awaitingPlaces(
   const chosen = new Set<NodeInfo>();
   usage.attempt(() => {
     for (const { old, home } of blocked) usage.displace(home, old);
-    const pipeline = preparePipeline(first, usage, replaced);
-    const ranking = rank(draft, tasks, pipeline, replaced);
+    const pipeline = preparePipeline(first, usage, replaced, binding?.nodes);
+    const ranking = rank(draft, tasks, pipeline, replaced, binding);
     for (const task of tasks) {
       const info = ranking.best();
       if (info === null) return;
@@ -222,9 +277,9 @@ function awaitingPlaces(
   return blocked.filter(({ home }) => chosen.has(home)).map(({ task }) => task);
 }
 
-function tellAwaited(draft: Draft, { id, meta, status }: Task): void {
-  if (status.message === AWAITS_PLACE_MESSAGE) return;
-  const patch = { status: { ...status, at: draft.nowMs, message: AWAITS_PLACE_MESSAGE, error: '' } };
+function tellAwaited(draft: Draft, { id, meta, status }: Task, message: string): void {
+  if (status.message === message) return;
+  const patch = { status: { ...status, at: draft.nowMs, message, error: '' } };
   draft.actions.push({ kind: 'patch-task', id, expect: meta.version, patch });
 }
 
@@ -233,6 +288,7 @@ function rank(
   tasks: readonly Task[],
   pipeline: Pipeline,
   replaced: ReadonlyMap<string, number>,
+  binding: VolumeBinding | null,
 ): Ranking {
   const { view, usage, nowMs } = draft;
   const first = tasks[0] as Task;
@@ -247,7 +303,7 @@ function rank(
     unmet: pipeline.unmet,
     replaced,
   };
-  return rankFor(usage, tasks, pipeline, group);
+  return binding === null ? rankFor(usage, tasks, pipeline, group) : rankAll([...binding.nodes], group);
 }
 
 /** @returns whether other nodes are worth more or less to the group now. */
@@ -256,12 +312,6 @@ function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline): b
   const place = { nodeId: info.node.id, status: draft.status };
   const patch = claim === null ? place : { ...place, ...claim };
   draft.actions.push({ kind: 'patch-task', id: task.id, expect: task.meta.version, patch });
-  for (const name of slotVolumes(task)) {
-    if (draft.usage.volumeNode(name) !== undefined || draft.volumes.has(name)) continue;
-    draft.volumes.add(name);
-    const object = { id: name as VolumeId, meta: NEW_META, nodeId: info.node.id };
-    draft.actions.push({ kind: 'create', table: 'volume', object });
-  }
   for (const { networkId } of task.networks)
     draft.arrivals.set(place.nodeId, (draft.arrivals.get(place.nodeId) ?? new Set<string>()).add(networkId));
   draft.assigned++;
@@ -282,9 +332,11 @@ function withoutCounts(reason: string): string {
   return reason.replace(/\b\d+ nodes?\b/g, '# nodes');
 }
 
-function explainGroup(draft: Draft, { key, tasks, pipeline, node }: Unplaced): void {
-  const reason = pipeline.explain(node === null ? draft.usage.nodes : [node]);
-  let refreshAt: number | null = null;
+function explainGroup(draft: Draft, { key, tasks, pipeline, node, binding }: Unplaced): void {
+  const refusals = pipeline.explain(node === null ? draft.usage.nodes : [node]);
+  // First, so that it shows where the text is truncated.
+  const reason = binding === null ? refusals : refusals.replace('(', () => `(${describeWait(binding)}; `);
+  let refreshAt = binding?.untilMs ?? null;
   for (const task of tasks) refreshAt = earlier(refreshAt, explainTask(task, reason, draft));
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
   // Room that this plan took is free again should the plan be lost.

@@ -1,13 +1,12 @@
 /**
  * PURE: the few nodes among which the place of a task is, however many there are (ADR 26).
  *
- * Some nodes are singled out for a task: by tasks or failures of its service, by an affinity, by its volume. The others of a
+ * Some nodes are singled out for a task: by tasks or failures of its service, or by an affinity. The others of a
  * class differ only in what their order says, so the first of them that is accepted stands for all.
  * Invariant: ranking the shortlist gives the same places as ranking all nodes.
  */
 import type { Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/resource-claims.ts';
-import { slotVolumes } from '../../model/slot-volumes.ts';
 import { constraintsOf, type Pipeline } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { rankAll, type RankedGroup, type Ranking, rankSome, type Shortlist } from './ranking.ts';
@@ -39,7 +38,7 @@ export function rankFor(
   const needsClasses = group.keys.length > 0 || group.unmet !== null || pipeline.terms.length > 0;
   if (tasks.length > few || prefersByName || (needsClasses && classCount() > few))
     return rankAll(usage.nodes, group);
-  const isSelective = constraints.length + platforms.length + slotVolumes(task).length > 0;
+  const isSelective = constraints.length + platforms.length > 0;
   const isByClass = needsClasses || (isSelective && classCount() <= FEW_CLASSES_MAX);
   return rankSome(() => shortlist(usage, task, pipeline, group, isByClass), group);
 }
@@ -47,10 +46,6 @@ export function rankFor(
 function singledOut(usage: ClusterUsage, task: Task, { terms }: Pipeline): Set<NodeInfo> {
   const nodes = usage.nodesOf(task.serviceId);
   for (const term of terms) for (const info of term.singledOut) nodes.add(info);
-  for (const name of slotVolumes(task)) {
-    const home = usage.get(usage.volumeNode(name) ?? '');
-    if (home !== undefined) nodes.add(home);
-  }
   return nodes;
 }
 

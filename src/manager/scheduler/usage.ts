@@ -6,7 +6,7 @@
  * plan tries out (`attempt`) is taken back before it returns.
  */
 import { assertDefined } from '../../base/assert.ts';
-import type { NodeId, ServiceId } from '../../model/ids.ts';
+import type { ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 import { taskStateRank } from '../../model/task-state.ts';
@@ -118,10 +118,6 @@ export class ClusterUsage implements Follower {
     return this.#view.all('service');
   }
 
-  volumeNode(name: string): NodeId | undefined {
-    return this.#view.get('volume', name)?.nodeId;
-  }
-
   get(nodeId: string): NodeInfo | undefined {
     return this.#byId.get(nodeId);
   }
@@ -195,8 +191,8 @@ export class ClusterUsage implements Follower {
         this.#serviceChanged(change.before, change.after);
         break;
       case 'volume':
-        // A slot without its data may go anywhere.
-        if (change.after === null) this.refusals.clear();
+        // A task whose data moved, or was given up, may go elsewhere.
+        if (change.before !== null) this.refusals.clear();
         break;
       default:
     }

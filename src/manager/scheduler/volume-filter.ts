@@ -1,13 +1,12 @@
-/** A task with volumes of its slot goes where their data is, and nowhere else. */
-import { slotVolumes } from '../../model/slot-volumes.ts';
+/** A task that is bound by its local volumes goes where their data is, and nowhere else (volume-affinity.ts). */
+import { localVolumes } from '../../model/local-volumes.ts';
 import type { Filter } from './filters.ts';
 
 export const volumeFilter: Filter = {
   name: 'volumes',
-  prepare(task, _terms, around) {
-    const homes = slotVolumes(task).flatMap((name) => around?.volumeNode(name) ?? []);
-    return homes.length === 0 ? null : ({ node }) => homes.every((home) => home === node.id);
+  prepare: (_task, _terms, holders) => (holders === undefined ? null : (info) => holders.has(info)),
+  explain(count, task) {
+    const names = localVolumes(task).map(({ name }) => name);
+    return `no data of volume ${names.join(', ')} on ${count === 1 ? '1 node' : `${count} nodes`}`;
   },
-  explain: (count, task) =>
-    `no data of volume ${slotVolumes(task).join(', ')} on ${count === 1 ? '1 node' : `${count} nodes`}`,
 };

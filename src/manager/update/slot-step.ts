@@ -80,7 +80,7 @@ export function clearSlot(
   if (keep === undefined || old === undefined) return;
   if (isUp(keep) || order === 'stop-first' || isTerminalState(old.status.state)) {
     raiseDesired(draft, old, 'shutdown');
-  } else if (order === 'start-first' && standsInTheWay(view, old, keep)) {
+  } else if (order === 'start-first' && standsInTheWay(view, old, keep, draft.context)) {
     raiseDesired(draft, old, 'shutdown');
     draft.notes.push({
       message: 'start-first task cannot be placed beside the old one; stopping the old one first',

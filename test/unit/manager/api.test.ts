@@ -921,9 +921,11 @@ it('who removes a node gives up the volumes of slots on it', async () => {
     [cluster, ...nodes, volume('data-1', 'n1'), volume('data-2', 'n2')],
     soon,
   );
-  await api.call('node.remove', { ref: 'n1', force: true });
+  assert.deepEqual(await api.call('node.remove', { ref: 'n1', force: true }), {
+    volumes: [{ name: 'data-1', services: [] }],
+  });
   assert.deepEqual(
     [...api.context.view.all('volume')].map(({ id }) => id),
-    ['data-2'],
+    ['data-2', 'removed/data-1'],
   );
 });

@@ -8,7 +8,6 @@ import { rankFor } from '../../../src/manager/scheduler/shortlist.ts';
 import { clusterUsage } from '../../../src/manager/scheduler/usage.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
-import type { VolumeId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import type { AffinityTerm, Placement } from '../../../src/model/spec.ts';
 import {
@@ -109,14 +108,10 @@ const aPlacement = fc.record({
   affinities: fc.array(aTerm, { maxLength: 2 }),
   maxReplicasPerNode: fc.nat(2),
 });
-const aGroup = fc.tuple(aPlacement, fc.nat(3), fc.nat(7)).map(([placement, cpus, die]) => {
-  const mounts =
-    die === 7
-      ? [{ type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data', readOnly: false } as const]
-      : [];
+const aGroup = fc.tuple(aPlacement, fc.nat(3)).map(([placement, cpus]) => {
   const logDriver = { name: 'local', options: {} };
   return makeTask('new', {
-    spec: makeTaskSpec({ placement, container: { mounts }, logDriver, ...needs(cpus) }),
+    spec: makeTaskSpec({ placement, logDriver, ...needs(cpus) }),
   });
 });
 const aChange = fc.record({
@@ -157,10 +152,6 @@ test('a shortlist gives the same places as all nodes, whatever is asked and what
     fc.property(fc.noShrink(aCluster), fc.array(aRound, { minLength: 1, maxLength: 4 }), (chosen, rounds) => {
       const nodes = chosen.map((variant, index) => nodeOf(index, variant));
       const store = makeStore({ nodes, services });
-      const { id: nodeId, meta } = nodes[77] as ClusterNode;
-      applyAll(store, [
-        { kind: 'create', table: 'volume', object: { id: 'data-1' as VolumeId, meta, nodeId } },
-      ]);
       for (const [changes, groups] of rounds) {
         for (const change of changes) applyAll(store, actionsOf(store, change));
         assert.deepEqual(place(store, groups, 12, 'few').places, place(store, groups, 12, 'all').places);

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { explainService } from '../../../src/manager/forecast/explain.ts';
 import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
+import { planVolumeRecords } from '../../../src/manager/scheduler/volume-records.ts';
 import type { Store } from '../../../src/manager/state/store.ts';
-import type { NodeId, VolumeId } from '../../../src/model/ids.ts';
+import type { NodeId, TaskId, VolumeId } from '../../../src/model/ids.ts';
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { NEW_META } from '../../../src/manager/api/objects.ts';
-import { slotVolumes } from '../../../src/model/slot-volumes.ts';
 import {
   applyAll,
   makeNode,
@@ -19,14 +19,8 @@ import {
   planContext,
 } from '../../support/planner-fixtures.ts';
 
-const mount = (source: string, driver?: string) => ({
-  type: 'volume' as const,
-  source,
-  target: '/data',
-  readOnly: false,
-  ...(driver === undefined ? {} : { volume: { driver } }),
-});
-const spec = makeTaskSpec({ container: { mounts: [mount('data-{{.Task.Slot}}')] } });
+const mount = { type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data', readOnly: false } as const;
+const spec = makeTaskSpec({ container: { mounts: [mount] } });
 const ofSlot = (id: string, slot: number): Task => makeTask(id, { spec, slot });
 
 function schedule(store: Store): void {
@@ -35,23 +29,13 @@ function schedule(store: Store): void {
 
 const nodeOf = (store: Store, id: string): string => store.get('task', id)?.nodeId ?? '';
 
-test('only local volumes whose name differs by slot alone belong to one', () => {
-  const names = (source: string, driver?: string) =>
-    slotVolumes({
-      ...ofSlot('a', 3),
-      spec: makeTaskSpec({ container: { mounts: [mount(source, driver)] } }),
-    });
-  assert.deepEqual(names('data-{{.Task.Slot}}'), ['data-3']);
-  assert.deepEqual(names('{{.Service.Name}}_{{.Task.Slot}}'), ['svc_3']);
-  assert.deepEqual(names('data-{{.Task.Slot}}', 'local'), ['data-3']);
-  assert.deepEqual(names('data-{{.Task.Slot}}', 'nfs'), []);
-  assert.deepEqual(names('data-{{.Task.Slot}}-{{.Node.Hostname}}'), []);
-  assert.deepEqual(names('data'), []);
-});
-
 test('a slot returns to its data, and waits with the reason while the node is away', () => {
   const nodes = ['a', 'b', 'c'].map((id) => makeNode(id));
-  const store = makeStore({ nodes, tasks: [ofSlot('one', 1), ofSlot('two', 2)] });
+  const store = makeStore({
+    nodes,
+    services: [makeService('svc', { spec: { task: spec } })],
+    tasks: [ofSlot('one', 1), ofSlot('two', 2)],
+  });
   schedule(store);
   const home = nodeOf(store, 'one');
   assert.notEqual(home, nodeOf(store, 'two'));
@@ -65,6 +49,9 @@ test('a slot returns to its data, and waits with the reason while the node is aw
     const object = { ...node, status: { ...node.status, state } };
     applyAll(store, [{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
   };
+  const status = { state: 'running', at: NOW_MS, message: '', error: '' } as const;
+  applyAll(store, [{ kind: 'report-task', id: 'one' as TaskId, nodeId: home as NodeId, status }]);
+  applyAll(store, planVolumeRecords(store, planContext()).actions);
   down('down');
   applyAll(store, [
     { kind: 'delete', table: 'task', id: 'one', expect: null },
@@ -74,7 +61,7 @@ test('a slot returns to its data, and waits with the reason while the node is aw
   assert.equal(nodeOf(store, 'again'), '');
   assert.equal(
     store.get('task', 'again')?.status.error,
-    'no suitable node (no data of volume data-1 on 2 nodes; 1 node not available for new tasks)',
+    'no suitable node (waiting for node host-a, which has volume data-1; no data of volume data-1 on 2 nodes; 1 node not available for new tasks)',
   );
   down('ready');
   schedule(store);
@@ -91,5 +78,8 @@ test('an explanation says which node a slot waits for, though others could take 
   const { tasks, nodes: next } = explainService(store, service, NOW_MS);
   assert.equal(next[0]?.rank, 1);
   assert.match(tasks[0]?.reason ?? '', /^no suitable node \(.*no data of volume data-1/);
-  assert.match(tasks[0]?.help.join('; ') ?? '', /^host-a has no data of volume data-1: bring back the node/);
+  assert.match(
+    tasks[0]?.help.join('; ') ?? '',
+    /^host-b availability is drain: .*; host-a has no data of volume data-1/,
+  );
 });

@@ -1,0 +1,39 @@
+/** PURE: what the API shows of the records of volumes. */
+import type { RemovedNode } from '../../model/api.ts';
+import { localVolumes, volumeName } from '../../model/local-volumes.ts';
+import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
+import { warningNote } from '../../model/task-warnings.ts';
+import { currentHolder, reportsVolume } from '../scheduler/volume-index.ts';
+import { volumeWarnings } from '../scheduler/volume-records.ts';
+import type { StateView } from '../state/view.ts';
+
+/** The task with a warning for each volume whose data it was placed away from. Workers overwrite a stored status. */
+export function withVolumeWarnings(view: StateView, task: Task): Task {
+  const notes = volumeWarnings(view, task).map((warning) => ` (${warningNote(warning)})`);
+  if (notes.length === 0) return task;
+  return { ...task, status: { ...task.status, message: task.status.message + notes.join('') } };
+}
+
+/** The data that goes with a node: its records, and the volumes of its tasks that have none, such as global ones. */
+export function givenUpData(
+  view: StateView,
+  node: ClusterNode,
+  records: readonly VolumeLocation[],
+): RemovedNode | null {
+  const users = new Map<string, Set<string>>();
+  const add = (name: string, service: string | undefined): void => {
+    const services = users.get(name) ?? new Set();
+    users.set(name, service === undefined ? services : services.add(service));
+  };
+  for (const record of records) add(volumeName(record), record.user?.service);
+  for (const task of view.tasksOfNode(node.id)) {
+    for (const { name } of localVolumes(task)) {
+      if (reportsVolume(node, name) && currentHolder(view, node, name) === node)
+        add(name, task.serviceAnnotations.name);
+    }
+  }
+  const volumes = [...users.keys()]
+    .toSorted()
+    .map((name) => ({ name, services: [...(users.get(name) ?? [])].toSorted() }));
+  return volumes.length === 0 ? null : { volumes };
+}

@@ -1,0 +1,239 @@
+/**
+ * PURE: the nodes to which a task is bound by the data of its local volumes, and for how long (docs/VOLUMES.md, ADR 33).
+ *
+ * Invariants: a node that has the task's data and can take the task gets it; the wait counts from the task's creation, so a new
+ * leader continues it; the affinity is read from the service, so a change applies to tasks that already wait.
+ */
+import { constraintsHold } from '../../model/constraint.ts';
+import {
+  type LocalVolume,
+  localVolumes,
+  sharesLocalVolume,
+  VOLUME_WAIT_MS,
+} from '../../model/local-volumes.ts';
+import type { Task, VolumeLocation } from '../../model/objects.ts';
+import { isTerminalState } from '../../model/task-state.ts';
+import type { PlanContext } from '../state/planner.ts';
+import type { StateView } from '../state/view.ts';
+import { constraintsOf, preparePipeline } from './filters.ts';
+import { isWanted, type NodeInfo, tasksOf } from './node-info.ts';
+import { clusterUsage, holdsPlace } from './usage.ts';
+import { currentHolder, volumeIndex } from './volume-index.ts';
+
+type Time = Pick<PlanContext, 'nowMs' | 'steadySinceMs'>;
+
+/** The only nodes that a task may go to for now. */
+export interface VolumeBinding {
+  /** The volumes that bind it. */
+  readonly names: readonly string[];
+  /** Where their data is. */
+  readonly holders: readonly NodeInfo[];
+  /** The holders that have all of it: none where required volumes are on different nodes. */
+  readonly nodes: ReadonlySet<NodeInfo>;
+  /** When the task stops waiting; null: never. */
+  readonly untilMs: number | null;
+}
+
+/** A volume with the record of its data, and the node that has it now. */
+interface Home {
+  readonly volume: LocalVolume;
+  readonly record: VolumeLocation;
+  readonly info: NodeInfo;
+}
+
+/** Whether a record locates data, or a task that may be creating it right now. */
+export function isInForce(view: StateView, record: VolumeLocation): boolean {
+  if (record.unused !== true) return true;
+  const user = view.get('task', record.user?.taskId ?? '');
+  return user !== undefined && !isTerminalState(user.status.state);
+}
+
+/** The node that has the data of a record; undefined where there is none, or the volume turned out not to be local. */
+export function holderOf(view: StateView, record: VolumeLocation, name: string): NodeInfo | undefined {
+  const node = view.get('node', record.nodeId);
+  if (node === undefined || !isInForce(view, record)) return undefined;
+  if (node.description.volumes?.other.includes(name) === true) return undefined;
+  return view.derived(clusterUsage).get(currentHolder(view, node, name).id);
+}
+
+/** The task's own recorded volumes, the most recently placed first. */
+export function homesOf(view: StateView, task: Task): readonly Home[] {
+  const homes = localVolumes(task).flatMap((volume): Home[] => {
+    const record = view.get('volume', volume.id);
+    const info = record && holderOf(view, record, volume.name);
+    return record === undefined || info === undefined ? [] : [{ volume, record, info }];
+  });
+  return homes.sort((a, b) => placedAt(b.record) - placedAt(a.record));
+}
+
+/** When the volume's data came onto the recorded node. */
+export function placedAt(record: VolumeLocation): number {
+  return record.user?.createdAt ?? record.meta.createdAt;
+}
+
+/** Whether the placement of the task may differ from that of the other tasks of its service. */
+export function hasKnownVolumes(view: StateView, task: Task): boolean {
+  return localVolumes(task).some(({ name, isOfSlot }) => {
+    const { records, reporters } = view.derived(volumeIndex);
+    return isOfSlot || records.has(name) || reporters.has(name);
+  });
+}
+
+/** Where the task must go at this time; null: anywhere. Tasks with a preset node are never bound. */
+export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBinding | null {
+  if (!hasKnownVolumes(view, task)) return null;
+  const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
+  if (mode?.kind === 'global' || mode?.kind === 'global-job') return null;
+  const affinity = spec.placement.volumeAffinity;
+  const homes = homesOf(view, task);
+  const search = { view, task, time, isRequired: affinity === 'required' };
+  const required = homes.filter(({ volume }) =>
+    affinity === undefined ? volume.isOfSlot : search.isRequired,
+  );
+  // A job, such as a backup, works on the data of a service, and follows it.
+  const followed = mode?.kind === 'replicated-job' && !required.some(({ volume }) => volume.isOfSlot);
+  const shared = followed ? bindToOtherServices(search, true) : null;
+  if (shared !== null) return shared;
+  if (required.length > 0) return bindRequired(required);
+  const [home] = homes;
+  if (home !== undefined) return bindPreferred(search, home, homes) ?? bindToOtherServices(search, false);
+  // Further replicas of a shared name are expected to have volumes of their own, and a removed node is not waited for.
+  const volumes = localVolumes(task);
+  const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
+  const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isOfSlot }) => isOfSlot));
+  return bindToOtherServices(search, mayWait) ?? bindToReporters(search, mayWait);
+}
+
+/** The id of a record after its node was removed. Managers of 0.1.0 would wait for that node under the former id. */
+export function removedId(id: VolumeLocation['id']): VolumeLocation['id'] {
+  return `removed/${id}` as VolumeLocation['id'];
+}
+
+interface Search {
+  readonly view: StateView;
+  readonly task: Task;
+  readonly time: Time;
+  readonly isRequired: boolean;
+}
+
+function bindRequired(homes: readonly Home[]): VolumeBinding {
+  const holders = [...new Set(homes.map(({ info }) => info))];
+  const names = homes.map(({ volume }) => volume.name);
+  return { names, holders, nodes: new Set(holders.length === 1 ? holders : []), untilMs: null };
+}
+
+function bindPreferred(search: Search, { info, record }: Home, homes: readonly Home[]): VolumeBinding | null {
+  const { view, task, time } = search;
+  const names = homes.filter((home) => home.info === info).map(({ volume }) => volume.name);
+  const binding = { names, holders: [info], nodes: new Set([info]), untilMs: deadline(task, time) };
+  // A new constraint that excludes the node is a request to move. A node that lost a label is not.
+  const added = task.spec.placement.constraints.filter((one) => !record.user?.constraints.includes(one));
+  if (!constraintsHold(constraintsOf(added), info.node)) return null;
+  if (time.nowMs < binding.untilMs || canTake(search, binding.holders)) return binding;
+  // However long its predecessor takes to stop, the node is only busy.
+  return info.takesTasks && stoppingUser(view, task, info) !== undefined
+    ? { ...binding, untilMs: null }
+    : null;
+}
+
+/** Binds to the data of other services that use the same name: to that of the same slot, if there is one. */
+function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | null {
+  const { view, task } = search;
+  const found = localVolumes(task).flatMap(({ name }) =>
+    view
+      .derived(volumeIndex)
+      .records.get(name)
+      .flatMap((record) => {
+        const { user } = record;
+        if (user === undefined || user.service === task.serviceAnnotations.name) return [];
+        const info = destinationOf(view, record) ?? holderOf(view, record, name);
+        if (info === undefined || !isCandidate(task, info)) return [];
+        const mode = view.byName('service', user.service)?.spec.mode.kind;
+        const rank = (mode === 'replicated' ? 0 : 2) + (user.slot === Math.max(1, task.slot) ? 0 : 1);
+        return [{ name, info, rank }];
+      }),
+  );
+  const best = found.reduce((lowest, { rank }) => Math.min(lowest, rank), Infinity);
+  return bindToCopies(
+    search,
+    found.filter(({ rank }) => rank === best),
+    mayWait,
+  );
+}
+
+/** Where the user of a record is about to start without its data. */
+function destinationOf(view: StateView, { displaced }: VolumeLocation): NodeInfo | undefined {
+  const task = view.get('task', displaced?.taskId ?? '') ?? null;
+  return holdsPlace(task) && isWanted(task) ? view.derived(clusterUsage).get(task.nodeId) : undefined;
+}
+
+/** Binds to volumes that no record knows: created by hand, under another orchestrator, or before a rejoin. */
+function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null {
+  const { view, task } = search;
+  const usage = view.derived(clusterUsage);
+  const found = localVolumes(task).flatMap(({ name, id }) => {
+    // Attempts that never started leave empty volumes behind.
+    if (view.get('volume', id)?.unused === true) return [];
+    const reporters = view.derived(volumeIndex).reporters.get(name);
+    return reporters.flatMap((node) => {
+      const info = usage.get(node.id);
+      return info !== undefined && isCandidate(task, info) ? [{ name, info }] : [];
+    });
+  });
+  return bindToCopies(search, found, mayWait);
+}
+
+/** Replicas that share a name still spread: each takes a copy that no other one uses. */
+function isCandidate(task: Task, info: NodeInfo): boolean {
+  if (tasksOf(info, task.serviceId) > 0 && task.slot > 1) return false;
+  return constraintsHold(constraintsOf(task.spec.placement.constraints), info.node);
+}
+
+/** Data that is not the task's own is waited for only while its nodes are unavailable, unless it is required. */
+function bindToCopies(
+  search: Search,
+  copies: readonly { readonly name: string; readonly info: NodeInfo }[],
+  mayWait: boolean,
+): VolumeBinding | null {
+  if (copies.length === 0) return null;
+  const { task, time, isRequired } = search;
+  const nodes = new Set(copies.map(({ info }) => info));
+  const holders = [...nodes];
+  const untilMs = isRequired ? null : deadline(task, time);
+  const isAway = holders.every(({ takesTasks }) => !takesTasks);
+  const waits = mayWait && (untilMs === null || (isAway && time.nowMs < untilMs));
+  if (!waits && !canTake(search, holders)) return null;
+  return { names: [...new Set(copies.map(({ name }) => name))], holders, nodes, untilMs };
+}
+
+function canTake({ view, task }: Search, nodes: readonly NodeInfo[]): boolean {
+  const pipeline = preparePipeline(task, view.derived(clusterUsage));
+  return nodes.some((info) => pipeline.accepts(info));
+}
+
+/** A jump of the leader's clock restarts the wait: ending it early would lose data. */
+function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: Time): number {
+  const isAhead = meta.createdAt > nowMs + VOLUME_WAIT_MS && steadySinceMs > -Infinity;
+  return VOLUME_WAIT_MS + (isAhead ? steadySinceMs : Math.max(meta.createdAt, steadySinceMs));
+}
+
+/** An earlier task of the slot that was asked to stop and may still write to the task's volumes on that node. */
+export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except = ''): Task | undefined {
+  if (localVolumes(task).length === 0) return undefined;
+  for (const old of view.tasksOfNode(info.node.id)) {
+    if (old.slot !== task.slot || old.id === except || isWanted(old) || !holdsPlace(old)) continue;
+    // By name: a service may be created again while its former tasks are stopping.
+    if (old.serviceAnnotations.name === task.serviceAnnotations.name && sharesLocalVolume(task, old))
+      return old;
+  }
+  return undefined;
+}
+
+/** What a bound task waits for, in words. */
+export function describeWait({ names, holders, nodes, untilMs }: VolumeBinding): string {
+  const hosts = holders.map(({ node }) => node.description.hostname).toSorted();
+  const volumes = `volume ${names.join(', ')}`;
+  if (nodes.size === 0) return `${volumes} must be on one node, but are on ${hosts.join(' and ')}`;
+  const limit = untilMs === null ? '' : ` up to ${VOLUME_WAIT_MS / 60_000} minutes`;
+  return `waiting${limit} for node ${hosts.slice(0, 3).join(' or ')}, which has ${volumes}`;
+}

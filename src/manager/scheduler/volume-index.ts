@@ -1,0 +1,97 @@
+/**
+ * PURE: where volumes are, by name: the replicated records, and what nodes report of their engines.
+ *
+ * Invariant: it equals what would be computed from the view again.
+ */
+import type { NodeId } from '../../model/ids.ts';
+import { volumeName } from '../../model/local-volumes.ts';
+import { type ClusterNode, isNodeUp, type VolumeLocation } from '../../model/objects.ts';
+import type { Change } from '../state/actions.ts';
+import type { Follower, StateView } from '../state/view.ts';
+
+/** Values by volume name and key. */
+class ByName<K, V> {
+  readonly #groups = new Map<string, Map<K, V>>();
+
+  get(name: string): V[] {
+    return [...(this.#groups.get(name)?.values() ?? [])];
+  }
+
+  has(name: string): boolean {
+    return this.#groups.has(name);
+  }
+
+  set(name: string, key: K, value: V): void {
+    this.#groups.set(name, (this.#groups.get(name) ?? new Map<K, V>()).set(key, value));
+  }
+
+  delete(name: string, key: K): void {
+    const group = this.#groups.get(name);
+    group?.delete(key);
+    if (group?.size === 0) this.#groups.delete(name);
+  }
+}
+
+/** Get it by `view.derived(volumeIndex)`. */
+export class VolumeIndex implements Follower {
+  readonly records = new ByName<string, VolumeLocation>();
+  /** Nodes that report a local volume of the name. */
+  readonly reporters = new ByName<NodeId, ClusterNode>();
+
+  constructor(view: StateView) {
+    for (const record of view.all('volume')) this.#recordChanged(null, record);
+    for (const node of view.all('node')) this.#nodeChanged(null, node);
+  }
+
+  changed(change: Change): void {
+    if (change.table === 'volume') this.#recordChanged(change.before, change.after);
+    else if (change.table === 'node') this.#nodeChanged(change.before, change.after);
+  }
+
+  #recordChanged(before: VolumeLocation | null, after: VolumeLocation | null): void {
+    if (before !== null) this.records.delete(volumeName(before), before.id);
+    if (after !== null) this.records.set(volumeName(after), after.id, after);
+  }
+
+  #nodeChanged(before: ClusterNode | null, after: ClusterNode | null): void {
+    if (before !== null) for (const name of localNames(before)) this.reporters.delete(name, before.id);
+    if (after !== null) for (const name of localNames(after)) this.reporters.set(name, after.id, after);
+  }
+}
+
+export function volumeIndex(view: StateView): VolumeIndex {
+  return new VolumeIndex(view);
+}
+
+function localNames(node: ClusterNode): readonly string[] {
+  return node.description.volumes?.local ?? [];
+}
+
+/** Whether the node last reported a local volume of this name. */
+export function reportsVolume(node: ClusterNode, name: string): boolean {
+  return localNames(node).includes(name);
+}
+
+/** The node that has the volume that `node` had: a later membership of its machine, or else itself. */
+export function currentHolder(view: StateView, node: ClusterNode, name: string): ClusterNode {
+  if (isNodeUp(node)) return node;
+  const successors = view
+    .derived(volumeIndex)
+    .reporters.get(name)
+    .filter((other) => isSameMachine(node, other));
+  return successors.toSorted((a, b) => b.meta.createdAt - a.meta.createdAt)[0] ?? node;
+}
+
+/**
+ * Whether `later` is the machine of `former`, joined again. Clones of a machine share its host name or engine id and may have
+ * a volume of the same name, so the two must also not have been members side by side.
+ */
+function isSameMachine(former: ClusterNode, later: ClusterNode): boolean {
+  if (later.meta.createdAt <= former.meta.createdAt) return false;
+  const [was, is] = [former.description, later.description];
+  const engineId = was.volumes?.engineId ?? '';
+  if (was.hostname !== is.hostname && (engineId === '' || engineId !== is.volumes?.engineId)) return false;
+  // A machine can join again before the leader notices that it left.
+  const lostAt = former.status.since ?? former.meta.updatedAt;
+  return later.status.address === former.status.address || later.meta.createdAt >= lostAt;
+}

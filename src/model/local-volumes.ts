@@ -1,0 +1,111 @@
+/**
+ * PURE: the named volumes of a task whose data is on one node (docs/VOLUMES.md).
+ *
+ * A name that contains the slot (`data-{{.Task.Slot}}`) stands for one volume in the cluster. Any other name stands for one
+ * volume on each node, so its location is recorded for each slot of each service.
+ */
+import { parseConstraints } from './constraint.ts';
+import type { VolumeId } from './ids.ts';
+import type { Task, VolumeLocation } from './objects.ts';
+import { containersOf, isPod } from './pod.ts';
+import type { Mount, ServiceSpec, TaskSpec } from './spec.ts';
+import { expandTemplate, taskTemplateData } from './task-template.ts';
+
+/** How long a task waits for the node that has its data, unless its affinity is `required`. */
+export const VOLUME_WAIT_MS = 5 * 60_000;
+
+/** Local volumes, and other volumes, that a node reports at most. */
+export const REPORTED_VOLUMES_MAX = 256;
+
+export interface LocalVolume {
+  readonly name: string;
+  /** Id of its {@link VolumeLocation}. */
+  readonly id: VolumeId;
+  /** Whether the name contains the slot. */
+  readonly isOfSlot: boolean;
+}
+
+/** Values of the local driver's `type` option that keep no data on the node. */
+const NOT_LOCAL = /^(tmpfs|nfs4?|cifs|smb3|smbfs|ceph|glusterfs|lustre|9p|virtiofs|davfs|fuse(\..*)?)$/;
+const NO_NODE = { hostname: '', platform: { os: '', architecture: '' } };
+const NONE: readonly never[] = [];
+
+/** Whether a volume with this driver and these options keeps its data on the node. */
+export function isLocalStorage({ driver = '', driverOptions = {} }: NonNullable<Mount['volume']>): boolean {
+  return (driver === '' || driver === 'local') && !NOT_LOCAL.test(driverOptions['type'] ?? '');
+}
+
+/** A name that depends on the task or the node asks for another volume wherever the task goes. */
+function isLocalMount({ type, source = '', volume = {} }: Mount): boolean {
+  if (type !== 'volume' || source === '' || !isLocalStorage(volume)) return false;
+  return !/\.Node\.|\.Task\.(ID|Name)/.test(source);
+}
+
+/** Names of the local volumes of all containers, with their templates not yet expanded. */
+export function localVolumeSources(spec: TaskSpec): readonly string[] {
+  const mounts = isPod(spec) ? containersOf(spec).flatMap((one) => one.mounts) : spec.container.mounts;
+  if (mounts.length === 0) return NONE;
+  return [...new Set(mounts.filter(isLocalMount).map(({ source = '' }) => source))];
+}
+
+function containsSlot(source: string): boolean {
+  return source.includes('.Task.Slot');
+}
+
+/** The local volumes of a task of a replicated service or job. */
+export function localVolumes(task: Task): readonly LocalVolume[] {
+  const sources = localVolumeSources(task.spec);
+  if (sources.length === 0) return NONE;
+  const data = taskTemplateData(task, NO_NODE);
+  const volumes = new Map<string, LocalVolume>();
+  for (const source of sources) {
+    const isOfSlot = containsSlot(source);
+    const expanded = expandTemplate(source, data);
+    // In slot 0 the template expands to the node's id.
+    if (!expanded.ok || (isOfSlot && task.slot === 0)) continue;
+    const name = expanded.value;
+    const id = (isOfSlot ? name : `${name}/${task.serviceAnnotations.name}/${task.slot}`) as VolumeId;
+    volumes.set(name, { name, id, isOfSlot });
+  }
+  return [...volumes.values()];
+}
+
+/** The name of the volume that a record locates. */
+export function volumeName(location: VolumeLocation): string {
+  return location.name ?? location.id;
+}
+
+/** Whether two tasks of one slot use the same volume when they run on the same node. */
+export function sharesLocalVolume(task: Task, old: Task): boolean {
+  const sources = localVolumeSources(old.spec);
+  return localVolumeSources(task.spec).some((source) => sources.includes(source));
+}
+
+/** The volumes that tasks of the service may leave behind although nobody chose that. */
+function unprotectedVolumes({ mode, task }: ServiceSpec): readonly string[] {
+  if (mode.kind === 'global' || mode.kind === 'global-job') return NONE;
+  if (task.placement.volumeAffinity !== undefined) return NONE;
+  const constraints = parseConstraints(task.placement.constraints);
+  if (constraints.ok && constraints.value.some(({ pinnedTo }) => pinnedTo?.length === 1)) return NONE;
+  const sources = localVolumeSources(task);
+  return sources.some(containsSlot) ? NONE : sources;
+}
+
+/**
+ * One warning for all services that gain such a volume with this change; null if none does.
+ * @param setting how the user asks for `required`: a flag or a compose key.
+ */
+export function volumeAffinityWarning(
+  specs: readonly ServiceSpec[],
+  previous: readonly ServiceSpec[],
+  setting: string,
+): string | null {
+  const uses = specs.flatMap((spec) => {
+    const before = previous.find(({ name }) => name === spec.name);
+    const known: readonly string[] = before === undefined ? NONE : unprotectedVolumes(before);
+    const added = unprotectedVolumes(spec).filter((name) => !known.includes(name));
+    return added.length === 0 ? [] : [`${spec.name} (${added.join(', ')})`];
+  });
+  if (uses.length === 0) return null;
+  return `the data of a local volume stays on one node: ${uses.join(', ')}. If that node is unavailable for ${VOLUME_WAIT_MS / 60_000} minutes, the task starts on another node with an empty volume. To wait without limit, set ${setting}`;
+}
