@@ -67,6 +67,9 @@ export interface IngressPortStatus {
 interface OpenPort {
   readonly protocol: PortProtocol;
   readonly port: number;
+  readonly address: string | undefined;
+  /** This node does not have the address, which is no failure: it may be another node's, or appear later. */
+  isAbsent: boolean;
   serviceName: string;
   readonly backends: PortBackends;
   proxyProtocol: 'v1' | 'v2' | null;
@@ -76,6 +79,8 @@ interface OpenPort {
   timer: Timer | null;
   closed: boolean;
 }
+
+const ADDRESS_ABSENT: readonly string[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 
 /** The ingress proxy. Give it every routing state; `close` it. */
 export class IngressProxy {
@@ -110,6 +115,7 @@ export class IngressProxy {
   /** Every published port with its state, sorted by protocol and port. */
   status(): IngressPortStatus[] {
     return [...this.#ports.values()]
+      .filter(({ isAbsent }) => !isAbsent)
       .map((open) => ({
         port: open.port,
         protocol: open.protocol,
@@ -160,7 +166,7 @@ export class IngressProxy {
   }
 
   #apply(published: PublishedPort): void {
-    const key = portKey(published.protocol, published.port);
+    const key = portKey(published.protocol, published.port, published.address);
     const known = this.#ports.get(key);
     if (known !== undefined) {
       known.serviceName = published.serviceName;
@@ -175,6 +181,8 @@ export class IngressProxy {
     const open: OpenPort = {
       protocol: published.protocol,
       port: published.port,
+      address: published.address,
+      isAbsent: false,
       serviceName: published.serviceName,
       backends,
       proxyProtocol: published.proxyProtocol,
@@ -204,6 +212,7 @@ export class IngressProxy {
         await listener.open();
         const wasForeign = open.error?.code === 'PORT_IN_USE';
         open.error = null;
+        open.isAbsent = false;
         if (wasForeign) this.#deps.onForeignPort?.();
         if (listener instanceof TcpPort) listener.proxyProtocol = open.proxyProtocol;
         if (open.closed) await listener.close();
@@ -217,7 +226,7 @@ export class IngressProxy {
     });
   }
 
-  #listener({ protocol, port, backends }: OpenPort): TcpPort | UdpPort | null {
+  #listener({ protocol, port, address, backends }: OpenPort): TcpPort | UdpPort | null {
     const { clock } = this.#deps;
     const { connectionsMax, sessionsMax, connectMs, waitMs, sessionIdleMs } = this.#options;
     switch (protocol) {
@@ -225,6 +234,7 @@ export class IngressProxy {
         return new TcpPort(
           {
             port,
+            address,
             connectionsMax: connectionsMax ?? 10_000,
             connectMs: connectMs ?? 2_000,
             waitMs: waitMs ?? 5_000,
@@ -233,7 +243,7 @@ export class IngressProxy {
         );
       case 'udp':
         return new UdpPort(
-          { port, sessionsMax: sessionsMax ?? 4_096, idleMs: sessionIdleMs ?? 60_000 },
+          { port, address, sessionsMax: sessionsMax ?? 4_096, idleMs: sessionIdleMs ?? 60_000 },
           { backends, clock },
         );
       case 'sctp':
@@ -243,7 +253,8 @@ export class IngressProxy {
 
   #failed(open: OpenPort, cause: unknown): void {
     const error = portError(open, cause);
-    if (open.error?.message !== error.message) {
+    open.isAbsent = open.address !== undefined && ADDRESS_ABSENT.includes(systemErrorCode(cause) ?? '');
+    if (!open.isAbsent && open.error?.message !== error.message) {
       this.#deps.logger.warn('published port cannot be taken on this node', {
         port: open.port,
         protocol: open.protocol,

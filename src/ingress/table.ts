@@ -4,6 +4,7 @@
  * Invariants: a task is behind a port exactly while it has an endpoint record; ports in host mode are the runtime's
  * own and never appear; of two services with the same port the one with the smaller id has it.
  */
+import { allPorts, isBound } from '../model/port-addresses.ts';
 import type { EndpointRecord } from '../model/wire.ts';
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 import type { RoutingState } from '../worker/types.ts';
@@ -22,6 +23,8 @@ export interface Backend {
 export interface PublishedPort {
   readonly protocol: PortProtocol;
   readonly port: number;
+  /** The only address to listen on. Absent: all of them. */
+  readonly address?: string;
   readonly serviceId: string;
   readonly serviceName: string;
   readonly backends: readonly Backend[];
@@ -38,9 +41,9 @@ export interface IngressView {
   readonly overlay: boolean;
 }
 
-/** `tcp/8080`: the key of a published port. */
-export function portKey(protocol: PortProtocol, port: number): string {
-  return `${protocol}/${port}`;
+/** `tcp/8080`, or `tcp/8080@127.0.0.1` for one address: the key of a published port. */
+export function portKey(protocol: PortProtocol, port: number, address?: string): string {
+  return address === undefined ? `${protocol}/${port}` : `${protocol}/${port}@${address}`;
 }
 
 /** Every port published in ingress mode, by its key. */
@@ -49,7 +52,7 @@ export function buildIngressTable(
   view: IngressView,
 ): ReadonlyMap<string, PublishedPort> {
   const services = [...routing.services.values()]
-    .filter(({ ports }) => ports.length > 0)
+    .filter((service) => allPorts(service).length > 0)
     .toSorted((a, b) => (a.id < b.id ? -1 : 1));
   // Most services of a cluster publish nothing: their tasks are not looked at twice.
   const endpoints = new Map<string, EndpointRecord[]>(services.map(({ id }) => [id, []]));
@@ -61,21 +64,25 @@ export function buildIngressTable(
   );
   const table = new Map<string, PublishedPort>();
   for (const service of services) {
-    for (const config of service.ports) {
-      const key = portKey(config.protocol, config.publishedPort);
-      if (config.publishMode !== 'ingress' || config.publishedPort === 0 || table.has(key)) continue;
+    for (const config of allPorts(service)) {
+      if (config.publishMode !== 'ingress' || config.publishedPort === 0) continue;
       const backends = (endpoints.get(service.id) ?? [])
         .flatMap((endpoint) => backendOf(endpoint, config, ingressIds, view))
         .toSorted((a, b) => (a.taskId < b.taskId ? -1 : 1));
-      table.set(key, {
-        protocol: config.protocol,
-        port: config.publishedPort,
-        serviceId: service.id,
-        serviceName: service.name,
-        backends,
-        sticky: service.sessionAffinity === 'client-ip',
-        proxyProtocol: config.proxyProtocol ?? null,
-      });
+      for (const address of config.hostIps ?? [undefined]) {
+        const key = portKey(config.protocol, config.publishedPort, address);
+        if (table.has(key)) continue;
+        table.set(key, {
+          protocol: config.protocol,
+          port: config.publishedPort,
+          ...(address === undefined ? {} : { address }),
+          serviceId: service.id,
+          serviceName: service.name,
+          backends,
+          sticky: service.sessionAffinity === 'client-ip',
+          proxyProtocol: config.proxyProtocol ?? null,
+        });
+      }
     }
   }
   return table;
@@ -98,7 +105,10 @@ function backendOf(
   }
   // A node without the overlay, or off it while its engine is away, hands over to the task's own node: one more hop, never two.
   const isOnOverlay = view.overlay && ingressIds.size > 0;
-  if (!isOnOverlay && !local) return [{ ...base, host: endpoint.nodeAddress, port: config.publishedPort }];
+  if (!isOnOverlay && !local) {
+    // A port that is bound to an address does not answer on the other node's.
+    return isBound(config) ? [] : [{ ...base, host: endpoint.nodeAddress, port: config.publishedPort }];
+  }
   const attachment = endpoint.networks.find(({ networkId }) => ingressIds.has(networkId));
   const address = attachment?.address.split('/', 1)[0] ?? '';
   return address === '' ? [] : [{ ...base, host: address, port: config.targetPort }];

@@ -15,6 +15,8 @@ import type { TcpListener, TcpSocket, TcpSockets } from './tcp-sockets.ts';
 /** Bounds of one TCP port. */
 export interface TcpPortOptions extends ReachOptions {
   readonly port: number;
+  /** The only address to listen on. Default: all of them. */
+  readonly address?: string | undefined;
   /** Connections at a time; one more is closed as soon as it is accepted. */
   readonly connectionsMax: number;
 }
@@ -56,8 +58,9 @@ export class TcpPort {
     return this.#listener?.port ?? this.#options.port;
   }
 
-  /** Listens on every address, IPv4 and IPv6. Rejects with the system's error. */
+  /** Listens on its address, or on all of IPv4 and IPv6. Rejects with the system's error. */
   async open(): Promise<void> {
+    if (this.#options.address !== undefined) return await this.#listen(this.#options.address);
     try {
       await this.#listen('::');
     } catch (error) {

@@ -17,6 +17,8 @@ import { isWithoutIpv6 } from './tcp-port.ts';
 /** Bounds of one UDP port. Times are milliseconds. */
 export interface UdpPortOptions {
   readonly port: number;
+  /** The only address to listen on. Default: all of them. */
+  readonly address?: string | undefined;
   readonly sessionsMax: number;
   /** A session without a datagram either way for this long ends. */
   readonly idleMs: number;
@@ -62,12 +64,13 @@ export class UdpPort {
     return this.#socket?.address().port ?? this.#options.port;
   }
 
-  /** Listens on every address, IPv4 and IPv6. Rejects with the system's error. */
+  /** Listens on its address, or on all of IPv4 and IPv6. Rejects with the system's error. */
   async open(): Promise<void> {
+    const { address } = this.#options;
     try {
-      await this.#listen('udp6');
+      await this.#listen(address === undefined || address.includes(':') ? 'udp6' : 'udp4');
     } catch (error) {
-      if (!isWithoutIpv6(error)) throw error;
+      if (address !== undefined || !isWithoutIpv6(error)) throw error;
       await this.#listen('udp4');
     }
     this.#scheduleSweep();
@@ -92,10 +95,11 @@ export class UdpPort {
   }
 
   async #listen(type: 'udp4' | 'udp6'): Promise<void> {
-    const { port } = this.#options;
+    const { port, address } = this.#options;
     const socket = createSocket({ type });
     try {
-      await bindUdp(socket, { port }, `ingress/${type}/${port}`);
+      const at = address === undefined ? { port } : { address, port };
+      await bindUdp(socket, at, `ingress/${address ?? type}/${port}`);
     } catch (error) {
       socket.close();
       throw error;

@@ -124,6 +124,34 @@ tcpTest('connections go to each task in turn, over IPv4 and IPv6', async (t) => 
   assert.deepEqual(answers, ['one', 'two', 'one', 'two', 'one', 'two']);
 });
 
+tcpTest('a port with addresses answers on those that the node has, and on no other', async (t) => {
+  const backend = await startBackend(t, (socket) => socket.end('private'));
+  const port = await freePort();
+  const proxy = new IngressProxy({ nodeId: 'node-a', overlay: true }, dependencies(t));
+  t.after(() => proxy.close());
+  const hostIps = ['127.0.0.1', '192.0.2.77'];
+  const boundPorts = (['tcp', 'udp'] as const).map(
+    (protocol) =>
+      ({ protocol, publishedPort: port, targetPort: TARGET, publishMode: 'ingress', hostIps }) as const,
+  );
+  proxy.update(
+    routing({ services: [service('web', { boundPorts })], endpoints: [localTask(1, backend.port)] }),
+  );
+  await waitFor(
+    'the ports',
+    () =>
+      proxy
+        .status()
+        .map(({ state }) => state)
+        .join() === 'listening,listening',
+  );
+  assert.equal(await exchange(port, ''), 'private');
+  await assert.rejects(exchange(port, '', '127.0.0.2'), { code: 'ECONNREFUSED' });
+  const other = createSocket('udp4').bind(port, '127.0.0.2');
+  t.after(() => other.close());
+  await once(other, 'listening');
+});
+
 tcpTest('each direction ends on its own', async (t) => {
   // Answers only once the client has ended its side; then the client still reads.
   const backend = await startBackend(t, (socket) => {
