@@ -1,4 +1,5 @@
 /** PURE: whether a node needs a data-plane process. */
+import { allPorts } from '../model/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import type { PlaneSettings } from './protocol.ts';
 
@@ -7,6 +8,8 @@ export function hasWork({ dnsHost, overlay }: PlaneSettings, { networks, service
   return (
     dnsHost !== null ||
     (overlay && networks.values().some(({ ingress, driver }) => !ingress && driver === undefined)) ||
-    services.values().some(({ ports }) => ports.some(({ publishMode }) => publishMode === 'ingress'))
+    services
+      .values()
+      .some((service) => allPorts(service).some(({ publishMode }) => publishMode === 'ingress'))
   );
 }
