@@ -20,6 +20,7 @@ import { fetchIds, listConfigs } from './lookup.ts';
 import { printError, printLine } from './output.ts';
 import { warnOfRootProcesses } from './process-flags.ts';
 import { registryAuthFor } from './registry-auth.ts';
+import { warnOfLocalVolumes } from './volume-warning.ts';
 
 /** Bytes of services changed together; an entry of the log takes half as much again. */
 const ENTRY_BYTES = 1_000_000;
@@ -145,6 +146,7 @@ async function compare(
   refuseProblems(plan, [...needed.problems, ...problems]);
   for (const note of needed.notes) printError(outside, `warning: ${note}`);
   await warnOfRootProcesses(outside, api, plan.services);
+  warnOfLocalVolumes(outside, 'compose', plan.services, services);
   return { plan, superseded, services, needed };
 }
 

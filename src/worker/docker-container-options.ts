@@ -2,7 +2,7 @@
  * From a task to what the engine is asked to create. Pure: no engine, no clock.
  *
  * Invariants: the engine never restarts a task by itself (a task is one-shot); what belongs to swarmd is known by
- * its labels; files and further networks are added after the container was made and before it is started.
+ * its labels; further networks are added after the container was made and before it is started.
  */
 import type Dockerode from 'dockerode';
 import { hasShortForm } from '../model/engine-needs.ts';
@@ -12,7 +12,7 @@ import { isBound } from '../model/port-addresses.ts';
 import type { HealthCheck, Mount, PortConfig, ResourceRequirements } from '../model/spec.ts';
 import { taskName } from '../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './docker-files.ts';
-import { fileVolumes, mountSettings, shortBind } from './docker-mounts.ts';
+import { mountSettings, shortBind } from './docker-mounts.ts';
 import { isolationSettings } from './docker-security.ts';
 import type { TaskNetworking, TaskSetup } from './types.ts';
 
@@ -42,25 +42,19 @@ export interface ContainerPlan {
   readonly body: Dockerode.ContainerCreateOptions;
   /** Networks to connect after the first, which is in `body`. */
   readonly furtherNetworks: readonly NetworkJoin[];
+  /** Files to mount over their paths; `body` does not have these mounts yet (docker-task-files.ts). */
   readonly files: readonly ArchiveFile[];
 }
 
-/**
- * Plans the container of a task. INVALID_ARGUMENT for what the engine cannot do.
- * @param secretMounts its secrets where they are mounted; else they are among the files.
- */
+/** Plans the container of a task. */
 export function containerCreateOptions(
   task: Task,
   setup: TaskSetup,
   identity: ContainerIdentity,
-  secretMounts?: readonly Dockerode.MountSettings[],
 ): ContainerPlan {
   const { container } = task.spec;
   const [first, ...furtherNetworks] = networkJoins(setup.networking);
-  const files = [
-    ...(secretMounts === undefined ? secretFiles(task, setup) : []),
-    ...configFiles(task, setup),
-  ];
+  const files = [...secretFiles(task, setup), ...configFiles(task, setup)];
   const ports = portBindings(task, setup.networking.publishOnNode);
   const { pod } = setup;
   const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };
@@ -82,7 +76,7 @@ export function containerCreateOptions(
     ...(container.stopSignal === undefined ? {} : { StopSignal: container.stopSignal }),
     ...(container.healthCheck === undefined ? {} : { Healthcheck: healthConfig(container.healthCheck) }),
     HostConfig: {
-      ...hostConfig(task, setup, files, secretMounts),
+      ...hostConfig(task, setup),
       PortBindings: ports,
       ...(first === undefined ? {} : { NetworkMode: first.network }),
     },
@@ -131,22 +125,13 @@ function healthConfig(check: HealthCheck): Dockerode.HealthConfig {
   } as Dockerode.HealthConfig;
 }
 
-function hostConfig(
-  task: Task,
-  setup: TaskSetup,
-  files: readonly ArchiveFile[],
-  secretMounts: readonly Dockerode.MountSettings[] = [],
-): Dockerode.HostConfig {
+function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
   const { container, logDriver, resources } = task.spec;
   const dns = [...setup.networking.dnsServers, ...(container.dns?.nameservers ?? [])];
   const binds = container.mounts.filter(hasShortForm).map(shortBind);
-  const mounts = [
-    ...secretMounts,
-    ...container.mounts
-      .filter((mount) => !hasShortForm(mount))
-      .map((mount) => mountSettings(shared(mount, setup))),
-    ...(container.readOnly === true ? fileVolumes(files, container.mounts) : []),
-  ];
+  const mounts = container.mounts
+    .filter((mount) => !hasShortForm(mount))
+    .map((mount) => mountSettings(shared(mount, setup)));
   return {
     RestartPolicy: { Name: 'no' },
     Mounts: mounts,
@@ -269,8 +254,7 @@ function addressConfig({ address, address6 }: Attachment): Dockerode.EndpointSet
   return { IPv4Address: address, ...(address6 === undefined ? {} : { IPv6Address: address6 }) };
 }
 
-/** The task's secrets as files. */
-export function secretFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
+function secretFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
   const { secrets } = task.spec.container;
   return secrets.map(({ id, file }) => archiveFile(secretPath(file.name), file, setup.secrets.get(id)));
 }

@@ -1,5 +1,5 @@
-/** Files written into a created container, as the tar archive the engine takes. Pure. */
-import { dirname, normalize } from 'node:path/posix';
+/** The secrets and configs of a container, and the tar archive in which the engine takes files. Pure. */
+import { normalize } from 'node:path/posix';
 
 export interface ArchiveFile {
   /** Absolute path in the container. */
@@ -21,9 +21,8 @@ export function configPath(name: string): string {
   return normalize(name.startsWith('/') ? name : `/${name}`);
 }
 
-export function parentOf(path: string): string {
-  return dirname(path);
-}
+/** Followed by a task's id, the name of the volume for its files where they cannot be in memory. */
+export const FILES_VOLUME_PREFIX = 'swarmd-files-';
 
 const BLOCK = 512;
 
@@ -85,14 +84,4 @@ export function tarArchive(files: readonly ArchiveFile[], root: string): Buffer 
     parts.push(...padded(content));
   }
   return Buffer.concat([...parts, Buffer.alloc(2 * BLOCK)]);
-}
-
-/** Files by their folder, in the order of their first file. */
-export function filesByFolder(files: readonly ArchiveFile[]): ReadonlyMap<string, readonly ArchiveFile[]> {
-  const groups = new Map<string, ArchiveFile[]>();
-  for (const file of files) {
-    const folder = parentOf(file.path);
-    groups.set(folder, [...(groups.get(folder) ?? []), file]);
-  }
-  return groups;
 }

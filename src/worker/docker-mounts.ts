@@ -1,8 +1,7 @@
 /** Mounts as the engine takes them. Pure. */
+import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
-import { SwarmdError } from '../base/errors.ts';
 import type { Mount } from '../model/spec.ts';
-import { type ArchiveFile, parentOf } from './docker-files.ts';
 
 /** One mount of the spec; members left out there are left to the engine. */
 export function mountSettings(mount: Mount): Dockerode.MountSettings {
@@ -52,20 +51,56 @@ function volumeOptions(volume: NonNullable<Mount['volume']>): object {
   };
 }
 
-/** A read-only root takes files only on volumes: an anonymous one for each folder that gets some. */
-export function fileVolumes(
-  files: readonly ArchiveFile[],
-  mounts: readonly Mount[],
-): Dockerode.MountSettings[] {
-  const folders = new Set(files.map((file) => parentOf(file.path)));
-  return [...folders].flatMap((folder) => {
-    if (folder === '/') {
-      throw new SwarmdError(
-        'INVALID_ARGUMENT',
-        'a config cannot be put into the root folder of a container with a read-only root; give it a target such as /etc/app/NAME',
-      );
+/** A secret or config: a file that the engine sees at `source`. */
+export interface FileMount {
+  readonly source: string;
+  readonly target: string;
+}
+
+function targetOf(mount: string | Dockerode.MountSettings): string {
+  return resolve('/', typeof mount === 'string' ? (mount.split(':')[1] ?? '') : mount.Target);
+}
+
+/**
+ * The settings with files mounted read-only over their targets. A mount of the very same target is omitted: the engine
+ * rejects duplicates. Only the short form takes `Z`, which makes the engine label the file for the container under SELinux.
+ */
+export function withFileMounts(
+  config: Dockerode.HostConfig,
+  files: readonly FileMount[],
+): Dockerode.HostConfig {
+  const byTarget = new Map(files.map(({ source, target }) => [resolve('/', target), source]));
+  const isVisible = (mount: string | Dockerode.MountSettings): boolean => !byTarget.has(targetOf(mount));
+  const Binds = (config.Binds ?? []).filter(isVisible);
+  const Mounts = (config.Mounts ?? []).filter(isVisible);
+  for (const [Target, Source] of byTarget) {
+    if (`${Source}${Target}`.includes(':')) Mounts.push({ Type: 'bind', Source, Target, ReadOnly: true });
+    else Binds.push(`${Source}:${Target}:ro,Z`);
+  }
+  return { ...config, Binds, Mounts };
+}
+
+/** The files that lie directly in a read-only bind mount or named volume, with those mounts writable; null if none does. */
+export function mountPointSettings(
+  config: Dockerode.HostConfig,
+  files: readonly FileMount[],
+): Dockerode.HostConfig | null {
+  const outermostFirst = [...(config.Binds ?? []), ...(config.Mounts ?? [])].sort(
+    (a, b) => targetOf(a).length - targetOf(b).length,
+  );
+  const Binds = new Set<string>();
+  const Mounts = new Set<Dockerode.MountSettings>();
+  const covered = files.filter(({ target }) => {
+    const beneath = outermostFirst.findLast((mount) => `${target}/`.startsWith(`${targetOf(mount)}/`));
+    if (beneath === undefined || targetOf(beneath) === target) return false;
+    if (typeof beneath === 'string') {
+      const [source, path, options = ''] = beneath.split(':');
+      return options.split(',').includes('ro') && Binds.add(`${source}:${path}`);
     }
-    if (mounts.some((mount) => mount.target === folder)) return [];
-    return [{ Type: 'volume', Target: folder, Source: '', ReadOnly: false }];
+    const isStored = beneath.Type === 'bind' || (beneath.Type === 'volume' && beneath.Source !== '');
+    return isStored && beneath.ReadOnly === true && Mounts.add(beneath);
   });
+  if (covered.length === 0) return null;
+  const writable = [...Mounts].map(({ BindOptions: _bind, ...mount }) => ({ ...mount, ReadOnly: false }));
+  return withFileMounts({ Binds: [...Binds], Mounts: writable }, covered);
 }

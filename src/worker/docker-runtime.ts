@@ -7,12 +7,13 @@
  */
 import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../base/clock.ts';
-import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { engineNeeds, unmetNeed } from '../model/engine-needs.ts';
 import { parseId, type TaskId } from '../model/ids.ts';
 import type { NodeDescription, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
+import { warningNote } from '../model/task-warnings.ts';
 import { containerAddress, DockerChannels } from './docker-channels.ts';
 import {
   containerCreateOptions,
@@ -20,17 +21,16 @@ import {
   type NetworkJoin,
   networkJoins,
   NODE_LABEL,
-  secretFiles,
   TASK_LABEL,
 } from './docker-container-options.ts';
 import { DockerEngine, ENGINE_SLOW_CALL_MS } from './docker-engine.ts';
 import { engineError, engineOutage, statusOf } from './docker-errors.ts';
 import { DockerGarbage, type KeepTimes } from './docker-garbage.ts';
-import { filesByFolder, tarArchive } from './docker-files.ts';
 import { DockerImages } from './docker-image.ts';
 import { logBatches, parsePosition, sinceOf } from './docker-logs.ts';
-import { SecretFolder } from './docker-secrets.ts';
 import { isUp, taskState } from './docker-state.ts';
+import { DockerTaskFiles } from './docker-task-files.ts';
+import { DockerVolumes } from './docker-volumes.ts';
 import type {
   Needs,
   Runtime,
@@ -75,7 +75,8 @@ export class DockerRuntime implements Runtime {
   readonly #engine: DockerEngine;
   readonly #images: DockerImages;
   readonly #garbage: DockerGarbage | null;
-  #secrets: Promise<SecretFolder | null> | null = null;
+  readonly #files: DockerTaskFiles;
+  readonly #volumes: DockerVolumes;
   readonly #channels: DockerChannels;
   readonly #ids = new Map<TaskId, string>();
   /** Warnings that are shown with a task's status. */
@@ -98,6 +99,8 @@ export class DockerRuntime implements Runtime {
       },
     });
     this.#images = new DockerImages(this.#engine, dependencies.clock);
+    this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
+    this.#volumes = new DockerVolumes(this.#engine);
     const { garbage } = options;
     this.#garbage =
       garbage === undefined
@@ -122,16 +125,12 @@ export class DockerRuntime implements Runtime {
   }
 
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
-    const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
-    // A container that is being made is not listed yet; its task is known.
-    const tasks = [...found.map(({ Labels }) => Labels[TASK_LABEL] ?? ''), ...needs.tasks];
-    await (await this.#secretFolder())?.keepOnly(new Set(tasks));
+    await this.#files.keepOnly(async () => {
+      const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
+      // A container that is being made is not listed yet; its task is known.
+      return [...found.map(({ Labels }) => Labels[TASK_LABEL] ?? ''), ...needs.tasks];
+    }, signal);
     await this.#garbage?.collect(needs, this.#clock.nowMs(), signal);
-  }
-
-  #secretFolder(): Promise<SecretFolder | null> {
-    this.#secrets ??= SecretFolder.open(this.#options.nodeId);
-    return this.#secrets;
   }
 
   async #note(task: Task, kind: 'image' | 'volume', names: readonly string[]): Promise<void> {
@@ -145,30 +144,24 @@ export class DockerRuntime implements Runtime {
     this.#requireVersion(task);
     const found = await this.#find(task.id, signal);
     if (found !== null && !found.partial) return;
-    const hasSecrets = task.spec.container.secrets.length > 0;
-    const memory = hasSecrets && !this.#engine.remapsUsers ? await this.#secretFolder() : null;
-    const mounts = await memory?.write(task.id, secretFiles(task, setup));
-    const plan = containerCreateOptions(task, setup, this.#options, mounts);
+    const bare = containerCreateOptions(task, setup, this.#options);
     const named = task.spec.container.mounts.flatMap(({ type, source = '' }) =>
       type === 'volume' && source !== '' ? [source] : [],
     );
     await this.#note(task, 'volume', named);
     if (found !== null) await this.#delete(found.id, signal);
-    const simple = plan.furtherNetworks.length === 0 && plan.files.length === 0;
-    let id: string;
+    const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
+    const plan = await this.#files.mount({
+      taskId: task.id,
+      plan: bare,
+      helperName: bare.name + PARTIAL,
+      signal,
+    });
+    const simple = plan.furtherNetworks.length === 0;
+    const id = await this.#make(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
+    this.#addNotes(task.id, warnings.map(warningNote));
     try {
-      id = await this.#make(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
-    } catch (error) {
-      const isUnseen = mounts?.some(({ Source }) => errorMessage(error).includes(Source));
-      if (isUnseen !== true) throw error;
-      // The engine has other files than this process: secrets go into the container, as configs do.
-      await memory?.remove(task.id);
-      this.#secrets = Promise.resolve(null);
-      await this.create(task, setup, signal);
-      return;
-    }
-    try {
-      if (!simple) await this.#complete(id, plan, task, signal);
+      if (!simple) await this.#complete(id, plan, signal);
     } catch (error) {
       // What is left of it is found and removed by the next try, if it cannot be removed now.
       await this.#delete(id, AbortSignal.timeout(5_000)).catch(() => {});
@@ -196,6 +189,7 @@ export class DockerRuntime implements Runtime {
         `task ${taskId} has no container on this node; it cannot be started`,
       );
     }
+    await this.#files.require(taskId, found.id, signal);
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(found.id)
         .start({ abortSignal } as object)
@@ -242,7 +236,7 @@ export class DockerRuntime implements Runtime {
       found = await this.#find(taskId, signal);
       if (found !== null) await sleep(this.#clock, REMOVAL_POLL_MS, signal);
     }
-    await (await this.#secretFolder())?.remove(taskId);
+    await this.#files.remove(taskId, signal);
     this.#ids.delete(taskId);
     this.#notes.delete(taskId);
   }
@@ -342,12 +336,14 @@ export class DockerRuntime implements Runtime {
     throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container on this node`);
   }
 
-  describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
-    return this.#engine.facts(signal);
+  async describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
+    const facts = await this.#engine.facts(signal);
+    const volumes = facts === null ? undefined : await this.#volumes.report(signal);
+    return volumes === undefined ? facts : { ...facts, volumes };
   }
 
-  close(): Promise<void> {
-    return this.#engine.close();
+  async close(): Promise<void> {
+    await Promise.all([this.#volumes.close(), this.#engine.close()]);
   }
 
   #emit(taskId: TaskId): void {
@@ -385,18 +381,9 @@ export class DockerRuntime implements Runtime {
     await this.#engine.call(what, signal, work, ENGINE_SLOW_CALL_MS);
   }
 
-  /** Networks, files, and then the name by which it counts. */
-  async #complete(id: string, plan: ContainerPlan, task: Task, signal: AbortSignal): Promise<void> {
+  /** Networks, and then the name by which it counts. */
+  async #complete(id: string, plan: ContainerPlan, signal: AbortSignal): Promise<void> {
     for (const one of plan.furtherNetworks) await this.#connect(id, one, signal);
-    const readOnly = task.spec.container.readOnly === true;
-    const groups = readOnly ? [...filesByFolder(plan.files)] : [['/', plan.files] as const];
-    for (const [folder, files] of groups) {
-      if (files.length === 0) continue;
-      const archive = tarArchive(files, folder);
-      const work = (abortSignal: AbortSignal): Promise<unknown> =>
-        this.#container(id).putArchive(archive, { path: folder, abortSignal });
-      await this.#engine.call(`write files into ${plan.name}`, signal, work, ENGINE_SLOW_CALL_MS);
-    }
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(id).rename({ name: plan.name, abortSignal });
     await this.#engine.call(`name container ${plan.name}`, signal, work);

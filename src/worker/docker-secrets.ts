@@ -1,20 +1,24 @@
 /**
- * Secrets of tasks as files in memory, mounted into their containers: they never reach a disk.
+ * Secrets and configs of tasks as files in memory, so that they never reach a disk.
  *
- * Data owned: a folder on a tmpfs of the host, one folder a task in it. Invariant: where the engine cannot see that
- * folder (it runs on another machine, or in a container of its own) nothing is left there, and the caller is told.
+ * Data owned: a directory on a tmpfs of the host, with one subdirectory for each task. Only root can enter it.
  */
 import { chmod, chown, mkdir, readdir, rm, rmdir, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type Dockerode from 'dockerode';
 import type { TaskId } from '../model/ids.ts';
 import type { ArchiveFile } from './docker-files.ts';
 
 /** Where hosts have memory as a file system. */
 const PLACES = ['/run', '/dev/shm'];
 const TMPFS_MAGIC = 0x01021994;
+const DIRECTORY_NAME = 'swarmd-secrets';
 
-/** The folders of one node. */
+/** Whether a path of the host is in such a directory. */
+export function isMemoryPath(path: string): boolean {
+  return PLACES.some((place) => path.startsWith(`${place}/${DIRECTORY_NAME}/`));
+}
+
+/** The directory of one node. */
 export class SecretFolder {
   readonly #root: string;
 
@@ -22,42 +26,40 @@ export class SecretFolder {
     this.#root = root;
   }
 
-  /** Null where this process may not make such files, or the host has no place for them. */
+  /** Null where this process may not create such files, or the host has no place for them. */
   static async open(nodeId: string): Promise<SecretFolder | null> {
     if (process.getuid?.() !== 0) return null;
     for (const place of PLACES) {
       const { type } = await statfs(place).catch(() => ({ type: 0 }));
-      if (type === TMPFS_MAGIC) return new SecretFolder(join(place, 'swarmd-secrets', nodeId));
+      if (type === TMPFS_MAGIC) return new SecretFolder(join(place, DIRECTORY_NAME, nodeId));
     }
     return null;
   }
 
-  /** Writes the task's files; returns how they are mounted. */
-  async write(taskId: TaskId, files: readonly ArchiveFile[]): Promise<Dockerode.MountSettings[]> {
-    const folder = join(this.#root, taskId);
-    await rm(folder, { recursive: true, force: true });
-    await mkdir(folder, { recursive: true, mode: 0o700 });
-    const mounts: Dockerode.MountSettings[] = [];
-    for (const [index, { path, uid, gid, mode, content }] of files.entries()) {
-      const source = join(folder, String(index));
+  /** Writes the task's files, each named by its index. Returns their directory. */
+  async write(taskId: TaskId, files: readonly ArchiveFile[]): Promise<string> {
+    const directory = join(this.#root, taskId);
+    await rm(directory, { recursive: true, force: true });
+    // The removal of another task may take the parent away in between.
+    const create = (): Promise<unknown> => mkdir(directory, { recursive: true, mode: 0o700 });
+    await create().catch(create);
+    for (const [index, { uid, gid, mode, content }] of files.entries()) {
+      const source = join(directory, String(index));
       await writeFile(source, content, { mode: 0o600 });
       await chown(source, uid, gid);
       await chmod(source, mode);
-      const BindOptions = { Propagation: 'rprivate' as const };
-      mounts.push({ Type: 'bind', Source: source, Target: path, ReadOnly: true, BindOptions });
     }
-    return mounts;
+    return directory;
   }
 
   async remove(taskId: TaskId): Promise<void> {
     await rm(join(this.#root, taskId), { recursive: true, force: true });
-    // With the last task its folders go, too.
-    for (const folder of [this.#root, dirname(this.#root)]) await rmdir(folder).catch(() => {});
+    // With the last task its directories go, too.
+    for (const directory of [this.#root, dirname(this.#root)]) await rmdir(directory).catch(() => {});
   }
 
-  /** Removes what belongs to none of these tasks: their containers were removed by somebody else. */
-  async keepOnly(tasks: ReadonlySet<string>): Promise<void> {
-    const found = await readdir(this.#root).catch(() => []);
-    for (const name of found) if (!tasks.has(name)) await this.remove(name as TaskId);
+  /** The tasks that have files here. */
+  async tasks(): Promise<TaskId[]> {
+    return (await readdir(this.#root).catch(() => [])) as TaskId[];
   }
 }

@@ -114,7 +114,10 @@ export class PodRuntime implements Runtime {
       if (state?.pod === undefined) return state;
       shape = this.#learn(state.pod.shape);
     }
-    return podState(shape, await this.#states(shape, signal));
+    const states = await this.#states(shape, signal);
+    const state = podState(shape, states);
+    const notes = new Set([...states.values()].flatMap(({ note }) => note ?? []));
+    return state === null || notes.size === 0 ? state : { ...state, note: [...notes].join('; ') };
   }
 
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {

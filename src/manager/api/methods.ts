@@ -37,6 +37,7 @@ import {
   updateService,
 } from './services.ts';
 import { taskStats } from './stats.ts';
+import { withVolumeWarnings } from './volume-views.ts';
 
 /** Methods answered by the asked daemon itself, not by the leader. */
 export type LocalMethod =
@@ -79,8 +80,9 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'service.run': runService,
   'service.remove': removeService,
   'service.deploy': deployServices,
-  'task.list': (context, params) => listTasks(context.view, params),
-  'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
+  'task.list': (context, params) =>
+    listTasks(context.view, params).map((task) => withVolumeWarnings(context.view, task)),
+  'task.inspect': (context, { ref }) => withVolumeWarnings(context.view, inspectTask(context.view, ref)),
   'task.explain': explainTaskOf,
   'task.stats': taskStats,
   'network.create': createNetwork,

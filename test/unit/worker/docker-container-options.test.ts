@@ -268,15 +268,6 @@ test('secrets and configs become files with owner and mode', () => {
   ]);
 });
 
-test('a read-only root gets volumes for its files, but none in its root folder', () => {
-  const id = 'c'.repeat(25) as ConfigId;
-  const reference = (name: string) => [{ id, name: 'conf', file: { name, uid: '0', gid: '0', mode: 0o444 } }];
-  assert.deepEqual(host({ readOnly: true, configs: reference('/etc/app/conf') })?.Mounts, [
-    { Type: 'volume', Target: '/etc/app', Source: '', ReadOnly: false },
-  ]);
-  assert.throws(() => host({ readOnly: true, configs: reference('conf') }), { code: 'INVALID_ARGUMENT' });
-});
-
 test('privileges become security options', () => {
   const id = 'c'.repeat(25);
   const privileges = {
