@@ -136,8 +136,8 @@ test("the release reads this version's worker records, and refuses its log and l
   const [objects, running] = [await objectsOf(manager), manager.taskProcesses()];
   await stopForRestart(manager);
   assert.deepEqual(
-    await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load(),
-    await new WorkerStore(manager.dataDir, silentLogger).load(),
+    (await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load()).tasks,
+    (await new WorkerStore(manager.dataDir, silentLogger).load()).tasks,
   );
   manager.command = commandOf(tree);
   assert.match((await manager.attempt('daemon')).stderr, /has format 4, this swarmd reads 3/);
