@@ -28,6 +28,7 @@ import { Member } from './member.ts';
 import { MetricsListener } from './metrics-listener.ts';
 import { becomeMember } from './membership.ts';
 import { Scrapes } from './scrapes.ts';
+import { TaskApiSocket } from './task-api-socket.ts';
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
 import { version } from '../system/program.ts';
 
@@ -75,6 +76,7 @@ class Daemon implements RunningNode {
   #isLocked = false;
   #http: HttpServer | null = null;
   #api: ApiListener | null = null;
+  readonly #taskApi: TaskApiSocket;
   readonly #scrapes = new Scrapes(
     clock,
     async (signal) => (await this.#member?.figures(signal)) ?? NO_MEMBER,
@@ -91,6 +93,7 @@ class Daemon implements RunningNode {
     this.#log = log;
     this.#lock = lock;
     this.socketPath = options.socketPath;
+    this.#taskApi = new TaskApiSocket(options.dataDir, this.#httpOptions(), async () => await this.#starting);
     const { metrics: address } = options;
     const read = (): Promise<Buffer> => this.#scrapes.read();
     this.#metrics = address === undefined ? null : new MetricsListener({ address, read, clock, log });
@@ -121,6 +124,7 @@ class Daemon implements RunningNode {
       this.#starting = this.#startWith(mode);
       await this.#starting;
     } catch (error) {
+      await this.#taskApi.close();
       await this.#metrics?.stop();
       throw error;
     }
@@ -164,6 +168,7 @@ class Daemon implements RunningNode {
     const member = new Member(options, membership, {
       log: this.#log,
       events: this.#events,
+      taskApi: this.#taskApi,
       onFatal: (error) => failed.reject(error),
       onTrust: (rootsPem) => this.#api?.trust(rootsPem),
     });
@@ -392,6 +397,7 @@ class Daemon implements RunningNode {
       ['http', () => this.#http?.close()],
       ['change of the cluster', () => this.#change],
       ['member', () => this.#member?.stop(options)],
+      ['socket for tasks', () => this.#taskApi.close()],
       ['metrics', () => this.#metrics?.stop()],
       ['lock', () => this.#lock.release()],
     ];

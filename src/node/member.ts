@@ -29,6 +29,7 @@ import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { createRpcCounters } from '../rpc/counters.ts';
 import { RpcServer } from '../rpc/server.ts';
 import type { PeerIdentity, RpcConnection, RpcContext, RpcHandlers } from '../rpc/types.ts';
+import type { TaskApi } from '../worker/task-api.ts';
 import { askManagers, NO_HANDLERS, notAManager } from './ask-managers.ts';
 import type { ConsensusSettings } from './consensus-messages.ts';
 import { ConsensusThread } from './consensus-thread.ts';
@@ -61,6 +62,7 @@ export interface MemberDependencies {
   readonly log: Logger;
   /** Where what happens in the cluster is told. */
   readonly events: EventFeed;
+  readonly taskApi: TaskApi;
   /** The log is lost to this process: it must end. */
   onFatal(error: Error): void;
   /** The leader sent the roots that the cluster trusts, as PEM. */
@@ -183,6 +185,7 @@ export class Member {
             withDoctorCalls(extra, () => this.#parts()),
             signal,
           ),
+        taskApi: this.#dependencies.taskApi,
         openWatch: (address, token, signal) => openWatch(address, token, clock, signal),
         onManagers: (peers) => {
           this.#managers = peers;

@@ -14,6 +14,7 @@ import { parseId, type TaskId } from '../model/ids.ts';
 import type { NodeDescription, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import { warningNote } from '../model/task-warnings.ts';
+import { ApiMounts } from './docker-api-mounts.ts';
 import { containerAddress, DockerChannels } from './docker-channels.ts';
 import {
   containerCreateOptions,
@@ -31,6 +32,7 @@ import { logBatches, parsePosition, sinceOf } from './docker-logs.ts';
 import { isUp, taskState } from './docker-state.ts';
 import { DockerTaskFiles } from './docker-task-files.ts';
 import { DockerVolumes } from './docker-volumes.ts';
+import type { TaskApi } from './task-api.ts';
 import type {
   Needs,
   Runtime,
@@ -53,6 +55,8 @@ export interface DockerRuntimeOptions {
 export interface DockerRuntimeDependencies {
   readonly clock: Clock;
   readonly log: Logger;
+  /** Absent: containers mount sockets as their specs say. */
+  readonly taskApi?: TaskApi;
 }
 
 /** Containers looked at together when everything is listed. */
@@ -78,6 +82,7 @@ export class DockerRuntime implements Runtime {
   readonly #files: DockerTaskFiles;
   readonly #volumes: DockerVolumes;
   readonly #channels: DockerChannels;
+  readonly #apiMounts: ApiMounts | null;
   readonly #ids = new Map<TaskId, string>();
   /** Warnings that are shown with a task's status. */
   readonly #notes = new Map<TaskId, ReadonlySet<string>>();
@@ -107,6 +112,8 @@ export class DockerRuntime implements Runtime {
         ? null
         : new DockerGarbage(this.#engine, garbage.path, garbage.keep, dependencies.log);
     this.#channels = new DockerChannels(this.#engine, dependencies.clock);
+    const { taskApi: api } = dependencies;
+    this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
   }
 
   async prepare(
@@ -144,7 +151,9 @@ export class DockerRuntime implements Runtime {
     this.#requireVersion(task);
     const found = await this.#find(task.id, signal);
     if (found !== null && !found.partial) return;
-    const bare = containerCreateOptions(task, setup, this.#options);
+    // A remapped user cannot reach into the data directory, where the socket for tasks is.
+    const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
+    const bare = containerCreateOptions(redirected ?? task, setup, this.#options);
     const named = task.spec.container.mounts.flatMap(({ type, source = '' }) =>
       type === 'volume' && source !== '' ? [source] : [],
     );
@@ -158,7 +167,13 @@ export class DockerRuntime implements Runtime {
       signal,
     });
     const simple = plan.furtherNetworks.length === 0;
-    const id = await this.#make(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
+    let id: string;
+    try {
+      id = await this.#make(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
+    } catch (error) {
+      if (this.#apiMounts?.giveUpAfter(error) !== true) throw error;
+      return await this.create(task, setup, signal);
+    }
     this.#addNotes(task.id, warnings.map(warningNote));
     try {
       if (!simple) await this.#complete(id, plan, signal);
@@ -253,6 +268,7 @@ export class DockerRuntime implements Runtime {
     const info = await this.#inspect(found.id, signal);
     if (info === null) return null;
     this.#ids.set(taskId, found.id);
+    await this.#apiMounts?.adopt(info, (stopSignal) => this.stop(taskId, stopSignal));
     return this.#stateOf(taskId, info);
   }
 
@@ -261,6 +277,8 @@ export class DockerRuntime implements Runtime {
     const note = [...(this.#notes.get(taskId) ?? [])].join('; ');
     const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
+    const error = this.#apiMounts?.stopReason(info.Id, state.finishedAtMs);
+    if (error !== undefined) return { ...state, error };
     return this.#engine.wasAwayAt(state.finishedAtMs)
       ? { ...state, error: 'it ended while the engine was away' }
       : state;
