@@ -134,6 +134,7 @@ function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
     .map((mount) => mountSettings(shared(mount, setup)));
   return {
     RestartPolicy: { Name: 'no' },
+    Isolation: 'default',
     Mounts: mounts,
     ...(binds.length === 0 ? {} : { Binds: binds }),
     ...limits(resources),
@@ -150,11 +151,11 @@ function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
     ...(container.capabilityAdd === undefined ? {} : { CapAdd: [...container.capabilityAdd] }),
     ...(container.capabilityDrop === undefined ? {} : { CapDrop: [...container.capabilityDrop] }),
     ...(container.sysctls === undefined ? {} : { Sysctls: { ...container.sysctls } }),
-    ...(container.ulimits === undefined
-      ? {}
-      : {
-          Ulimits: container.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
-        }),
+    Ulimits: (container.ulimits ?? []).map(({ name, soft, hard }) => ({
+      Name: name,
+      Soft: soft,
+      Hard: hard,
+    })),
     ...(logDriver === undefined
       ? {}
       : { LogConfig: { Type: logDriver.name, Config: { ...logDriver.options } } }),
@@ -166,16 +167,14 @@ function shared(mount: Mount, { sharedVolumes }: TaskSetup): Mount {
   return source === undefined ? mount : { ...mount, source };
 }
 
-function limits({ limits: max, reservations }: ResourceRequirements): Dockerode.HostConfig {
-  // Engines refuse a reservation above the limit; the scheduler keeps the whole of it free all the same.
-  const reserved = Math.min(reservations?.memoryBytes ?? 0, max?.memoryBytes || Number.POSITIVE_INFINITY);
+/** Reservations are for the scheduler alone, as in Docker's Swarm mode. */
+function limits({ limits: max }: ResourceRequirements): Dockerode.HostConfig {
   return {
     ...(max?.nanoCpus === undefined ? {} : { NanoCpus: max.nanoCpus }),
     ...(max?.memoryBytes === undefined ? {} : { Memory: max.memoryBytes }),
     ...(max?.pids === undefined ? {} : { PidsLimit: max.pids }),
     ...(max?.swapBytes === undefined ? {} : { MemorySwap: memoryAndSwap(max.memoryBytes, max.swapBytes) }),
     ...(max?.swappiness === undefined ? {} : { MemorySwappiness: max.swappiness }),
-    ...(reservations?.memoryBytes === undefined ? {} : { MemoryReservation: reserved }),
   };
 }
 

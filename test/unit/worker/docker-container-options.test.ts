@@ -144,12 +144,9 @@ test('mounts of each type', () => {
   ]);
 });
 
-test('a memory reservation above the limit is told as the limit: engines refuse more', () => {
-  const reservations = { memoryBytes: 64e6 };
-  const limited = plan({ spec: { resources: { limits: { memoryBytes: 32e6 }, reservations } } }).body;
-  assert.equal(limited.HostConfig?.MemoryReservation, 32e6);
-  const free = plan({ spec: { resources: { reservations } } }).body;
-  assert.equal(free.HostConfig?.MemoryReservation, 64e6);
+test('reservations change nothing in the container', () => {
+  const reserved = plan({ spec: { resources: { reservations: { memoryBytes: 64e6, nanoCpus: 1e8 } } } });
+  assert.deepEqual(reserved.body.HostConfig, plan({}).body.HostConfig);
 });
 
 test('limits, reservations, and what a container may do', () => {
@@ -175,7 +172,7 @@ test('limits, reservations, and what a container may do', () => {
   const { HostConfig } = body;
   assert.deepEqual(
     [HostConfig?.NanoCpus, HostConfig?.Memory, HostConfig?.PidsLimit, HostConfig?.MemoryReservation],
-    [5e8, 64e6, 50, 32e6],
+    [5e8, 64e6, 50, undefined],
   );
   assert.deepEqual(
     [HostConfig?.ReadonlyRootfs, HostConfig?.Init, HostConfig?.GroupAdd],
