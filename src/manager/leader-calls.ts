@@ -111,6 +111,28 @@ export class LeaderCalls {
     }
   }
 
+  /** Runs `work` with a signal that also aborts once `leader` no longer leads: a dead leader is not waited for. */
+  async whileLeads<T>(
+    leader: RaftMember,
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const abort = new AbortController();
+    const check = (): void => {
+      if (signal.aborted || this.#stop.signal.aborted || this.#leaderName() !== leader.nodeId)
+        abort.abort(new SwarmdError('UNAVAILABLE', `node ${leader.nodeId} no longer leads`));
+    };
+    signal.addEventListener('abort', check, { once: true });
+    this.#waiting.add(check);
+    check();
+    try {
+      return await work(abort.signal);
+    } finally {
+      signal.removeEventListener('abort', check);
+      this.#waiting.delete(check);
+    }
+  }
+
   /** Resolves when somebody else than `leader` leads, or nobody, and after {@link ASK_AGAIN_MS} in any case. */
   async #anotherLeader(leader: string | null, signal: AbortSignal): Promise<void> {
     const enough = new AbortController();
@@ -141,7 +163,7 @@ export class LeaderCalls {
         const leader = await this.#await(signal, giveUp.signal);
         if (leader === 'self') return leader;
         try {
-          return await connect(leader, giveUp.signal);
+          return await this.whileLeads(leader, giveUp.signal, (abort) => connect(leader, abort));
         } catch (error) {
           if (signal.aborted) throw error;
           if (giveUp.signal.aborted) throw this.#unreachable(leader, error);

@@ -14,6 +14,7 @@ import { finishDemotion, keepAsManager } from './api/roles.ts';
 import { retireExpelled } from './expelled-managers.ts';
 import { Autoscaler } from './autoscaler.ts';
 import { ControlLoop } from './control-loop.ts';
+import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import { DispatcherServer } from './dispatcher/server.ts';
 import { planners } from './forecast/planner-chain.ts';
 import { finishRotation } from './api/root-rotation.ts';
@@ -47,6 +48,8 @@ export interface LeadershipDependencies {
   /** @see ControlLoopDependencies */
   readonly lastClockOffsetMs: number | null;
   readonly beatsASecond?: number;
+  /** @see DispatcherDependencies */
+  readonly isListening?: ListenProbe;
 }
 
 /** Wait before a manager that could not be added is tried again, milliseconds. */

@@ -17,6 +17,7 @@ import type { RaftNode } from '../raft/node.ts';
 import { openOnDisk } from '../raft/open-on-disk.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions, RaftStatus } from '../raft/types.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
+import { isListening } from '../rpc/listening.ts';
 import type { PeerIdentity, RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
 import {
   ANNOUNCE_FORWARDED_METHOD,
@@ -27,6 +28,7 @@ import {
 import { LeavingMembers } from './api/leaving.ts';
 import { isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/nodes.ts';
+import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import { BlockedNodes, leaderRefusal, noLeaderError, REMOVED_NODE } from './group-refusals.ts';
 import { LeaderCalls } from './leader-calls.ts';
@@ -36,6 +38,7 @@ import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './proposer.ts';
 import type { Action, Proposer } from './state/actions.ts';
 import { RAFT_METHOD, servedToNodes } from './served.ts';
+import { SessionRelay } from './session-relay.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
 import { TaskAccess } from './task-access.ts';
 
@@ -70,6 +73,8 @@ export interface ManagerDependencies {
   readonly onBlocked?: (nodeIds: readonly string[]) => void;
   /** Heartbeats of nodes that the leader wants a second, at most. */
   readonly beatsASecond?: number;
+  /** By TCP, unless the simulator gives its own. */
+  readonly isListening?: ListenProbe;
 }
 
 /** Time for the only voter of a new cluster to elect itself and take the first entry, milliseconds. */
@@ -93,6 +98,7 @@ export class Manager {
   #stopping: Promise<void> | null = null;
   readonly #stop = new AbortController();
   readonly #calls: LeaderCalls;
+  readonly #relay: SessionRelay;
   readonly #blocked: BlockedNodes;
   readonly #leaving = new LeavingMembers();
   readonly #writes = new Turns();
@@ -108,6 +114,11 @@ export class Manager {
       clock: dependencies.clock,
       leader: () => this.#leader(),
       noLeader: () => noLeaderError(this.#raft.status()),
+      connect: (member, signal) => dependencies.pool.get(member.address, member.nodeId, signal),
+    });
+    this.#relay = new SessionRelay({
+      calls: this.#calls,
+      leader: () => this.#leader(),
       connect: (member, signal) => dependencies.pool.get(member.address, member.nodeId, signal),
     });
     this.tasks = new TaskAccess({
@@ -262,6 +273,7 @@ export class Manager {
     return servedToNodes({
       blocked: this.#blocked,
       calls: this.#calls,
+      relay: this.#relay,
       tasks: this.tasks,
       raft: this.#raft,
       api: () => this.#apiContext(),
@@ -349,6 +361,7 @@ export class Manager {
     this.#leadership?.groupChanged();
     if (this.#leadership !== null || !this.#leads(term) || !(await this.#catchUp(term))) return;
     this.#leadership = new Leadership(term, {
+      isListening: (address, signal) => isListening(address, this.#dependencies.clock, signal),
       ...this.#dependencies,
       stateMachine: this.stateMachine,
       proposer: this.#proposer,

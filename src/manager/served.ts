@@ -20,6 +20,7 @@ import type { BlockedNodes } from './group-refusals.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './joining.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './own-containers.ts';
+import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
 import type { TaskAccess } from './task-access.ts';
 
 /** Notification method of consensus messages. */
@@ -29,6 +30,7 @@ export const RAFT_METHOD = 'raft';
 export interface Serving {
   readonly blocked: BlockedNodes;
   readonly calls: LeaderCalls;
+  readonly relay: SessionRelay;
   readonly tasks: TaskAccess;
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void };
   api(): NodeApiContext;
@@ -51,6 +53,15 @@ export function servedToNodes(own: Serving): RpcHandlers {
   const dispatcherFor = (context: RpcContext): DispatcherServer => {
     own.blocked.refuse(context.connection.peer);
     return own.dispatcher();
+  };
+  /** Serves a call of a node's session here, or passes it to the leader if this manager relays that session. */
+  const sessionCall = async (method: string, params: unknown, context: RpcContext): Promise<unknown> => {
+    if (own.relay.relays(context.connection)) return await own.relay.callLeader(method, params, context);
+    const dispatcher = dispatcherFor(context);
+    if (method === 'dispatcher.heartbeat') return dispatcher.heartbeat(params, context);
+    if (method === 'dispatcher.status') return await dispatcher.status(params, context);
+    if (method === 'dispatcher.restart') return await dispatcher.restart(params, context);
+    throw new SwarmdError('NOT_FOUND', `there is no session method ${method}`);
   };
   return {
     calls: {
@@ -95,13 +106,34 @@ export function servedToNodes(own: Serving): RpcHandlers {
         const { method, params: inner } = ownContainersCall(context.connection.peer, params);
         return own.call(method, inner, context.signal);
       },
-      'dispatcher.heartbeat': async (params, context) => dispatcherFor(context).heartbeat(params, context),
-      'dispatcher.restart': (params, context) => dispatcherFor(context).restart(params, context),
-      'dispatcher.status': (params, context) => dispatcherFor(context).status(params, context),
+      'dispatcher.heartbeat': (params, context) => sessionCall('dispatcher.heartbeat', params, context),
+      'dispatcher.restart': (params, context) => sessionCall('dispatcher.restart', params, context),
+      'dispatcher.status': (params, context) => sessionCall('dispatcher.status', params, context),
+      [RELAY_TO_LEADER]: async (envelope, context) => {
+        requireManager(context);
+        const relayed = unwrapRelayed(envelope, context);
+        return await sessionCall(relayed.method, relayed.params, relayed.context);
+      },
+      [RELAY_TO_NODE]: (envelope, context) => {
+        requireManager(context);
+        return own.relay.callNode(envelope, context);
+      },
     },
     streams: {
-      'dispatcher.session': (params, stream, context) =>
-        dispatcherFor(context).session(params, stream, context),
+      'dispatcher.session': async (params, stream, context) => {
+        own.blocked.refuse(context.connection.peer);
+        if (!(await own.relay.relay(params, stream, context)))
+          await own.dispatcher().session(params, stream, context);
+      },
+      [RELAY_TO_LEADER]: async (envelope, stream, context) => {
+        requireManager(context);
+        const relayed = unwrapRelayed(envelope, context);
+        await dispatcherFor(relayed.context).session(relayed.params, stream, relayed.context);
+      },
+      [RELAY_TO_NODE]: (envelope, stream, context) => {
+        requireManager(context);
+        return own.relay.streamNode(envelope, stream, context);
+      },
       'api.logs': (params, stream, context) => {
         requireManager(context);
         return own.tasks.streamLogs(params, stream, context);

@@ -1,6 +1,7 @@
 /** What a node that is no manager asks of the managers. */
 import { SwarmdError, type ErrorCode } from '../base/errors.ts';
 import type { ManagerPeer } from '../model/wire.ts';
+import { useFirstReachable } from '../rpc/first-reachable.ts';
 import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
 
 /** Of connections on which managers ask nothing. */
@@ -17,21 +18,9 @@ export async function askManagers(
   params: unknown,
   signal: AbortSignal,
 ): Promise<unknown> {
-  let failure: unknown = new SwarmdError('UNAVAILABLE', 'no manager is known');
-  for (const address of addresses) {
-    try {
-      const connection = await connect(address, signal);
-      try {
-        return await connection.call(method, params, { signal });
-      } finally {
-        connection.close('answered');
-      }
-    } catch (error) {
-      if (signal.aborted || !(error instanceof SwarmdError && NEXT.has(error.code))) throw error;
-      failure = error;
-    }
-  }
-  throw failure;
+  const call = (connection: RpcConnection): Promise<unknown> => connection.call(method, params, { signal });
+  const isRetryable = (error: unknown): boolean => error instanceof SwarmdError && NEXT.has(error.code);
+  return await useFirstReachable(addresses, connect, signal, call, isRetryable);
 }
 
 /** What a worker says to who asks it for the cluster's state. */

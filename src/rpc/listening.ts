@@ -1,4 +1,4 @@
-/** Whether a process that ended still listens. */
+/** Whether a process listens at an address, by plain TCP: the kernel accepts even while the process is stalled. */
 import { connect } from 'node:net';
 import { type Clock, sleep } from '../base/clock.ts';
 import { systemErrorCode } from '../base/errors.ts';
@@ -8,6 +8,8 @@ import { parseAddress } from './address.ts';
 const LOOKS = 5;
 const APART_MS = 20;
 const ANSWER_MS = 500;
+/** Long enough for the kernel to retransmit a lost SYN once. */
+export const ACCEPT_TIMEOUT_MS = 1_500;
 
 /**
  * Whether the machine at `HOST:PORT` says that nobody listens there. False where somebody does, and where nothing is said:
@@ -15,7 +17,7 @@ const ANSWER_MS = 500;
  */
 export async function isDeserted(address: string, clock: Clock, signal: AbortSignal): Promise<boolean> {
   for (let look = 0; look < LOOKS; look++) {
-    const outcome = await tryOut(address, clock, signal);
+    const outcome = await tryOut(address, ANSWER_MS, clock, signal);
     if (outcome !== 'connected') return outcome === 'refused';
     await sleep(clock, APART_MS, signal).catch(() => {});
     if (signal.aborted) return false;
@@ -23,8 +25,14 @@ export async function isDeserted(address: string, clock: Clock, signal: AbortSig
   return false;
 }
 
+/** Whether `HOST:PORT` accepts a connection. Never rejects. */
+export async function isListening(address: string, clock: Clock, signal: AbortSignal): Promise<boolean> {
+  return (await tryOut(address, ACCEPT_TIMEOUT_MS, clock, signal)) === 'connected';
+}
+
 function tryOut(
   address: string,
+  timeoutMs: number,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<'refused' | 'connected' | 'silent'> {
@@ -39,7 +47,7 @@ function tryOut(
       resolve(outcome);
     };
     const onAbort = (): void => settle('silent');
-    const timer = clock.setTimer(ANSWER_MS, onAbort);
+    const timer = clock.setTimer(timeoutMs, onAbort);
     signal.addEventListener('abort', onAbort, { once: true });
     socket.on('error', (error) => settle(systemErrorCode(error) === 'ECONNREFUSED' ? 'refused' : 'silent'));
     socket.once('connect', () => settle('connected'));

@@ -1,19 +1,21 @@
 /**
  * The worker's link to the leader: finds it among the known managers, holds a session, beats, and reports.
  *
- * Data owned: the current connection and session, the list of managers in the order they are tried.
- * Invariants: at most one session at a time; whatever ends a session leads to another attempt after a jittered,
- * growing wait, until `stop`; reports are sent only within a session and leave the outbox only when acknowledged.
+ * Data owned: the current connection and session, the addresses of the managers.
+ * Invariants: at most one session at a time; whatever ends a session leads to another search (leader-search.ts),
+ * until `stop`; reports are sent only within a session and leave the outbox only when acknowledged.
  */
 import { sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import { type Random, randomBelow } from '../base/random.ts';
+import type { Random } from '../base/random.ts';
+import { sameData } from '../base/same-data.ts';
 import { type Contact, heardUntil } from '../model/contact.ts';
 import { CUT_OFF_HEARTBEATS } from '../model/defaults.ts';
 import type { NodeDescription } from '../model/objects.ts';
+import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../model/reconnect.ts';
 import type { SessionMessage, SessionRequest } from '../model/wire.ts';
 import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
-import { parseSessionMessage } from './session-message.ts';
+import { type Found, LeaderSearch, RECONNECT_BASE_MS, retryDelayMs } from './leader-search.ts';
 import { REPORT_DELAY_MS, RESTART_NOTICE_MS, Session, type SessionDependencies } from './session.ts';
 
 export interface ManagerLinkDependencies extends SessionDependencies {
@@ -34,17 +36,18 @@ export interface ManagerLinkDependencies extends SessionDependencies {
   onCutOff(): void;
 }
 
-/** Wait before the next attempt after a failed one: doubles from the base to the cap, half of it random. */
-export const RECONNECT_BASE_MS = 100;
-/** Longest wait before the same manager is tried again: within the time that a new leader waits for its nodes. */
-export const RECONNECT_CAP_MS = 2_000;
-export const CONNECT_TIMEOUT_MS = 3_000;
+/** A session that a manager has accepted. */
+interface OpenedSession {
+  readonly session: Session;
+  readonly first: SessionMessage;
+  /** What its request said of this node. */
+  readonly description: NodeDescription;
+}
+
+/** While its session is relayed, a node dials the leader this often. */
+export const DIRECT_RETRY_MS = 5_000;
 /** Time without a leader after which a worker counts as cut off at its start, when it does not know how long it was away. */
 export const FIRST_CONTACT_MS = 10_000;
-/** A manager that sends on to another is followed at most this often in a row. */
-const REDIRECTS_MAX = 3;
-/** Failures in a row that are part of a normal change of leader, and not worth a warning. */
-const FAILURES_UNTOLD = 4;
 
 /** Keeps a session with the leader for as long as it runs. */
 export class ManagerLink {
@@ -53,7 +56,6 @@ export class ManagerLink {
   #addresses: readonly string[];
   #running: Promise<void> | null = null;
   #session: Session | null = null;
-  #leader: string | null = null;
   #previousSession = '';
   #reopen = false;
   #cutOff: Timer | null = null;
@@ -110,7 +112,7 @@ export class ManagerLink {
     return this.#session?.id !== undefined;
   }
 
-  /** Where to look for a manager from now on, in this order. */
+  /** Where to look for a manager from now on. */
   setAddresses(addresses: readonly string[]): void {
     if (addresses.length > 0) this.#addresses = addresses;
   }
@@ -129,53 +131,26 @@ export class ManagerLink {
 
   async #run(signal: AbortSignal): Promise<void> {
     const { clock, random, log } = this.#dependencies;
-    let turn = 0;
-    let failures = 0;
-    let redirects = 0;
-    let redirect: string | null = null;
-    /** Managers whose failure was told in this outage. */
-    const told = new Set<string>();
+    let silentLeader: string | null = null;
     while (!signal.aborted) {
-      const address: string | undefined =
-        redirect ?? this.#leader ?? this.#addresses[turn % Math.max(1, this.#addresses.length)];
-      redirect = null;
-      try {
-        if (address === undefined) throw new SwarmdError('NO_LEADER', 'no manager is known');
-        const served = await this.#connectAndServe(address, signal);
-        if (served) {
-          failures = redirects = 0;
-          told.clear();
-        } else failures += 1;
-      } catch (error) {
-        if (signal.aborted) break;
-        const leader = leaderOf(error);
-        if (leader !== null && leader !== address && redirects < REDIRECTS_MAX) {
-          redirects += 1;
-          redirect = leader;
-          continue;
-        }
-        redirects = 0;
-        failures += 1;
-        this.#leader = null;
-        turn += 1;
-        const fields = { address: address ?? '', error: errorMessage(error) };
-        if (failures <= FAILURES_UNTOLD || told.has(fields.address)) {
-          log.debug('no session with this manager', fields);
-        } else {
-          told.add(fields.address);
-          log.warn('no session with this manager; the node keeps trying, its tasks go on', fields);
-        }
-      }
-      const capMs = RECONNECT_CAP_MS / Math.max(1, this.#addresses.length);
-      const ceiling = Math.min(capMs, RECONNECT_BASE_MS * 2 ** Math.min(10, failures));
-      const wait = ceiling / 2 + randomBelow(random, Math.ceil(ceiling / 2) + 1);
-      await sleep(clock, wait, signal).catch(() => {});
+      const search = new LeaderSearch<OpenedSession>({
+        dial: (address, abort) => this.#dial(address, abort),
+        open: (connection, relayTo) => this.#open(connection, relayTo),
+        discard: ({ session }) => session.destroy(),
+        clock,
+        random,
+        log,
+      });
+      const found: Found<OpenedSession> | null = await search.run(this.#addresses, silentLeader, signal);
+      if (found === null) return;
+      silentLeader = await this.#hold(found);
+      // If only the path to the leader is lost, it marks this node down within a second from now.
+      if (silentLeader !== found.address) await sleep(clock, retryDelayMs(0, random), signal).catch(() => {});
     }
   }
 
-  /** One connection; true when at least one session was held on it. */
-  async #connectAndServe(address: string, signal: AbortSignal): Promise<boolean> {
-    const { clock, connect, handlers, log } = this.#dependencies;
+  async #dial(address: string, signal: AbortSignal): Promise<RpcConnection> {
+    const { clock, connect, handlers } = this.#dependencies;
     const abort = new AbortController();
     const onAbort = (): void => abort.abort(signal.reason);
     signal.addEventListener('abort', onAbort, { once: true });
@@ -184,82 +159,105 @@ export class ManagerLink {
         new SwarmdError('TIMEOUT', `manager ${address} did not answer in ${CONNECT_TIMEOUT_MS} ms`),
       ),
     );
-    let connection: RpcConnection | null = null;
-    let served = false;
     try {
-      connection = await connect(address, handlers, abort.signal);
-      timer.cancel();
-      do {
-        this.#reopen = false;
-        served = (await this.#serve(connection, address, abort.signal)) || served;
-      } while (this.#reopen && !signal.aborted);
-      return served;
-    } catch (error) {
-      if (!served) throw error;
-      if (!signal.aborted) log.warn('session with the leader ended', { address, error: errorMessage(error) });
-      return true;
+      return await connect(address, handlers, abort.signal);
     } finally {
       timer.cancel();
       signal.removeEventListener('abort', onAbort);
-      connection?.close('the session is over');
     }
   }
 
-  async #serve(connection: RpcConnection, address: string, signal: AbortSignal): Promise<boolean> {
-    const { nodeAddress, rpcAddress, description, log } = this.#dependencies;
-    const request: SessionRequest = {
-      description: description(),
+  /** Requests a session and waits for its first message. */
+  async #open(connection: RpcConnection, relayTo: string | null): Promise<OpenedSession> {
+    const { nodeAddress, rpcAddress, clock } = this.#dependencies;
+    const description = this.#dependencies.description();
+    const request: SessionRequest & RelayRequest = {
+      description: { ...description, dialsConcurrently: true },
       address: nodeAddress,
       rpcAddress,
       previousSession: this.#previousSession,
       takesPeers: true,
+      ...(relayTo === null ? {} : { relayTo }),
     };
-    const stream = connection.openStream('dispatcher.session', request, { signal });
-    const onHeard = (contact: Contact, heartbeatMs: number): void => {
-      const nowMs = this.#dependencies.clock.monotonicMs();
-      this.#cutOffIn(heardUntil(contact) + CUT_OFF_HEARTBEATS * heartbeatMs - nowMs);
-    };
-    const session = new Session(connection, stream, this.#dependencies, signal, onHeard);
-    this.#session = session;
+    const onHeard = (contact: Contact, heartbeatMs: number): void =>
+      this.#cutOffIn(heardUntil(contact) + CUT_OFF_HEARTBEATS * heartbeatMs - clock.monotonicMs());
+    const session = new Session(connection, request, this.#dependencies, this.#abort.signal, onHeard);
     try {
-      for await (const value of stream) {
-        const message = parseSessionMessage(value);
-        if (!message.ok)
-          throw new SwarmdError('CORRUPT', `manager ${address} sent nonsense: ${message.reason}`);
-        if (message.value.kind === 'welcome') {
-          session.welcome(message.value.sessionId, message.value.heartbeatMs);
-          this.#previousSession = message.value.sessionId;
-          this.#leader = address;
+      const first = await session.next();
+      if (first === null) throw new SwarmdError('UNAVAILABLE', 'the manager ended the session at once');
+      return { session, first, description };
+    } catch (error) {
+      session.destroy();
+      throw error;
+    }
+  }
+
+  /** Holds sessions on the connection until one fails. Returns the leader's address if that does not respond. */
+  async #hold({ address, connection, opened, relayTo }: Found<OpenedSession>): Promise<string | null> {
+    const { log } = this.#dependencies;
+    const held = new AbortController();
+    let unreachable = relayTo;
+    if (relayTo !== null) {
+      log.warn('the leader is unreachable from this node; another manager relays its session', {
+        leader: relayTo,
+        address,
+      });
+      void this.#untilReachable(relayTo, held.signal).then(() => {
+        unreachable = null;
+        connection.close('the leader is reachable again');
+      });
+    }
+    try {
+      while (await this.#serve(opened, address)) opened = await this.#open(connection, relayTo);
+    } catch (error) {
+      if (!this.#abort.signal.aborted)
+        log.warn('session with the leader ended', { address, error: errorMessage(error) });
+    } finally {
+      held.abort();
+      connection.close('the session is over');
+    }
+    return opened.session.isMachineSilent ? address : unreachable;
+  }
+
+  /** Resolves once `address` accepts a connection, or `signal` aborts. */
+  async #untilReachable(address: string, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        await sleep(this.#dependencies.clock, DIRECT_RETRY_MS, signal);
+        (await this.#dial(address, signal)).close('only a probe');
+        return;
+      } catch {
+        // Still unreachable.
+      }
+    }
+  }
+
+  /** Passes on the messages of one session. True if it was ended to send a new description. */
+  async #serve({ session, first, description }: OpenedSession, address: string): Promise<boolean> {
+    const { log, onMessage } = this.#dependencies;
+    this.#session = session;
+    this.#reopen = false;
+    try {
+      for (let message: SessionMessage | null = first; message !== null; message = await session.next()) {
+        if (message.kind === 'welcome') {
+          session.welcome(message.sessionId, message.heartbeatMs);
+          this.#previousSession = message.sessionId;
           log.info('session with the leader opened', { address });
+          // The description may have changed while the request was in flight.
+          if (!sameData(description, this.#dependencies.description())) this.descriptionChanged();
         }
-        const followed = this.#dependencies.onMessage(message.value);
-        if (message.value.kind === 'assignments' && message.value.withdrawal !== undefined) {
-          const { withdrawal } = message.value;
+        const followed = onMessage(message);
+        if (message.kind === 'assignments' && message.withdrawal !== undefined) {
+          const { withdrawal } = message;
           void followed.then(() => session.confirm(withdrawal));
         }
       }
-      if (session.failure !== null) throw session.failure;
-      return session.id !== undefined;
     } catch (error) {
-      if (this.#reopen) return session.id !== undefined;
-      // Ending the stream from this side makes it say so; why it was ended is what counts.
-      const reason = session.failure ?? error;
-      if (session.id === undefined) throw reason;
-      if (!signal.aborted) {
-        log.warn('session with the leader ended', { address, error: errorMessage(reason) });
-      }
-      return true;
+      if (!this.#reopen) throw error;
     } finally {
-      session.close();
-      stream.destroy();
+      session.destroy();
       this.#session = null;
     }
+    return this.#reopen && !this.#abort.signal.aborted;
   }
-}
-
-/** The leader's address as told by a manager that is not the leader. */
-function leaderOf(error: unknown): string | null {
-  if (!(error instanceof SwarmdError) || error.code !== 'FAILED_PRECONDITION') return null;
-  const leader = error.details['leaderAddress'];
-  return typeof leader === 'string' && leader !== '' ? leader : null;
 }

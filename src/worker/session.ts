@@ -7,8 +7,16 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { type Contact, silenceOf, withoutWatch } from '../model/contact.ts';
-import type { HeartbeatAnswer, HeartbeatRequest, StatusReport } from '../model/wire.ts';
+import { heartbeatTimeoutMs, keepaliveTimeoutMs, WELCOME_TIMEOUT_MS } from '../model/reconnect.ts';
+import type {
+  HeartbeatAnswer,
+  HeartbeatRequest,
+  SessionMessage,
+  SessionRequest,
+  StatusReport,
+} from '../model/wire.ts';
 import type { RpcConnection, RpcStream, Watch } from '../rpc/types.ts';
+import { parseSessionMessage } from './session-message.ts';
 import { SessionWatch } from './session-watch.ts';
 
 export interface SessionDependencies {
@@ -21,8 +29,6 @@ export interface SessionDependencies {
   onAcknowledged(updates: StatusReport['updates']): void;
 }
 
-/** Time for the first message of a session. */
-export const WELCOME_TIMEOUT_MS = 5_000;
 /** Statuses gather this long before they are reported. */
 export const REPORT_DELAY_MS = 100;
 /** Wait after a report that was not taken. */
@@ -39,6 +45,9 @@ export const RESTART_NOTICE_MS = 3_000;
 export class Session {
   readonly stream: RpcStream;
   id: string | undefined;
+  /** Whether the leader's machine stopped responding, and no heartbeat was answered since. */
+  isMachineSilent = false;
+  readonly #messages: AsyncIterator<unknown>;
   readonly #connection: RpcConnection;
   readonly #dependencies: SessionDependencies;
   readonly #signal: AbortSignal;
@@ -64,11 +73,13 @@ export class Session {
   /** The watch was lost, and no heartbeat was answered since. */
   #isDoubted = false;
   /** Why the session was ended from this side, if it was. */
-  failure: Error | null = null;
+  #failure: Error | null = null;
+  /** When the heartbeat in flight was sent. */
+  #sentMs: number | null = null;
 
   constructor(
     connection: RpcConnection,
-    stream: RpcStream,
+    request: SessionRequest,
     dependencies: SessionDependencies,
     signal: AbortSignal,
     onHeard: (contact: Contact, heartbeatMs: number) => void,
@@ -85,12 +96,27 @@ export class Session {
       onLost: (silentMs) => this.#watchLost(silentMs),
     });
     this.#connection = connection;
-    this.stream = stream;
+    this.stream = connection.openStream('dispatcher.session', request, { signal });
+    this.#messages = this.stream[Symbol.asyncIterator]();
     this.#dependencies = dependencies;
     this.#signal = signal;
     this.#watchdog = dependencies.clock.setTimer(WELCOME_TIMEOUT_MS, () =>
       this.#fail(new SwarmdError('TIMEOUT', 'the manager did not begin the session in time')),
     );
+  }
+
+  /** The next message; null once the manager has ended the session. Rejects with the reason it failed for. */
+  async next(): Promise<SessionMessage | null> {
+    // A stream that was destroyed on this side reports only that; the reason is what counts.
+    const next = await this.#messages.next().catch((error: unknown) => {
+      throw this.#failure ?? error;
+    });
+    if (this.#failure !== null) throw this.#failure;
+    if (next.done === true) return null;
+    const message = parseSessionMessage(next.value);
+    if (message.ok) return message.value;
+    const { remoteAddress } = this.#connection;
+    throw new SwarmdError('CORRUPT', `manager ${remoteAddress} sent nonsense: ${message.reason}`);
   }
 
   welcome(id: string, heartbeatMs: number): void {
@@ -128,12 +154,17 @@ export class Session {
 
   async announceRestart(): Promise<void> {
     // A heartbeat would be refused from now on, and end the session before the answer.
-    this.close();
+    this.#close();
     const options = { signal: this.#signal, timeoutMs: RESTART_NOTICE_MS };
     await this.#connection.call('dispatcher.restart', { sessionId: this.id }, options);
   }
 
-  close(): void {
+  destroy(): void {
+    this.#close();
+    this.stream.destroy();
+  }
+
+  #close(): void {
     if (this.#closed) return;
     this.#closed = true;
     if (this.#watch.stands) this.#withoutWatch(0);
@@ -145,7 +176,7 @@ export class Session {
 
   #fail(error: unknown): void {
     if (this.#closed) return;
-    this.failure ??= toSwarmdError(error);
+    this.#failure ??= toSwarmdError(error);
     this.stream.destroy();
   }
 
@@ -160,9 +191,21 @@ export class Session {
     this.#withoutWatch(silentMs);
     this.#connection.allowSilence(0);
     this.#isDoubted = true;
+    this.isMachineSilent = silentMs > 0;
+    if (this.#sentMs !== null && this.isMachineSilent) this.#shortenTimeout(this.#sentMs);
     if (this.#beat === null) return;
     this.#beat.cancel();
     this.#scheduleBeat(0);
+  }
+
+  /** The heartbeat in flight gets no more time than one that is sent after the loss of the watch. */
+  #shortenTimeout(sentMs: number): void {
+    const { clock } = this.#dependencies;
+    const leftMs = sentMs + heartbeatTimeoutMs(this.#heartbeatMs, true) - clock.monotonicMs();
+    this.#watchdog?.cancel();
+    this.#watchdog = clock.setTimer(Math.max(0, leftMs), () =>
+      this.#fail(new SwarmdError('TIMEOUT', "the leader's machine does not respond")),
+    );
   }
 
   #scheduleBeat(delayMs: number): void {
@@ -177,8 +220,7 @@ export class Session {
   async #beatShortly(): Promise<boolean> {
     if (this.#shortBeats === 0) return false;
     const askedMs = this.#dependencies.clock.monotonicMs();
-    // The leader looks for questions once a period.
-    const isAnswered = await this.#watch.beat(1.5 * this.#heartbeatMs);
+    const isAnswered = await this.#watch.beat(keepaliveTimeoutMs(this.#heartbeatMs));
     if (this.#closed) return true;
     if (this.#withdrawal !== this.#confirmed) return false;
     this.#isDoubted ||= !isAnswered;
@@ -200,12 +242,17 @@ export class Session {
   async #sendBeat(): Promise<void> {
     if (await this.#beatShortly()) return;
     try {
-      const periods = this.#isDoubted ? 1 : 2;
-      const options = { signal: this.#signal, timeoutMs: Math.max(1_000, periods * this.#heartbeatMs) };
+      const timeoutMs = heartbeatTimeoutMs(this.#heartbeatMs, this.#isDoubted);
+      const options = { signal: this.#signal, timeoutMs };
       const withdrawal = this.#withdrawal;
       const request: HeartbeatRequest = { sessionId: this.id ?? '', withdrawal };
       const askedMs = this.#dependencies.clock.monotonicMs();
+      this.#sentMs = askedMs;
       const answer = await this.#connection.call('dispatcher.heartbeat', request, options);
+      // A late response must not move the cut-off time that the next session has set.
+      if (this.#closed) return;
+      this.#sentMs = null;
+      this.#watchdog?.cancel();
       const {
         heartbeatMs = this.#heartbeatMs,
         nextMs = heartbeatMs,
@@ -213,7 +260,7 @@ export class Session {
         shortBeats = 0,
       } = readAnswer(answer);
       this.#heartbeatMs = heartbeatMs;
-      this.#isDoubted = false;
+      this.#isDoubted = this.isMachineSilent = false;
       const delayMs = this.#watch.stands ? nextMs : Math.min(nextMs, heartbeatMs);
       this.#shortBeats = this.#watch.stands ? shortBeats : 0;
       this.#connection.allowSilence(Math.max(0, silenceOf(delayMs, this.#shortBeats, heartbeatMs)));

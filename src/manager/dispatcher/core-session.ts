@@ -4,6 +4,7 @@ import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { AssignmentItem } from '../../model/wire.ts';
 import type { StateView } from '../state/view.ts';
 import type { Part } from './core-broadcasts.ts';
+import type { Silence } from './core-silence.ts';
 import { fileChanges, sentFiles } from './items.ts';
 
 const ownKinds = ['network', 'task'] as const;
@@ -20,6 +21,8 @@ export interface Session {
   isManager: boolean;
   /** Time since then in which this leader itself did not run, and so could not hear the node. */
   excusedMs: number;
+  grace: Silence['grace'];
+  readonly dialsConcurrently: boolean;
   /** The time between heartbeats that the node was told. */
   heartbeatMs: number;
   sequence: number;

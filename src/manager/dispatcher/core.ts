@@ -9,12 +9,14 @@
  * 4. A node of which nothing was heard for `heartbeatMs * HEARTBEATS_MISSED_MAX` is expired, once. While a watch stands
  *    its heartbeats may be further apart (core-beats.ts); the loss of one expires nobody before a heartbeat was asked for.
  *    While a crowd of nodes arrives, none expires (core-silence.ts). One that restarts has `RESTART_PERIODS_MAX`.
+ *    A new leader, and one that stalled, waits for the slowest possible reconnect (model/reconnect.ts).
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
 import { sameData } from '../../base/same-data.ts';
 import { withoutWatch } from '../../model/contact.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import { reconnectBoundMs, WELCOME_TIMEOUT_MS } from '../../model/reconnect.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
 import { type AssignmentItem, awaitsUnrouting, type SessionMessage } from '../../model/wire.ts';
 import type { Change } from '../state/actions.ts';
@@ -32,11 +34,11 @@ import {
 import { Broadcasts, messages, partsOf } from './core-broadcasts.ts';
 import { hasOwnNews, type OwnKind, type Session, takePending } from './core-session.ts';
 import {
-  excusedAfter,
+  afterPause,
   expiryOf,
-  NEW_LEADER_GRACE_PERIODS,
   patientUntil,
   RESTART_PERIODS_MAX,
+  unreachableManagerMs,
 } from './core-silence.ts';
 import { type LeavingTask, Withdrawals } from './core-withdrawals.ts';
 import {
@@ -70,11 +72,12 @@ export class DispatcherCore {
   readonly #sessions = new Map<NodeId, Session>();
   /** Nodes that the next flush looks at, also where it does not tell all. */
   readonly #due = new Set<NodeId>();
-  /** Nodes without a session since this leader began, or since their restart: when their grace ends. */
+  /** Nodes that are expected to open a session: when their grace period ends. */
   readonly #awaited = new Map<NodeId, number>();
   /** No node expires before. */
   #patientUntilMs = 0;
   #heartbeatMs: number;
+  #managers: number;
   readonly #beatsASecond: number | undefined;
   readonly #ownNode: NodeId | undefined;
   readonly #withdrawals = new Withdrawals();
@@ -94,14 +97,17 @@ export class DispatcherCore {
     this.#beatsASecond = options.beatsASecond;
     this.#ownNode = options.ownNode;
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
-    for (const { id, spec, status } of nodes) {
-      // One whose watch the last leader's machine still answers looks for another only with its next heartbeat.
-      const apart = spec.role === 'manager' ? 1 : this.#beatPeriods(nodes.length);
+    this.#managers = [...view.all('node')].filter(({ manager }) => manager !== undefined).length;
+    for (const node of nodes) {
+      const isManager = node.spec.role === 'manager';
+      const periods = isManager ? 1 : this.#beatPeriods(nodes.length);
+      let graceMs = this.#reconnectMs(node.description.dialsConcurrently === true, periods);
       // The leader's own node is alive; on a slow machine its worker may still be starting.
-      const isStarting = status.state === 'disconnected' || id === options.ownNode;
-      const periods = isStarting ? RESTART_PERIODS_MAX : NEW_LEADER_GRACE_PERIODS + apart - 1;
-      this.#awaited.set(id, options.nowMs + options.heartbeatMs * periods);
-      this.#withdrawals.join(id);
+      if (node.status.state === 'disconnected' || node.id === options.ownNode)
+        graceMs = Math.max(graceMs, options.heartbeatMs * RESTART_PERIODS_MAX);
+      else if (isManager) graceMs = unreachableManagerMs(options.heartbeatMs);
+      this.#awaited.set(node.id, options.nowMs + graceMs);
+      this.#withdrawals.join(node.id);
     }
     // What the last leader had withdrawn some nodes may not have heard of.
     for (const task of view.all('task')) this.#withdraw(task);
@@ -133,6 +139,8 @@ export class DispatcherCore {
       isWatched: false,
       isManager: node.spec.role === 'manager',
       excusedMs: 0,
+      grace: null,
+      dialsConcurrently: node.description.dialsConcurrently === true,
       heartbeatMs: this.#heartbeatMs,
       sequence: 1,
       told: this.#broadcasts.version,
@@ -194,6 +202,37 @@ export class DispatcherCore {
     return beatPeriods(nodes, this.#heartbeatMs, this.#beatsASecond);
   }
 
+  #reconnectMs(dialsConcurrently: boolean, periodsApart: number): number {
+    const heartbeatMs = this.#heartbeatMs;
+    return reconnectBoundMs({ heartbeatMs, periodsApart, dialsConcurrently, managers: this.#managers });
+  }
+
+  /** Whether the node is expected to open a session. */
+  isAwaited(nodeId: NodeId): boolean {
+    return this.#awaited.has(nodeId);
+  }
+
+  /** The port of an awaited manager accepts connections, so it gets the time to reconnect that a worker has. */
+  managerListens(node: ClusterNode, nowMs: number): void {
+    const reconnectMs = this.#reconnectMs(node.description.dialsConcurrently === true, 1);
+    if (this.isAwaited(node.id)) this.#await(node.id, nowMs + reconnectMs);
+  }
+
+  /** The node requests a session. It is alive, however long this leader needs to write that and to open the session. */
+  requested(nodeId: NodeId, nowMs: number): void {
+    this.#await(nodeId, nowMs + WELCOME_TIMEOUT_MS + this.#reconnectMs(true, 0));
+  }
+
+  #await(nodeId: NodeId, untilMs: number): void {
+    this.#awaited.set(nodeId, Math.max(untilMs, this.#awaited.get(nodeId) ?? 0));
+  }
+
+  /** The leader's own worker is slow at worst, so it has as long as one that restarts. */
+  #expiryOf(session: Session): number {
+    const ownMs = session.nodeId === this.#ownNode ? session.heartbeatMs * RESTART_PERIODS_MAX : 0;
+    return Math.max(expiryOf(session), session.contact.heardMs + ownMs);
+  }
+
   /** A watch of the node stands from now on. */
   watched(nodeId: NodeId): void {
     const session = this.#sessions.get(nodeId);
@@ -228,32 +267,37 @@ export class DispatcherCore {
   expire(nowMs: number): NodeId[] {
     if (nowMs < this.#patientUntilMs) return [];
     const gone: NodeId[] = [];
+    // A request that was abandoned says nothing about the session that the node has.
+    for (const [nodeId, until] of this.#awaited)
+      if (nowMs >= until && this.#sessions.has(nodeId)) this.#awaited.delete(nodeId);
     for (const session of this.#sessions.values()) {
-      if (nowMs >= expiryOf(session)) gone.push(session.nodeId);
+      if (!this.#awaited.has(session.nodeId) && nowMs >= this.#expiryOf(session)) gone.push(session.nodeId);
     }
     for (const [nodeId, until] of this.#awaited) if (nowMs >= until) gone.push(nodeId);
-    for (const nodeId of gone) {
-      this.#forget(nodeId);
-    }
+    for (const nodeId of gone) this.#forget(nodeId);
     return gone;
   }
 
   /** This leader did not run for that long. */
   excuse(pausedMs: number, nowMs: number): void {
-    for (const session of this.#sessions.values()) session.excusedMs = excusedAfter(session, pausedMs, nowMs);
+    for (const session of this.#sessions.values()) {
+      const reconnectMs = this.#reconnectMs(session.dialsConcurrently, 1);
+      Object.assign(session, afterPause(session, { pausedMs, nowMs }, reconnectMs));
+    }
+    for (const [nodeId, untilMs] of this.#awaited) this.#awaited.set(nodeId, untilMs + pausedMs);
   }
 
   /** Lets the node expire once more, after one heartbeat period: what its expiry asked for could not be done. */
   expireAgain(nodeId: NodeId, nowMs: number): void {
-    if (!this.#sessions.has(nodeId)) this.#awaited.set(nodeId, nowMs + this.#heartbeatMs);
+    if (!this.#sessions.has(nodeId)) this.#await(nodeId, nowMs + this.#heartbeatMs);
   }
 
   /** When `expire` should next be called; null while nothing is awaited. */
   nextExpiryMs(nowMs: number): number | null {
     let next: number | null = null;
     for (const session of this.#sessions.values()) {
-      const at = expiryOf(session);
-      if (next === null || at < next) next = at;
+      const at = this.#expiryOf(session);
+      if (!this.#awaited.has(session.nodeId) && (next === null || at < next)) next = at;
     }
     for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
     // A patient leader still wakes up: only a timer that is late shows it that it did not run.
@@ -416,6 +460,7 @@ export class DispatcherCore {
     const id = (after ?? before)?.id;
     if (id === undefined) return;
     const session = this.#sessions.get(id);
+    this.#managers += Number(after?.manager !== undefined) - Number(before?.manager !== undefined);
     if (after === null) this.#forget(id);
     else if (session !== undefined) session.isManager = after.spec.role === 'manager';
     const attachmentsChanged = !sameData(before?.attachments, after?.attachments);

@@ -120,6 +120,7 @@ function parseDescription(description: Fields, resources: Fields): NodeDescripti
     ...(typeof wireguardKey === 'string' ? { wireguardKey: textOf(wireguardKey) } : {}),
     ...(description['runsPods'] === true ? { runsPods: true } : {}),
     ...(description['runsEarlySidecars'] === true ? { runsEarlySidecars: true } : {}),
+    ...(description['dialsConcurrently'] === true ? { dialsConcurrently: true } : {}),
     ...parseServiceRung(fieldsOf(description['serviceRung'])),
     ...(description['certificateAuthority'] === undefined
       ? {}

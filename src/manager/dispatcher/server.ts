@@ -26,6 +26,7 @@ import { nextBeat } from './core-beats.ts';
 import { DispatcherCore } from './core.ts';
 import { LateTimer } from './late-timer.ts';
 import { managerPeers, sharingParts } from './items.ts';
+import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
 import { TellPace } from './pace.ts';
 import { Reports } from './reports.ts';
@@ -43,6 +44,8 @@ export interface DispatcherDependencies {
   readonly beatsASecond?: number;
   /** The node of this leader. */
   readonly ownNode?: NodeId;
+  /** Whether a TCP connection to the address is accepted. Left out, no manager is probed. */
+  readonly isListening?: ListenProbe;
 }
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
@@ -105,6 +108,9 @@ export class DispatcherServer {
     const excuse = (lateMs: number): void => this.#core.excuse(lateMs, clock.monotonicMs());
     this.#timer = new LateTimer(clock, () => this.#expire(), excuse);
     this.#arm();
+    const { isListening } = dependencies;
+    if (isListening !== undefined)
+      probeManagers(store, this.#core, { clock, isListening }, this.#abort.signal);
   }
 
   /** The open connection of a node, for logs and the like. */
@@ -170,6 +176,8 @@ export class DispatcherServer {
   async session(params: unknown, stream: RpcStream, context: RpcContext): Promise<void> {
     const nodeId = requirePeer(context);
     const request = parseSessionRequest(params);
+    this.#core.requested(nodeId, this.#dependencies.clock.monotonicMs());
+    this.#arm();
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
     const leave = (): void => session.over.abort();
@@ -421,14 +429,16 @@ export class DispatcherServer {
   }
 
   #arm(): void {
-    this.#timer.set((nowMs) => (this.#abort.signal.aborted ? null : this.#core.nextExpiryMs(nowMs)));
+    this.#timer.set((nowMs) => {
+      const nextMs = this.#abort.signal.aborted ? null : this.#core.nextExpiryMs(nowMs);
+      // Only a late timer reveals a stall, so it fires at least once a period.
+      return nextMs === null ? null : Math.min(nextMs, nowMs + this.#core.heartbeatMs);
+    });
   }
 
   #expire(): void {
-    const { clock, log } = this.#dependencies;
-    for (const nodeId of this.#core.expire(clock.monotonicMs())) {
+    for (const nodeId of this.#core.expire(this.#dependencies.clock.monotonicMs())) {
       this.#end(nodeId, null);
-      log.warn('node is down: heartbeats missed', { node: nodeId });
       void this.#nodes.serially(nodeId, () => this.#markDown(nodeId));
       this.#flushSoon();
     }
@@ -437,11 +447,18 @@ export class DispatcherServer {
 
   /** Never rejects: a node that cannot be marked now expires again. */
   async #markDown(nodeId: NodeId): Promise<void> {
-    const { clock, log, store } = this.#dependencies;
+    const { clock, log, store, ownNode } = this.#dependencies;
     const node = store.get('node', nodeId);
     // It came back while this waited for its turn, or is none any more.
-    if (this.#sessions.has(nodeId) || node === undefined) return;
+    if (this.#sessions.has(nodeId) || this.#core.isAwaited(nodeId) || node === undefined) return;
     try {
+      if (nodeId === ownNode) {
+        // This process runs, so its tasks do. The node is only given no new ones.
+        if (node.status.state === 'ready')
+          await this.#setState(nodeId, 'disconnected', 'its worker has no session');
+        return;
+      }
+      log.warn('node is down: heartbeats missed', { node: nodeId });
       const isLate = node.status.state === 'disconnected';
       await this.#setState(
         nodeId,

@@ -58,7 +58,8 @@ function aLeader(
 ) {
   const store = new Store();
   const plain = aNode(n0);
-  const node = { ...plain, spec: { ...plain.spec, role } };
+  const description = { ...plain.description, dialsConcurrently: true } as const;
+  const node = { ...plain, description, spec: { ...plain.spec, role } };
   store.apply(1, { at: 1, actions: [{ kind: 'create', table: 'node', object: node }] });
   const core = new DispatcherCore(store, { heartbeatMs: HEARTBEAT_MS, nowMs: 0, beatsASecond, ownNode });
   return { core, open: () => core.open(store, node, 's', 0) };
@@ -122,7 +123,7 @@ describe('dispatcher: nodes with a watch', () => {
     assert.equal(core.heartbeat(n0, 's', 0)?.wantsWatch, true);
     core.watched(n0);
     assert.equal(core.heartbeat(n0, 's', 2_000)?.nextMs, 8_000);
-    assertLostAt(core, 12_000);
+    assertLostAt(core, 32_000);
   });
 
   it('in a small cluster: one whose daemon is starved is kept, one whose machine is gone is lost as soon as without', () => {
@@ -135,7 +136,7 @@ describe('dispatcher: nodes with a watch', () => {
   });
 
   it('a new leader waits until they must have noticed that the last one hangs; for managers five periods', () => {
-    assertLostAt(aLeader().core, 12_000);
+    assertLostAt(aLeader().core, 17_500);
     assertLostAt(aLeader('manager').core, 5_000);
   });
 

@@ -36,27 +36,6 @@ describe('dispatcher: sessions', () => {
     assert.equal(core.heartbeat('n1' as NodeId, 'session-1', 9_000), null);
   });
 
-  it('gives back the time in which the leader itself did not run, up to as much again', () => {
-    const store = clusterOf(node('n1'));
-    const core = new DispatcherCore(store, HEARTBEAT);
-    core.open(store, store.get('node', 'n1') as ClusterNode, 's', 0);
-    core.excuse(2_000, 3_500);
-    assert.deepEqual(core.expire(4_999), []);
-    core.excuse(2_500, 5_200);
-    assert.equal(core.nextExpiryMs(0), 6_000);
-    core.heartbeat('n1' as NodeId, 's', 5_500);
-    assert.deepEqual(core.expire(8_499), []);
-    assert.deepEqual(core.expire(8_500), ['n1']);
-  });
-
-  it('is like a new leader after it did not run for so long that nodes gave it up', () => {
-    const store = clusterOf(node('n1'));
-    const core = new DispatcherCore(store, HEARTBEAT);
-    core.open(store, store.get('node', 'n1') as ClusterNode, 's', 0);
-    core.excuse(57_000, 60_000);
-    assert.equal(core.nextExpiryMs(0), 65_000);
-  });
-
   it('a newer session ends the older one', () => {
     const store = clusterOf(node('n1'));
     const core = new DispatcherCore(store, HEARTBEAT);
@@ -65,23 +44,6 @@ describe('dispatcher: sessions', () => {
     core.open(store, object, 'new', 1);
     assert.equal(core.heartbeat('n1' as NodeId, 'old', 2), null);
     assert.equal(core.isCurrent('n1' as NodeId, 'new'), true);
-  });
-
-  it('a new leader waits five periods for nodes it has not heard from', () => {
-    const store = clusterOf(node('n1'), node('n2', { status: { state: 'down', message: '', address: '' } }));
-    const core = new DispatcherCore(store, HEARTBEAT);
-    assert.deepEqual(core.expire(4_999), []);
-    assert.deepEqual(core.expire(5_000), ['n1']);
-  });
-
-  it('a new leader waits for its own node as for a daemon that restarts', () => {
-    const core = new DispatcherCore(clusterOf(node('n1'), node('n2')), {
-      ...HEARTBEAT,
-      ownNode: 'n1' as NodeId,
-    });
-    assert.deepEqual(core.expire(5_000), ['n2']);
-    assert.deepEqual(core.expire(29_999), []);
-    assert.deepEqual(core.expire(30_000), ['n1']);
   });
 });
 

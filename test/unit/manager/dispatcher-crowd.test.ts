@@ -9,7 +9,10 @@ import { makeStore } from '../../support/planner-fixtures.ts';
 
 describe('dispatcher: a crowd at a new leader', () => {
   const crowd = (length: number) => {
-    const store = makeStore({ nodes: [aNode('lost'), ...Array.from({ length }, (_, i) => aNode(`n${i}`))] });
+    const description = { ...aNode('').description, dialsConcurrently: true } as const;
+    const others = Array.from({ length }, (_, i) => aNode(`n${i}`, { description }));
+    // Without the crowd, a manager that cannot be reached is down after five periods.
+    const store = makeStore({ nodes: [aNode('lost', { spec: { role: 'manager' } }), ...others] });
     const core = new DispatcherCore(store, { heartbeatMs: 1_000, nowMs: 0 });
     const open = (i: number, nowMs: number) =>
       core.open(store, store.get('node', `n${i}`) as ClusterNode, 's', nowMs);
@@ -33,7 +36,7 @@ describe('dispatcher: a crowd at a new leader', () => {
     for (let i = 0; i < 200; i++) open(i, 0);
     const lateMs = 10_300 - (core.nextExpiryMs(2_000) as number);
     core.excuse(lateMs, 10_300);
-    assert.deepEqual(core.expire(10_800), ['lost']);
+    assert.deepEqual(core.expire(5_000 + lateMs), ['lost']);
   });
 
   it('a node that opens one session after the other is none', () => {

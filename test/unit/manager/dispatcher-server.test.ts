@@ -24,6 +24,9 @@ import { waitFor } from '../../support/wait.ts';
 const quick = { timeoutMs: 2_000, everyMs: 1 };
 const patient = { timeoutMs: 30_000, everyMs: 1 };
 const HEARTBEAT_MS = 1_000;
+/** How long a new leader waits for a worker of a small cluster. */
+const GRACE_MS = 10_500;
+const description = { ...aNode('host-of-n1').description, dialsConcurrently: true } as const;
 
 async function settle(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
@@ -42,7 +45,7 @@ function setUp(beatsASecond?: number) {
     {
       kind: 'create',
       table: 'node',
-      object: aNode('n1', { status: { state: 'unknown', message: '', address: '' } }),
+      object: aNode('n1', { description, status: { state: 'unknown', message: '', address: '' } }),
     },
   ]);
   const clock = new ManualClock();
@@ -60,7 +63,7 @@ function setUp(beatsASecond?: number) {
   return { log, clock, server, lines };
 }
 
-const request = { description: aNode('host-of-n1').description, address: '', previousSession: '' };
+const request = { description, address: '', previousSession: '' };
 
 /** Opens a session of a node; `ended` settles with it. */
 function openSession({ server }: ReturnType<typeof setUp>, nodeId = 'n1', stream = new FakeStream()) {
@@ -543,7 +546,7 @@ describe('dispatcher server: nodes that go and return', () => {
     it.clock.stall(20_000);
     session.leave.abort();
     await session.ended;
-    it.clock.advance(5 * HEARTBEAT_MS - 1);
+    it.clock.advance(GRACE_MS - 1);
     await settle();
     assert.equal(stateOf(it.log), 'ready');
     it.clock.advance(1);
@@ -570,20 +573,55 @@ describe('dispatcher server: nodes that go and return', () => {
 
   it('marks a node down that never came after a change of leader', async () => {
     const it = setUp();
-    it.clock.advance(5 * HEARTBEAT_MS);
+    it.clock.advance(GRACE_MS);
     await waitFor('down', () => stateOf(it.log) === 'down', quick);
   });
 
   it('marks it down later when the log is not available', async () => {
     const it = setUp();
     it.log.answers.push({ kind: 'unavailable', reason: 'busy' }, { kind: 'unknown', reason: 'lost' });
-    it.clock.advance(5 * HEARTBEAT_MS);
+    it.clock.advance(GRACE_MS);
     await settle();
     assert.equal(stateOf(it.log), 'unknown');
     it.clock.advance(HEARTBEAT_MS);
     await settle();
     it.clock.advance(HEARTBEAT_MS);
     await waitFor('down', () => stateOf(it.log) === 'down', quick);
+  });
+
+  it('keeps a node that requests a session while the log is slow, even if it gives up that request', async () => {
+    const it = setUp();
+    await openSession(it).welcome();
+    const { promise: held, resolve: release } = Promise.withResolvers<void>();
+    it.log.before = () => held;
+    const leave = new AbortController();
+    const changed = { ...request, description: { ...description, warnings: ['new'] } };
+    const context = aContext(aConnection(peerOf('n1')), leave.signal);
+    const opening = it.server.session(changed, new FakeStream(), context);
+    await settle();
+    it.clock.advance(5 * HEARTBEAT_MS);
+    leave.abort();
+    release();
+    await assert.rejects(opening);
+    await settle();
+    assert.equal(stateOf(it.log), 'ready');
+  });
+
+  it('never marks its own node down: without a session it only gets no new tasks', async () => {
+    const { log, clock, server } = setUp();
+    await server.stop();
+    log.apply([{ kind: 'create', table: 'node', object: aNode('own', { description }) }]);
+    const dependencies = {
+      store: log.store,
+      proposer: log,
+      clock,
+      random: seededRandom(2),
+      log: recordingLogger([]),
+    };
+    open.push(new DispatcherServer({ ...dependencies, ownNode: 'own' as NodeId }));
+    clock.advance(10 * RESTART_PERIODS_MAX * HEARTBEAT_MS);
+    await settle();
+    assert.equal(stateOf(log, 'own'), 'disconnected');
   });
 
   it('a return is not overtaken by the "down" that was already on its way', async () => {
@@ -646,7 +684,7 @@ describe('dispatcher server: a daemon that restarts', () => {
     await restarted(first);
     const next = setUp();
     const { status } = first.log.store.get('node', 'n1') ?? assert.fail();
-    next.log.apply([{ kind: 'create', table: 'node', object: aNode('n2', { status }) }]);
+    next.log.apply([{ kind: 'create', table: 'node', object: aNode('n2', { description, status }) }]);
     const { store } = next.log;
     const log = recordingLogger([]);
     open.push(

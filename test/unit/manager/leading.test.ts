@@ -46,13 +46,13 @@ describe('calls at the leader', () => {
     const clock = new ManualClock();
     const state: {
       leader: RaftMember | 'self' | null;
-      connect: (member: RaftMember) => Promise<RpcConnection>;
+      connect: (member: RaftMember, signal: AbortSignal) => Promise<RpcConnection>;
     } = { leader: null, connect: ({ nodeId }) => Promise.resolve(aConnection(peerOf(nodeId, 'manager'))) };
     const calls = new LeaderCalls({
       clock,
       leader: () => state.leader,
       noLeader: () => noLeaderError(aRaftStatus([member(1), member(2), member(3)])),
-      connect: (one) => state.connect(one),
+      connect: (one, signal) => state.connect(one, signal),
     });
     const asked: string[] = [];
     const ask = (signal = soon()): Promise<string> =>
@@ -141,6 +141,21 @@ describe('calls at the leader', () => {
     }
     assert.equal(await call, 'there');
     assert.deepEqual([attempts, served], [3, 2]);
+  });
+
+  it('stops dialing a silent leader as soon as its successor is known', async () => {
+    const it = setUp();
+    it.state.leader = member(2);
+    it.state.connect = (_member, signal) =>
+      new Promise((_resolve, reject) =>
+        signal.addEventListener('abort', () => reject(signal.reason as Error)),
+      );
+    const call = it.ask();
+    await settle();
+    it.state.leader = 'self';
+    it.calls.notify();
+    assert.equal(await call, 'here');
+    assert.equal(it.calls.waiting, 0);
   });
 
   it('is made again when the leader is lost under it, and not when it was refused', async () => {

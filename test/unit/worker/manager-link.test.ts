@@ -1,27 +1,26 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { ManagerLink } from '../../../src/worker/manager-link.ts';
+import { RECONNECT_CAP_MS, type RelayRequest } from '../../../src/model/reconnect.ts';
+import { ManagerLink, type ManagerLinkDependencies } from '../../../src/worker/manager-link.ts';
+import { FakeManager } from '../../support/fake-manager.ts';
 import { plainDescription } from '../../support/worker-fixtures.ts';
 
-/** A new leader waits this long for nodes: five heartbeats. */
-const GRACE_MS = 5_000;
+async function settle(): Promise<void> {
+  for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
+}
 
-test('however long no manager answers, each is tried often enough for the grace of a new leader', async (t) => {
+function startLink(
+  t: TestContext,
+  addresses: readonly string[],
+  connect: ManagerLinkDependencies['connect'],
+) {
   const clock = new ManualClock();
-  const tries = new Map<string, number[]>([
-    ['m1', []],
-    ['m2', []],
-    ['m3', []],
-  ]);
   const link = new ManagerLink(
     {
-      connect: (address) => {
-        tries.get(address)?.push(clock.monotonicMs());
-        return Promise.reject(new Error('refused'));
-      },
+      connect,
       handlers: { calls: {}, streams: {}, notifications: {} },
       clock,
       random: seededRandom(1),
@@ -34,16 +33,74 @@ test('however long no manager answers, each is tried often enough for the grace 
       onAcknowledged: () => {},
       onCutOff: () => {},
     },
-    [...tries.keys()],
+    addresses,
   );
   t.after(() => link.stop());
   link.start();
-  for (let at = 0; at < 120_000; at += 100) {
+  return { link, clock };
+}
+
+test('however long no manager answers, each is retried within the wait that a new leader allows for', async (t) => {
+  const tries = new Map<string, number[]>(['m1', 'm2', 'm3'].map((address) => [address, []]));
+  let nowMs = 0;
+  const { clock } = startLink(t, [...tries.keys()], (address) => {
+    tries.get(address)?.push(nowMs);
+    return Promise.reject(new Error('refused'));
+  });
+  while (nowMs < 120_000) {
+    await settle();
+    nowMs += 100;
     clock.advance(100);
-    for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
   }
   for (const [address, at] of tries) {
-    const pauses = at.slice(1).map((time, i) => time - (at[i] ?? 0));
-    assert.ok(Math.max(...pauses) < GRACE_MS / 2, `${address} was tried after ${pauses.join(', ')} ms`);
+    const pauses = [...at.slice(1), nowMs].map((time, i) => time - (at[i] ?? 0));
+    assert.ok(Math.max(...pauses) <= RECONNECT_CAP_MS, `${address} was tried after ${pauses.join(', ')} ms`);
   }
+});
+
+test('managers that are silent delay nothing, and a redirect leads to a leader that the node did not know', async (t) => {
+  const follower = new FakeManager('m3');
+  follower.notLeader = { leaderAddress: 'm4' };
+  const leader = new FakeManager('m4');
+  const abandoned: string[] = [];
+  const { link } = startLink(t, ['m1', 'm2', 'm3'], (address, handlers, signal) => {
+    const manager = [follower, leader].find((one) => one.address === address);
+    if (manager !== undefined) return manager.connect(handlers, signal);
+    return new Promise((_resolve, reject) => {
+      signal.addEventListener('abort', () => {
+        abandoned.push(address);
+        reject(signal.reason as Error);
+      });
+    });
+  });
+  await settle();
+  assert.ok(link.connected && leader.hasSession, 'no time has passed');
+  assert.deepEqual(abandoned, ['m1', 'm2']);
+  assert.equal(leader.requests[0]?.description.dialsConcurrently, true);
+});
+
+test('a manager with two addresses gets one request, since a second session would end the first', async (t) => {
+  const leader = new FakeManager('m1');
+  startLink(t, ['m1', 'alias'], (_address, handlers, signal) => leader.connect(handlers, signal));
+  await settle();
+  assert.equal(leader.requests.length, 1);
+});
+
+test('a follower is asked again over the same connection, and to relay once its leader cannot be dialed', async (t) => {
+  const follower = new FakeManager('m2');
+  follower.notLeader = { leaderAddress: 'm1' };
+  let dials = 0;
+  const { clock } = startLink(t, ['m1', 'm2'], (address, handlers, signal) => {
+    if (address === 'm1') return Promise.reject(new Error('no route'));
+    dials++;
+    return follower.connect(handlers, signal);
+  });
+  await settle();
+  clock.advance(RECONNECT_CAP_MS);
+  await settle();
+  assert.deepEqual(
+    follower.requests.map((request) => (request as RelayRequest).relayTo),
+    [undefined, 'm1'],
+  );
+  assert.equal(dials, 1);
 });

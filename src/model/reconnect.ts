@@ -1,0 +1,62 @@
+/**
+ * PURE: the timeouts with which a node finds a leader, and the upper bound on its reconnect that follows from them.
+ *
+ * Workers take their timeouts from here and leaders their grace periods, so the two cannot diverge. ADR 34 has the proof.
+ */
+
+/** Time for TCP, TLS and the upgrade of one connection to a manager. */
+export const CONNECT_TIMEOUT_MS = 3_000;
+/** Time for the first message of a session. */
+export const WELCOME_TIMEOUT_MS = 5_000;
+/** Longest wait before a node tries the same manager again. */
+export const RECONNECT_CAP_MS = 1_000;
+
+/** Time for the response to a heartbeat; shorter once there is a reason to suspect the leader. */
+export function heartbeatTimeoutMs(heartbeatMs: number, isSuspected: boolean): number {
+  return Math.max(1_000, isSuspected ? heartbeatMs : 2 * heartbeatMs);
+}
+
+/** Time for the response to a keepalive byte. The leader reads them once a period. */
+export function keepaliveTimeoutMs(heartbeatMs: number): number {
+  return 1.5 * heartbeatMs;
+}
+
+/** What the time that a node needs to reconnect depends on. */
+export interface Reconnect {
+  readonly heartbeatMs: number;
+  /** Periods between two heartbeats of the node. */
+  readonly periodsApart: number;
+  /** False for 0.1.0, which dials one address at a time. */
+  readonly dialsConcurrently: boolean;
+  /** Managers of the cluster. */
+  readonly managers: number;
+}
+
+/** Addresses of former managers that a node of 0.1.0 may still dial: the one it joined at, and seven managers of that time. */
+const SERIAL_STALE_ADDRESSES = 8;
+/** The waits of 0.1.0 during one pass over its addresses, in total. */
+const SERIAL_PASS_WAIT_MS = 2_000;
+
+/** Longest time from the start of a leader's term until a running node that can reach it has requested a session. */
+export function reconnectBoundMs({
+  heartbeatMs,
+  periodsApart,
+  dialsConcurrently,
+  managers,
+}: Reconnect): number {
+  const unansweredMs = Math.max(
+    heartbeatTimeoutMs(heartbeatMs, false),
+    keepaliveTimeoutMs(heartbeatMs) + heartbeatTimeoutMs(heartbeatMs, true),
+  );
+  const noticeMs = periodsApart * heartbeatMs + unansweredMs;
+  const firstFailureMs = Math.max(noticeMs + CONNECT_TIMEOUT_MS, WELCOME_TIMEOUT_MS);
+  if (dialsConcurrently) return firstFailureMs + RECONNECT_CAP_MS + CONNECT_TIMEOUT_MS;
+  const passMs = (managers + SERIAL_STALE_ADDRESSES) * CONNECT_TIMEOUT_MS + 2 * SERIAL_PASS_WAIT_MS;
+  return firstFailureMs + passMs + CONNECT_TIMEOUT_MS;
+}
+
+/** The part of a session request that is for a manager that does not lead. 0.1.0 ignores it. */
+export interface RelayRequest {
+  /** Address of a leader that the node cannot reach. A manager that follows this leader relays the session to it. */
+  readonly relayTo?: string;
+}
