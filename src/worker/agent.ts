@@ -64,6 +64,8 @@ export interface AgentDependencies {
   readonly sockets?: TaskSockets;
   /** Where records are kept: in the data folder, unless a simulator gives its own. */
   readonly store?: WorkerStore;
+  /** The simulator gives the link of an earlier release. */
+  readonly Link?: typeof ManagerLink;
 }
 
 /** The description is compared with the one the manager has this often. */
@@ -243,8 +245,8 @@ export class Agent {
   }
 
   #makeLink(addresses: readonly string[]): ManagerLink {
-    const { connect, openWatch, clock, random, log } = this.#dependencies;
-    return new ManagerLink(
+    const { connect, openWatch, clock, random, log, Link = ManagerLink } = this.#dependencies;
+    return new Link(
       {
         connect,
         ...(openWatch === undefined ? {} : { openWatch }),

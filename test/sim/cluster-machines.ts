@@ -44,10 +44,10 @@ export class ClusterMachines implements Machines {
     this.#events = events;
   }
 
-  /** Makes the machines; returns the first entry of the cluster's log. */
-  build(firstServices: readonly Action[]): Action[] {
+  /** Makes the machines; returns the first entry of the cluster's log. Managers without one of `managerIds` draw theirs. */
+  build(firstServices: readonly Action[], managerIds: readonly NodeId[] = []): Action[] {
     const { dice, draws } = this.#world;
-    for (let i = 1; i <= draws.managers; i++) this.#addManager(`m${++this.#names}`);
+    for (let i = 1; i <= draws.managers; i++) this.#addManager(`m${++this.#names}`, managerIds[i - 1]);
     for (let i = 1; i <= draws.workers; i++) this.#addWorker(`w${i}`, newId<NodeId>(dice.random));
     if (draws.managersWork)
       for (const { name, member } of [...this.managers]) this.#addWorker(name, member.nodeId as NodeId);
@@ -74,9 +74,14 @@ export class ClusterMachines implements Machines {
     return best;
   }
 
-  #addManager(name: string): ManagerHost {
+  #addManager(name: string, nodeId?: NodeId): ManagerHost {
     const { dice } = this.#world;
-    return this.#newManager(name, 1 + dice.below(2 ** 31), newId<NodeId>(dice.random), `${name}:2377`);
+    return this.#newManager(
+      name,
+      1 + dice.below(2 ** 31),
+      nodeId ?? newId<NodeId>(dice.random),
+      `${name}:2377`,
+    );
   }
 
   #newManager(name: string, id: number, nodeId: string, address: string): ManagerHost {

@@ -13,11 +13,12 @@ import type { StoreStateMachine } from '../../src/manager/state-machine.ts';
 import { RaftNode } from '../../src/raft/node.ts';
 import type { RaftMember, RaftStatus } from '../../src/raft/types.ts';
 import type { PeerIdentity } from '../../src/rpc/types.ts';
+import type { ManagerLink } from '../../src/worker/manager-link.ts';
 import { SimDisk } from './disk.ts';
 import type { BrokenVariant } from './broken.ts';
 import type { Dice, Draws } from './draws.ts';
 import type { Network } from './network.ts';
-import { connect, dropConnections, type Served } from './rpc.ts';
+import { connect, dropConnections, isListening, type Served } from './rpc.ts';
 import { driftingClock, type Drift, Process, type VirtualTime } from './virtual-time.ts';
 
 /** What a host lives in. */
@@ -27,6 +28,10 @@ export interface World {
   readonly dice: Dice;
   readonly draws: Draws;
   readonly broken: BrokenVariant | null;
+  /** The link to the managers that agents use, if not today's. */
+  readonly Link?: typeof ManagerLink;
+  /** A new leader gives every manager five periods, as 0.1.0 did. */
+  readonly skipsProbes?: boolean;
   /** A check failed. */
   violation(what: string): void;
   note(what: string): void;
@@ -129,7 +134,7 @@ export class ManagerHost {
               address: this.member.address,
               process,
               identity,
-              handlers: noHandlers,
+              handlers: this.manager?.handlers() ?? noHandlers,
             };
             let known = pooled.get(address);
             if (known === undefined) {
@@ -156,6 +161,10 @@ export class ManagerHost {
         log: world.logger(this.name),
         openRaft: this.#openRaft(process),
         beatsASecond: world.draws.beatsASecond,
+        isListening: (address) =>
+          world.skipsProbes === true
+            ? Promise.resolve(false)
+            : isListening(network, { host: this.name, process }, address),
         onFatal: (error) => this.#onFatal(process, error),
       },
     );

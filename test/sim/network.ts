@@ -34,6 +34,8 @@ export class Network<Served> {
   readonly watches = { watches: 0, watchesLost: 0, shortHeartbeats: 0 };
   readonly #listeners = new Map<string, Listener<Served>>();
   readonly #cut = new Set<string>();
+  /** Hosts that no packet reaches or leaves. */
+  readonly unplugged = new Set<string>();
   /** Frames sent of late, to be delivered once more. */
   readonly #recent: Recent[] = [];
   /** Frames with pieces of snapshots, for the same. */
@@ -56,6 +58,11 @@ export class Network<Served> {
     return listener?.process.alive === true ? listener : null;
   }
 
+  /** The machine that has `address`, whether or not a process listens there. */
+  hostAt(address: string): string {
+    return this.#listeners.get(address)?.host ?? address.replace(/:\d+$/, '');
+  }
+
   cut(from: string, to: string): void {
     this.#cut.add(`${from}>${to}`);
   }
@@ -67,10 +74,12 @@ export class Network<Served> {
   /** Mends every link. */
   mend(): void {
     this.#cut.clear();
+    this.unplugged.clear();
     this.#clogged.clear();
   }
 
   passes(from: string, to: string): boolean {
+    if (from !== to && (this.unplugged.has(from) || this.unplugged.has(to))) return false;
     return !this.#cut.has(`${from}>${to}`);
   }
 

@@ -5,6 +5,8 @@
  * at either end in its own time (half-open until then); what crosses it is encoded and decoded as on the wire.
  */
 import { SwarmdError, toSwarmdError } from '../../src/base/errors.ts';
+import { connectTimeoutMs } from '../../src/rpc/limits.ts';
+import { ACCEPT_TIMEOUT_MS } from '../../src/rpc/listening.ts';
 import { decodeValue, encodeValue } from '../../src/rpc/message-pack.ts';
 import type {
   PeerIdentity,
@@ -55,7 +57,9 @@ export function keepOpen(end: OpenEnd): void {
 /** A process died: its peers are told by its machine, or find out by themselves. */
 export function dropConnections(network: Network<Served>, process: Process): void {
   const { time, dice } = network;
-  for (const { other } of openEnds.get(process) ?? []) {
+  for (const { host, other } of openEnds.get(process) ?? []) {
+    // No reset leaves a machine that is unplugged: the peer has only its own timeouts.
+    if (host !== other.host && network.unplugged.has(host)) continue;
     const delayMs = dice.chance(800) ? dice.below(50) : dice.below(STALL_MS);
     time.after(delayMs, other.process, `connection lost ${other.host}`, () => other.lose());
   }
@@ -130,12 +134,13 @@ class End implements RpcConnection {
     const { other } = this;
     const head = this.#queue[0];
     if (head === undefined) return;
-    if (!other.process.alive || !other.isOpen || !this.process.alive) {
+    const passes = this.#network.passes(this.host, other.host);
+    if (!this.process.alive || (passes && (!other.process.alive || !other.isOpen))) {
       this.#queue.length = 0;
       this.close('the peer is gone');
       return;
     }
-    if (!this.#network.passes(this.host, other.host)) {
+    if (!passes) {
       if (time.nowMs - head.sinceMs > STALL_MS) {
         this.#queue.length = 0;
         this.breakDown();
@@ -412,12 +417,19 @@ export function connect(
   return new Promise((resolve, reject) => {
     const refuse = (why: string): void => reject(new SwarmdError('UNAVAILABLE', `${address}: ${why}`));
     signal?.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
-    const to = network.at(address)?.host ?? address;
-    time.after(network.delayMs(from.host, to) * 2, from.process, `connect ${from.host}>${to}`, () => {
+    const to = network.hostAt(address);
+    const untilMs = time.nowMs + connectTimeoutMs;
+    const attempt = (): void => {
       if (signal?.aborted === true) return;
       const listener = network.at(address);
+      const leftMs = untilMs - time.nowMs;
+      // The kernel accepts for a paused process, but the handshake waits for the process.
+      const pausedMs = (listener?.process.pausedUntilMs ?? 0) - time.nowMs;
       const lost = !network.passes(from.host, to) || !network.passes(to, from.host);
-      if (lost) time.after(3_000, from.process, 'connect timeout', () => refuse('no answer'));
+      if (lost || pausedMs > leftMs)
+        time.after(leftMs, from.process, 'connect timeout', () => refuse('no answer'));
+      else if (pausedMs > 0)
+        time.after(pausedMs + 0.001, from.process, `connect ${from.host}>${to}`, attempt);
       else if (listener === null) refuse('nobody listens');
       else if (!listener.served.admits(from.identity)) refuse('refused');
       else {
@@ -432,6 +444,20 @@ export function connect(
         far.other = near;
         resolve(near);
       }
-    });
+    };
+    time.after(network.delayMs(from.host, to) * 2, from.process, `connect ${from.host}>${to}`, attempt);
   });
+}
+
+/** Whether the kernel at `address` accepts a TCP connection from `from`. */
+export async function isListening(
+  network: Network<Served>,
+  from: { readonly host: string; readonly process: Process },
+  address: string,
+): Promise<boolean> {
+  const to = network.hostAt(address);
+  const isReached = network.passes(from.host, to) && network.passes(to, from.host);
+  const delayMs = isReached ? network.delayMs(from.host, to) * 2 : ACCEPT_TIMEOUT_MS;
+  await network.time.sleep(delayMs, from.process, `probe ${from.host}>${to}`);
+  return isReached && network.at(address) !== null;
 }

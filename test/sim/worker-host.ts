@@ -191,6 +191,7 @@ export class WorkerHost {
           if (process.alive) this.#told = managers.map(({ address }) => address);
         },
         store: new SimWorkerStore(this.#records, inOrder),
+        ...(world.Link === undefined ? {} : { Link: world.Link }),
       },
     );
     this.agent = agent;
