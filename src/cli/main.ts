@@ -3,6 +3,7 @@ import { CommanderError } from 'commander';
 import type { Run } from './command.ts';
 import type { Outside } from './context.ts';
 import { reportFailure } from './failure.ts';
+import { withEscapedOutput } from './output.ts';
 import { realOutside } from './outside.ts';
 import { makeProgram } from './program.ts';
 
@@ -18,7 +19,10 @@ function withWholeHelp(argv: readonly string[]): string[] {
  */
 export async function main(argv: readonly string[], outside?: Outside): Promise<number> {
   const real = outside === undefined ? realOutside() : null;
-  const run: Run = { outside: outside ?? (real as NonNullable<typeof real>).outside, exitCode: 0 };
+  const run: Run = {
+    outside: withEscapedOutput(outside ?? (real as NonNullable<typeof real>).outside),
+    exitCode: 0,
+  };
   try {
     await makeProgram(run).parseAsync(withWholeHelp(argv));
     return run.exitCode;
