@@ -8,6 +8,7 @@ import type { ClusterNode, Task } from '../model/objects.ts';
 import { isMadeFrom } from '../model/made-from.ts';
 import { publishedPortName } from '../model/names.ts';
 import { isTerminalState, taskStateRank } from '../model/task-state.ts';
+import { warningsOf } from '../model/task-warnings.ts';
 import { waitingFor } from './rows.ts';
 
 /** Slots shown one by one at most; beyond, only the overall line. */
@@ -194,7 +195,7 @@ function slotLine(slot: Slot, label: string): string {
       ? `${label}: waiting`
       : `${label}: ${failed.status.state} (${failed.status.error})`;
   }
-  const waiting = waitingFor(task);
+  const waiting = waitingFor(task) || warningsOf(task.status).join('; ');
   return `${label}: ${task.status.state.padEnd(9)} ${bar(task.status.state)}${waiting === '' ? '' : ` ${waiting}`}`;
 }
 
@@ -211,7 +212,7 @@ function slotErrors(service: ServiceView, slot: Slot): string[] {
   // It is tried again (an image that cannot be pulled now); until then this is why nothing happens.
   if (!isTerminalState(state) && error !== '' && error !== message)
     errors.push(`task ${waiting.id.slice(0, 12)} ${state}: ${error}`);
-  return errors;
+  return [...errors, ...warningsOf(waiting.status).map((warning) => `warning: ${warning}`)];
 }
 
 function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {

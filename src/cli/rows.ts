@@ -4,6 +4,7 @@ import type { ClusterNode, Task } from '../model/objects.ts';
 import { hostAndPort } from '../model/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../model/spec.ts';
 import { isTerminalState } from '../model/task-state.ts';
+import { warningsOf } from '../model/task-warnings.ts';
 import { autoscaleText, type ScaledView } from './autoscale-view.ts';
 import { durationWords, familiarImage, naturalCompare, shortId, type Column, type Row } from './output.ts';
 import { lastRunText, nextRunText } from './schedule-view.ts';
@@ -153,7 +154,7 @@ export function waitingFor({ status: { state, message } }: Task): string {
 }
 
 function taskError(task: Task, full: boolean): string {
-  const waiting = waitingFor(task);
+  const waiting = waitingFor(task) || warningsOf(task.status).join('; ');
   const error = (task.status.error === '' ? waiting : task.status.error).replace(/\s+/g, ' ');
   if (error === '') return '';
   const text = `"${error}"`;

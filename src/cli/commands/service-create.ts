@@ -16,6 +16,7 @@ import { warnOfRootProcesses } from '../process-flags.ts';
 import { registryAuthFor } from '../registry-auth.ts';
 import { addServiceFlags } from '../service-flags.ts';
 import { createSpec } from '../service-spec.ts';
+import { warnOfLocalVolumes } from '../volume-warning.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 
 export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
@@ -69,6 +70,7 @@ async function create(outside: Outside, command: SwarmdCommand, args: readonly s
           );
     const params = { spec: named, ...credentials };
     const service = await api.call('service.create', params, { signal: outside.interrupt });
+    warnOfLocalVolumes(outside, 'flag', [service.spec]);
     printLine(outside, service.id);
     const isRun = flags.bool('run-now') === true;
     if (isRun)

@@ -16,6 +16,7 @@ import { registryAuthFor } from '../registry-auth.ts';
 import { changeSpec } from '../service-change.ts';
 import { addServiceFlags } from '../service-flags.ts';
 import { inspectService } from './service-view.ts';
+import { warnOfLocalVolumes } from '../volume-warning.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 
 export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
@@ -64,6 +65,7 @@ async function update(outside: Outside, command: SwarmdCommand, ref: string): Pr
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
       await api.call('service.update', params, { signal });
       if (flags.has('user')) await warnOfRootProcesses(outside, api, [spec]);
+      warnOfLocalVolumes(outside, 'flag', [named], [latest]);
       return latest;
     });
     printLine(outside, ref);
