@@ -13,6 +13,7 @@ import type { HealthCheck, Mount, PortConfig, ResourceRequirements } from '../mo
 import { taskName } from '../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './docker-files.ts';
 import { mountSettings, shortBind } from './docker-mounts.ts';
+import { resolvConfFiles } from './docker-resolv-conf.ts';
 import { isolationSettings } from './docker-security.ts';
 import type { TaskNetworking, TaskSetup } from './types.ts';
 
@@ -54,7 +55,11 @@ export function containerCreateOptions(
 ): ContainerPlan {
   const { container } = task.spec;
   const [first, ...furtherNetworks] = networkJoins(setup.networking);
-  const files = [...secretFiles(task, setup), ...configFiles(task, setup)];
+  const files = [
+    ...resolvConfFiles(task, setup.networking),
+    ...secretFiles(task, setup),
+    ...configFiles(task, setup),
+  ];
   const ports = portBindings(task, setup.networking.publishOnNode);
   const { pod } = setup;
   const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };

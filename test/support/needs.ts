@@ -43,6 +43,12 @@ const TUNNEL: readonly Command[] = [
   { command: 'wireguard-go', from: 'wireguard-go' },
 ];
 
+const DNS: readonly Command[] = [
+  ...HOSTS,
+  { command: 'dig', from: 'bind9-dnsutils' },
+  { command: 'dnsmasq', from: 'dnsmasq-base' },
+];
+
 const SHELLS: readonly Command[] = [
   { command: 'bash', from: 'bash' },
   { command: 'zsh', from: 'zsh' },
@@ -151,6 +157,7 @@ const checks = {
   engine: [root, commands(ENGINE), namespaces],
   hosts: [root, commands(HOSTS), namespaces],
   tunnel: [root, commands(TUNNEL), namespaces],
+  dns: [root, commands(DNS), namespaces],
   ssh: [root, commands(SSH), namespaces],
   arm64: [commands([{ command: 'qemu-aarch64-static', from: 'qemu-user-static' }]), arm64Libraries],
   release: [
