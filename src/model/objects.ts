@@ -111,6 +111,8 @@ export interface NodeDescription {
   readonly runsEarlySidecars?: true;
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */
   readonly dialsConcurrently?: true;
+  /** Its daemon has just started, and its engine has neither responded nor failed yet. The leader keeps what it knew. */
+  readonly isEnginePending?: true;
   /** Public key of the node's WireGuard, base64. Absent: it cannot encrypt. */
   readonly wireguardKey?: string;
   /** What does not work on the node now, in words: a published port that is taken, a network that cannot be made. */

@@ -13,8 +13,8 @@ const architectures: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 
 /** A runtime that does not answer in this time counts as silent until the next look. */
 const DESCRIBE_TIMEOUT_MS = 2_000;
 /**
- * A runtime stays in the description this long after it last answered: an engine that restarts, or hangs for a
- * moment, must not cost the node its tasks.
+ * A runtime stays in the description this long after its first failure: an engine that restarts or hangs for a
+ * moment, and a daemon that was stalled, must not cost the node its tasks.
  */
 export const RUNTIME_GRACE_MS = 15_000;
 /** The warning of a node whose engine answered once and does not any more. */
@@ -32,26 +32,33 @@ export function nodeDescriber(
   warnings: () => readonly string[],
   extra: GenericResources = { generic: {} },
 ): () => Promise<NodeDescription> {
-  const known = new Map<Runtime, { readonly facts: Partial<NodeDescription>; readonly atMs: number }>();
+  const known = new Map<
+    Runtime,
+    { readonly facts: Partial<NodeDescription>; readonly failedMs: number | null }
+  >();
   return async () => {
     const tooLate = new AbortController();
     const timer = clock.setTimer(DESCRIBE_TIMEOUT_MS, () => tooLate.abort());
     await Promise.all(
       runtimes.map(async (runtime) => {
         const facts = await runtime.describe(tooLate.signal).catch(() => null);
-        if (facts !== null) known.set(runtime, { facts, atMs: clock.monotonicMs() });
+        const last = known.get(runtime);
+        if (facts !== null) known.set(runtime, { facts, failedMs: null });
+        else if (last?.failedMs === null) known.set(runtime, { ...last, failedMs: clock.monotonicMs() });
       }),
     );
     timer.cancel();
     const present = runtimes.filter((runtime) => {
       const last = known.get(runtime);
-      return last !== undefined && clock.monotonicMs() - last.atMs < RUNTIME_GRACE_MS;
+      if (last === undefined) return false;
+      return last.failedMs === null || clock.monotonicMs() - last.failedMs < RUNTIME_GRACE_MS;
     });
     const hasEngine = runtimes.some((runtime) => runtime.kind === 'docker');
     const kinds = present.map((runtime) => runtime.kind);
     const isEngineLost = runtimes.some(
       (runtime) => runtime.kind === 'docker' && known.has(runtime) && !present.includes(runtime),
     );
+    const isEnginePending = tooLate.signal.aborted && hasEngine && !kinds.includes('docker') && !isEngineLost;
     const base: NodeDescription = {
       hostname: hostname(),
       platform: { os: platform(), architecture: architectures[arch()] ?? arch() },
@@ -64,6 +71,7 @@ export function nodeDescriber(
       featureLevel: SUPPORTED_FEATURE_LEVEL,
       runsPods: true,
       runsEarlySidecars: true,
+      ...(isEnginePending ? { isEnginePending } : {}),
       // While its engine is away a node has no task networks, whatever the kernel could do.
       networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : rung.rung,
       serviceRung: serviceRung(rung),

@@ -19,7 +19,8 @@ export const ENGINE_CALL_MS = 15_000;
 export const ENGINE_SLOW_CALL_MS = 90_000;
 /** An engine that ends closes its event stream; only one that hangs must be asked. */
 export const ENGINE_PING_INTERVAL_MS = 10_000;
-export const ENGINE_PING_TIMEOUT_MS = 5_000;
+/** As long as any call: an engine that is only slow is not away. */
+export const ENGINE_PING_TIMEOUT_MS = ENGINE_CALL_MS;
 export const ENGINE_RECONNECT_MS = 500;
 /** After this many attempts they are made more rarely: there may be no engine at all. */
 const RECONNECTS_SOON = 20;

@@ -121,6 +121,7 @@ function parseDescription(description: Fields, resources: Fields): NodeDescripti
     ...(description['runsPods'] === true ? { runsPods: true } : {}),
     ...(description['runsEarlySidecars'] === true ? { runsEarlySidecars: true } : {}),
     ...(description['dialsConcurrently'] === true ? { dialsConcurrently: true } : {}),
+    ...(description['isEnginePending'] === true ? { isEnginePending: true } : {}),
     ...parseServiceRung(fieldsOf(description['serviceRung'])),
     ...(description['certificateAuthority'] === undefined
       ? {}

@@ -358,10 +358,14 @@ export class DispatcherServer {
       (node) => {
         const status = statusOf(node, 'ready', '', address, this.#dependencies.clock.nowMs());
         const rpcAddress = request.rpcAddress === '' ? node.rpcAddress : request.rpcAddress;
-        const said = [status, request.description, rpcAddress];
+        // A description without the engine would end the node's containers, only because the engine is slow.
+        const keepsEngine =
+          request.description.isEnginePending === true && node.description.runtimes.includes('docker');
+        const description = keepsEngine ? node.description : request.description;
+        const said = [status, description, rpcAddress];
         if (isDeepStrictEqual([node.status, node.description, node.rpcAddress], said)) return null;
         const reached = rpcAddress === undefined ? {} : { rpcAddress };
-        return { ...node, ...reached, status, description: request.description };
+        return { ...node, ...reached, status, description };
       },
       context.signal,
     );

@@ -607,6 +607,19 @@ describe('dispatcher server: nodes that go and return', () => {
     assert.equal(stateOf(it.log), 'ready');
   });
 
+  it("keeps a node's engine in its description while the restarted daemon waits for the first response", async () => {
+    const it = setUp();
+    const runtimesAfter = async (change: object): Promise<readonly string[] | undefined> => {
+      const changed = { ...request, description: { ...description, runtimes: ['process'], ...change } };
+      const stream = new FakeStream();
+      void it.server.session(changed, stream, aContext(aConnection(peerOf('n1'))));
+      await waitFor('the welcome', () => stream.written[0], quick);
+      return it.log.store.get('node', 'n1')?.description.runtimes;
+    };
+    assert.deepEqual(await runtimesAfter({ isEnginePending: true }), ['docker', 'process']);
+    assert.deepEqual(await runtimesAfter({}), ['process']);
+  });
+
   it('never marks its own node down: without a session it only gets no new tasks', async () => {
     const { log, clock, server } = setUp();
     await server.stop();

@@ -60,3 +60,34 @@ test('an engine that does not answer any more is told of after a while, one that
   assert.deepEqual(lost.warnings, [ENGINE_LOST, 'another']);
   assert.equal(lost.networkRung, 'host-ports');
 });
+
+test('the time in which the daemon was stalled does not count against its engine', async () => {
+  let facts: object | null = {};
+  const engine = { kind: 'docker', describe: () => Promise.resolve(facts) } as unknown as Runtime;
+  const clock = new ManualClock();
+  const describe = nodeDescriber([engine], rung, clock, () => []);
+  await describe();
+  clock.advance(10 * RUNTIME_GRACE_MS);
+  facts = null;
+  assert.deepEqual((await describe()).runtimes, ['docker']);
+});
+
+test('an engine that is slow to give its first response is pending, and one that failed is not', async () => {
+  let isSlow = true;
+  const respond = (signal: AbortSignal): Promise<null> =>
+    new Promise((resolve) =>
+      isSlow ? signal.addEventListener('abort', () => resolve(null)) : resolve(null),
+    );
+  const clock = new ManualClock();
+  const describe = nodeDescriber(
+    [{ kind: 'docker', describe: respond } as unknown as Runtime],
+    rung,
+    clock,
+    () => [],
+  );
+  const first = describe();
+  clock.advance(RUNTIME_GRACE_MS);
+  assert.equal((await first).isEnginePending, true);
+  isSlow = false;
+  assert.equal((await describe()).isEnginePending, undefined);
+});
