@@ -49,7 +49,15 @@ export function sweep(
     if (keepMs !== null && nowMs - neededAt > keepMs) over.push(one);
     else kept.push({ ...one, neededAt });
   }
-  return { kept, over };
+  // Services may share a volume: it stays while one of them keeps it.
+  const shared = new Set(kept.map(({ kind, name }) => `${kind} ${name}`));
+  const isShared = ({ kind, name }: Leftover): boolean => shared.has(`${kind} ${name}`);
+  return { kept: [...kept, ...over.filter(isShared)], over: over.filter((one) => !isShared(one)) };
+}
+
+/** A volume has an entry for each service that uses it. */
+function keyOf({ kind, name, serviceId }: Leftover): string {
+  return kind === 'volume' ? `${kind} ${name} ${serviceId}` : `${kind} ${name}`;
 }
 
 /** The leftovers of one engine. */
@@ -72,7 +80,7 @@ export class DockerGarbage {
     const leftovers = await this.#load();
     let news = false;
     for (const one of found) {
-      const key = `${one.kind} ${one.name}`;
+      const key = keyOf(one);
       news ||= !leftovers.has(key);
       leftovers.set(key, one);
     }
@@ -84,9 +92,9 @@ export class DockerGarbage {
   async collect(needs: Needs, nowMs: number, signal: AbortSignal): Promise<void> {
     const leftovers = await this.#load();
     const { kept, over } = sweep([...leftovers.values()], needs, this.#keep, nowMs);
-    for (const one of kept) leftovers.set(`${one.kind} ${one.name}`, one);
+    for (const one of kept) leftovers.set(keyOf(one), one);
     for (const one of over) {
-      if (await this.#remove(one, signal)) leftovers.delete(`${one.kind} ${one.name}`);
+      if (await this.#remove(one, signal)) leftovers.delete(keyOf(one));
     }
     await this.#save();
   }
@@ -118,7 +126,7 @@ export class DockerGarbage {
       // Without the file nothing was pulled by swarmd, as far as it knows, and nothing is removed.
     }
     const list = Array.isArray(found) ? (found as Leftover[]) : [];
-    this.#leftovers ??= new Map(list.map((one) => [`${one.kind} ${one.name}`, one]));
+    this.#leftovers ??= new Map(list.map((one) => [keyOf(one), one]));
     return this.#leftovers;
   }
 

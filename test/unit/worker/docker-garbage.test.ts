@@ -36,6 +36,11 @@ test('volumes are kept unless a time is set, and while their service is there', 
   assert.deepEqual(names(500), ['b']);
 });
 
+test('a volume that two services share stays while one of them is there', () => {
+  const volumes = [volume('a', 'alive'), volume('a', 'gone')];
+  assert.deepEqual(sweep(volumes, needs, { ...keep, volumeMs: 500 }, 1_000).over, []);
+});
+
 test('a clock that was set back keeps nothing for ever', () => {
   const [one] = sweep([image('x', 9_000)], needs, keep, 1_000).kept;
   assert.equal(one?.neededAt, 1_000);
