@@ -1,21 +1,48 @@
 /**
- * Ends the tasks of a node that cannot enter its cluster any more: its certificate has ended, or its keys are locked and
- * the unlock key is lost.
+ * Ends the tasks of a node that cannot enter its cluster any more: its certificate has expired, its keys are locked and
+ * the unlock key is lost, its log is damaged, or its data directory is a copy.
  */
+import { rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
+import { join } from 'node:path';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
+import { createLogger, type Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
-import { forgetIdentity, readLockedIdentity } from './identity.ts';
+import { forgetIdentity, type Identity, readLockedIdentity } from './identity.ts';
+import { liveNodes } from './live-nodes.ts';
+import { lockFolder } from './lock.ts';
 import { rejectNewerData } from './newer-data.ts';
 import type { NodeOptions } from './types.ts';
 import { WorkerSide } from './worker-side.ts';
 
-/** Stops and removes every task and network of the node, and what the folder says of it. */
+/** Stops and removes every task and network of the node, and what the directory says of it. */
 export async function abandonMembership(options: NodeOptions, log: Logger): Promise<void> {
   await rejectNewerData(options.dataDir);
-  const identity = await readLockedIdentity(options.dataDir);
+  // Without a readable identity the tasks stay until the next node of this directory removes them.
+  const identity = await readLockedIdentity(options.dataDir).catch(() => null);
+  // If this directory is a copy, the tasks belong to the original.
+  if (identity !== null && (await liveNodes([identity.nodeId])).size === 0)
+    await removeTasks(options, identity, log);
+  await forgetIdentity(options.dataDir);
+}
+
+/** `leave --force` where no daemon runs. Throws LOCKED while one does. */
+export async function leaveWithoutDaemon(options: NodeOptions, write: (line: string) => void): Promise<void> {
+  const lock = await lockFolder(options.dataDir);
+  try {
+    const nowMs = (): number => systemClock().nowMs();
+    await abandonMembership(
+      options,
+      createLogger({ level: 'warn', format: options.logFormat, write, nowMs }),
+    );
+    await rm(join(options.dataDir, 'daemon.json'), { force: true });
+  } finally {
+    await lock.release();
+  }
+}
+
+async function removeTasks(options: NodeOptions, identity: Identity, log: Logger): Promise<void> {
   const alone = new SwarmdError('UNAVAILABLE', 'the node leaves its cluster');
   const worker = await WorkerSide.create(
     options,
@@ -35,5 +62,4 @@ export async function abandonMembership(options: NodeOptions, log: Logger): Prom
   );
   await worker.start();
   await worker.leave();
-  await forgetIdentity(options.dataDir);
 }

@@ -25,6 +25,7 @@ import { connect } from '../rpc/client.ts';
 import { hasEnded, readState, renewEnded } from './ended-certificate.ts';
 import { abandonMembership } from './abandon.ts';
 import { ownPool, reservePort, resolveAdvertiseHost } from './addresses.ts';
+import { refuseCopy } from './duplicates.ts';
 import { movedIdentity } from './move.ts';
 import { type Credentials, forgetIdentity, type Identity, type Known, readIdentity } from './identity.ts';
 import type { KeyLock } from './key-file.ts';
@@ -59,6 +60,10 @@ export async function becomeMember(
   const found = await readIdentity(options.dataDir, dependencies.unlockKey ?? null);
   const now = { nowMs: systemClock().nowMs(), log: dependencies.log };
   const known = found === null ? null : await renewEnded(options.dataDir, found, now);
+  if (known !== null && (mode.kind === 'resume' || mode.kind === 'force-new-cluster')) {
+    const isMoved = movedIdentity(known.identity, options.move ?? {}) !== known.identity;
+    await refuseCopy(options.dataDir, known, isMoved, dependencies.log);
+  }
   if (mode.kind === 'force-new-cluster') return await survivor(options, known, dependencies.log);
   if (mode.kind === 'resume') {
     if (known !== null) return resumed(options, known, { kind: known.identity.raftStart ?? 'resume' });
@@ -75,7 +80,7 @@ export async function becomeMember(
   } else if (known !== null) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `this node is already part of a swarm: ${options.dataDir} belongs to node ${known.identity.nodeId} of cluster ${known.identity.clusterId}. Run it with "swarmd daemon", leave with "swarmd leave", or choose another --data-dir`,
+      `this node is already part of a swarm: ${options.dataDir} belongs to node ${known.identity.nodeId} of cluster ${known.identity.clusterId}. Run it with "swarmd daemon", leave with "swarmd leave --force", or choose another --data-dir`,
     );
   }
   await forgetIdentity(options.dataDir);

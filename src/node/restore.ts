@@ -12,6 +12,7 @@ import { SwarmdError } from '../base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Random } from '../base/random.ts';
 import { unknownDescription } from '../manager/joining.ts';
+import { RESTORED } from '../manager/node-claims.ts';
 import { newRaftId } from '../manager/raft-id.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../manager/state/codec.ts';
 import type { StoreContents } from '../manager/state/store.ts';
@@ -45,8 +46,6 @@ export interface Restored {
   readonly index: number;
 }
 
-const RESTORED = 'the cluster was restored from a snapshot; this node has not been heard of since';
-
 /**
  * Makes the folder. CORRUPT for a snapshot that fails its checksum, FAILED_PRECONDITION for a folder that belongs to
  * a cluster or for data of a newer swarmd, LOCKED for one in use.
@@ -64,7 +63,7 @@ export async function restoreSnapshot(
     if (known !== null) {
       throw new SwarmdError(
         'FAILED_PRECONDITION',
-        `the data folder ${options.dataDir} belongs to node ${known.identity.nodeId} already; restore into another one with --data-dir`,
+        `the data folder ${options.dataDir} belongs to node ${known.identity.nodeId} already; run "swarmd leave --force" to give that node up, or restore into another directory with --data-dir`,
       );
     }
     await forgetIdentity(options.dataDir);

@@ -58,6 +58,14 @@ export async function workerFiles(dataDir: string): Promise<string[]> {
   return names.filter((name) => name.endsWith('.json')).map((name) => join(directory, name));
 }
 
+/** The managers that a data directory remembers; none if the file cannot be read. Changes nothing. */
+export async function readManagers(dataDir: string): Promise<readonly ManagerPeer[]> {
+  const managers = await readFile(join(dataDir, 'worker', 'managers.json'), 'utf8')
+    .then((text): unknown => JSON.parse(text))
+    .catch(() => null);
+  return isManagerList(managers) ? managers : [];
+}
+
 /** Replaces a file atomically. Mode 0600 unless given. */
 export async function writeFileAtomically(
   path: string,
