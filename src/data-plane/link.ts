@@ -28,6 +28,9 @@ export const SILENT_INTERVALS_MAX = 10;
 /** Keeps lines short, and with them the memory that the process needs to read a complete state. */
 const CHANGES_PER_MESSAGE = 200;
 
+/** The process runs, but cannot serve its settings. */
+export class SettingsError extends SwarmdError {}
+
 export interface LinkDependencies {
   readonly clock: Clock;
   readonly log: Logger;
@@ -146,7 +149,7 @@ export class PlaneLink {
 
   #observe(message: PlaneMessage): void {
     if (message.kind === 'log') this.#deps.log[message.level](message.message, message.fields);
-    else if (message.kind === 'failed') this.#failure = new SwarmdError(message.code, message.message);
+    else if (message.kind === 'failed') this.#failure = new SettingsError(message.code, message.message);
     else if (message.kind === 'status' || message.kind === 'applied') this.#deps.onStatus(message.status);
   }
 

@@ -1,4 +1,5 @@
 /** Entry point of `swarmd data-plane DIRECTORY`, which only the daemon runs. It loads nothing of the CLI or the daemon. */
+import { flushCompileCache } from 'node:module';
 import { errorMessage } from '../base/errors.ts';
 import { keepMemoryLow } from '../system/free-memory.ts';
 import { setInherited } from '../system/inheritance.ts';
@@ -25,6 +26,8 @@ export async function main(argv: readonly string[]): Promise<number> {
     return 1;
   }
   process.stdout.write('listening\n');
+  // Node would write it only at the exit.
+  flushCompileCache();
   keepMemoryLow();
   return 0;
 }

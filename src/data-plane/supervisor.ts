@@ -13,7 +13,7 @@ import { sameData } from '../base/same-data.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { CONTROL_SOCKET, initialSocket, recordedPid } from './files.ts';
 import { launch } from './launch.ts';
-import { HEALTH_INTERVAL_MS, PlaneLink } from './link.ts';
+import { HEALTH_INTERVAL_MS, PlaneLink, SettingsError } from './link.ts';
 import type { DnsSettings } from './names.ts';
 import type { PlaneCommand, PlaneLabels, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
 import { diffRouting, NO_ROUTING } from './routing-diff.ts';
@@ -104,10 +104,15 @@ export class DataPlane {
     return this.#restarts;
   }
 
-  /** Adopts the process that runs, or starts one for the host's DNS listener. Rejects if that cannot listen. */
+  /** Adopts the process that runs, or starts one for the host's DNS listener. Rejects only if that cannot listen. */
   async start(): Promise<void> {
     await this.#adopt();
-    if (this.#attached === null && this.#options.settings.dnsHost !== null) await this.#launch(null);
+    if (this.#attached === null && this.#options.settings.dnsHost !== null) {
+      await this.#launch(null).catch((error: unknown) => {
+        if (error instanceof SettingsError) throw error;
+        this.#postpone(error);
+      });
+    }
     this.#phase = 'running';
     void this.sync();
   }

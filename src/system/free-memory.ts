@@ -39,21 +39,28 @@ export function releaseRegularly(): () => void {
   };
 }
 
-/** Growth of a small process's memory at which {@link keepMemoryLow} returns what is free, bytes. */
-const GROWTH_BYTES = 12 * 1024 * 1024;
-const GROWTH_CHECK_MS = 2_000;
+/** Memory of a small process above which {@link keepMemoryLow} returns what it can, bytes. */
+const SMALL_BYTES = 48 * 1024 * 1024;
+/** Growth since the last attempt that is worth another one, bytes. */
+const GROWTH_BYTES = 4 * 1024 * 1024;
+const GROWTH_CHECK_MS = 1_000;
 
-/** For a small process that has loaded its code: keeps the young generation small, and returns free memory early. */
+/**
+ * For a small process that has loaded its code. Most of its growth is the young generation, which is kept small, and pages
+ * of the optimising compiler, which are needed only until the hot code is compiled.
+ */
 export function keepMemoryLow(): void {
-  let baseBytes = 0;
+  setFlagsFromString('--semi-space-growth-factor=1');
+  setTimeout(shrinkHeap, GROWTH_CHECK_MS).unref();
+  // Null right after an attempt, until the pages that are in use have returned.
+  let settledBytes: number | null = 0;
   setInterval(() => {
-    if (process.memoryUsage.rss() < baseBytes + GROWTH_BYTES) return;
-    // Under load V8 would grow it to more than the rest of the process.
-    setFlagsFromString('--semi-space-growth-factor=1');
-    if (getHeapStatistics().used_heap_size <= STARTUP_COLLECTION_BYTES_MAX) shrinkHeap();
+    const bytes = process.memoryUsage.rss();
+    settledBytes ??= bytes;
+    if (bytes < Math.max(SMALL_BYTES, settledBytes + GROWTH_BYTES)) return;
     releaseFreeMemory();
-    if (baseBytes === 0) unmapProgramPages();
-    baseBytes = process.memoryUsage.rss();
+    unmapProgramPages();
+    settledBytes = null;
   }, GROWTH_CHECK_MS).unref();
 }
 
