@@ -13,11 +13,13 @@ import { createLogger, type Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { EventFeed } from '../http/docker/event-feed.ts';
 import { HttpServer, type HttpServerOptions } from '../http/server.ts';
+import { isDuplicate } from '../manager/node-claims.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
 import { parseParams } from '../model/api-shape.ts';
 import { releaseRegularly } from '../system/free-memory.ts';
 import { abandonMembership } from './abandon.ts';
 import { ApiListener } from './api-listener.ts';
+import { DUPLICATE_EXIT_CODE } from './duplicates.ts';
 import { formatAddress } from '../rpc/address.ts';
 import { entryByInit, entryByJoin, type Entry } from './entering.ts';
 import { folderError } from './folder-error.ts';
@@ -384,8 +386,9 @@ class Daemon implements RunningNode {
 
   /** The log is lost to this process: end at once rather than answer from a state that may not last. */
   #fail(error: Error): void {
-    this.#log.error('the daemon exits: its manager cannot continue', { error: errorMessage(error) });
-    this.#exitCode = 1;
+    const why = isDuplicate(error) ? 'another one runs as its node' : 'its manager cannot continue';
+    this.#log.error(`the daemon exits: ${why}`, { error: errorMessage(error) });
+    this.#exitCode = isDuplicate(error) ? DUPLICATE_EXIT_CODE : 1;
     void this.stop();
   }
 

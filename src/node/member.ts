@@ -33,6 +33,7 @@ import type { TaskApi } from '../worker/task-api.ts';
 import { askManagers, NO_HANDLERS, notAManager } from './ask-managers.ts';
 import type { ConsensusSettings } from './consensus-messages.ts';
 import { ConsensusThread } from './consensus-thread.ts';
+import { withIdentityCalls } from './duplicates.ts';
 import { type Credentials, forgetIdentity, type Identity, type Known, writeIdentity } from './identity.ts';
 import { type KeyLock, logKeysOf, UNLOCKED } from './key-file.ts';
 import { leaveGroup } from './leave-group.ts';
@@ -63,7 +64,7 @@ export interface MemberDependencies {
   /** Where what happens in the cluster is told. */
   readonly events: EventFeed;
   readonly taskApi: TaskApi;
-  /** The log is lost to this process: it must end. */
+  /** The log is lost to this process, or another daemon runs as its node: it must end. */
   onFatal(error: Error): void;
   /** The leader sent the roots that the cluster trusts, as PEM. */
   onTrust?(rootsPem: string): void;
@@ -182,7 +183,11 @@ export class Member {
         connect: (address, extra, signal) =>
           this.#connect(
             address,
-            withDoctorCalls(extra, () => this.#parts()),
+            withIdentityCalls(
+              withDoctorCalls(extra, () => this.#parts()),
+              this.nodeId,
+              this.#dependencies.onFatal,
+            ),
             signal,
           ),
         taskApi: this.#dependencies.taskApi,

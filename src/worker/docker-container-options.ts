@@ -22,11 +22,14 @@ export const TASK_LABEL = 'swarmd.task';
 export const CLUSTER_LABEL = 'swarmd.cluster';
 /** On every container of a pod: its shape as JSON. */
 export const POD_LABEL = 'swarmd.pod';
+/** `HOSTNAME:PATH` of the data directory of the node that created the container. */
+export const DATA_DIR_LABEL = 'swarmd.data-dir';
 export const NODE_LABEL = 'com.docker.swarm.node.id';
 
 export interface ContainerIdentity {
   readonly nodeId: string;
   readonly clusterId: string;
+  readonly dataDir?: string;
 }
 
 type Attachment = TaskNetworking['attachments'][number];
@@ -65,10 +68,12 @@ export function containerCreateOptions(
   const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };
   const podLabels =
     pod === undefined ? {} : { [TASK_LABEL]: task.id, [POD_LABEL]: JSON.stringify(pod.shape) };
+  const origin =
+    identity.dataDir === undefined ? {} : { [DATA_DIR_LABEL]: `${setup.hostname}:${identity.dataDir}` };
   const body: Dockerode.ContainerCreateOptions = {
     Image: container.image,
     Env: [...container.env, ...genericResourceEnv(task)],
-    Labels: { ...containerLabels(whole, identity), ...podLabels },
+    Labels: { ...containerLabels(whole, identity), ...podLabels, ...origin },
     StopTimeout: Math.ceil(container.stopGraceMs / 1_000),
     ExposedPorts: Object.fromEntries(Object.keys(ports).map((port) => [port, {}])),
     ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),

@@ -26,9 +26,11 @@ import {
 } from './docker-container-options.ts';
 import { DockerEngine, ENGINE_SLOW_CALL_MS } from './docker-engine.ts';
 import { engineError, engineOutage, statusOf } from './docker-errors.ts';
+import { DockerExits } from './docker-exits.ts';
 import { DockerGarbage, type KeepTimes } from './docker-garbage.ts';
 import { DockerImages } from './docker-image.ts';
 import { logBatches, parsePosition, sinceOf } from './docker-logs.ts';
+import { eventLogPath } from './docker-recorder.ts';
 import { isUp, taskState } from './docker-state.ts';
 import { DockerTaskFiles } from './docker-task-files.ts';
 import { DockerVolumes } from './docker-volumes.ts';
@@ -48,6 +50,8 @@ export interface DockerRuntimeOptions {
   readonly engineHost: string;
   readonly nodeId: string;
   readonly clusterId: string;
+  /** The node's data directory; absent: containers do not name it, and nothing is kept there. */
+  readonly dataDir?: string;
   /** Where it is noted what tasks leave behind; absent: nothing is noted or removed. */
   readonly garbage?: { readonly path: string; readonly keep: KeepTimes };
 }
@@ -77,6 +81,7 @@ export class DockerRuntime implements Runtime {
   readonly #options: DockerRuntimeOptions;
   readonly #clock: Clock;
   readonly #engine: DockerEngine;
+  readonly #exits: DockerExits;
   readonly #images: DockerImages;
   readonly #garbage: DockerGarbage | null;
   readonly #files: DockerTaskFiles;
@@ -95,6 +100,7 @@ export class DockerRuntime implements Runtime {
       ...dependencies,
       labels: [TASK_LABEL, `${NODE_LABEL}=${options.nodeId}`],
       onEvent: ({ action, labels }) => {
+        this.#exits.record({ action, labels });
         const taskId = parseId<TaskId>(labels[TASK_LABEL] ?? '');
         if (taskId !== null && !ignoredActions.test(action)) this.#emit(taskId);
       },
@@ -103,6 +109,7 @@ export class DockerRuntime implements Runtime {
         for (const taskId of this.#ids.keys()) this.#emit(taskId);
       },
     });
+    this.#exits = new DockerExits(this.#engine, options.dataDir && eventLogPath(options.dataDir));
     this.#images = new DockerImages(this.#engine, dependencies.clock);
     this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
     this.#volumes = new DockerVolumes(this.#engine);
@@ -231,6 +238,7 @@ export class DockerRuntime implements Runtime {
     if (found === null) return;
     const info = await this.#inspect(found.id, signal);
     if (info === null || !isUp(info)) return;
+    this.#exits.stopping(taskId);
     const graceMs = ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(found.id)
@@ -254,34 +262,35 @@ export class DockerRuntime implements Runtime {
     await this.#files.remove(taskId, signal);
     this.#ids.delete(taskId);
     this.#notes.delete(taskId);
+    this.#exits.forget(taskId);
   }
 
   async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     const known = this.#ids.get(taskId);
     if (known !== undefined) {
       const info = await this.#inspect(known, signal);
-      if (info !== null) return this.#stateOf(taskId, info);
+      if (info !== null) return await this.#stateOf(taskId, info, signal);
       this.#ids.delete(taskId);
     }
     const found = await this.#find(taskId, signal);
-    if (found === null || found.partial) return null;
-    const info = await this.#inspect(found.id, signal);
-    if (info === null) return null;
-    this.#ids.set(taskId, found.id);
+    const info = found === null || found.partial ? null : await this.#inspect(found.id, signal);
+    if (info === null) return this.#exits.pruned(taskId);
+    this.#ids.set(taskId, info.Id);
     await this.#apiMounts?.adopt(info, (stopSignal) => this.stop(taskId, stopSignal));
-    return this.#stateOf(taskId, info);
+    return await this.#stateOf(taskId, info, signal);
   }
 
-  /** A container that ended with its engine did not finish, whatever its exit code says. */
-  #stateOf(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
+  /** A container that others stopped did not finish, whatever its exit code says. */
+  async #stateOf(
+    taskId: TaskId,
+    info: Dockerode.ContainerInspectInfo,
+    signal: AbortSignal,
+  ): Promise<RuntimeTaskState> {
     const note = [...(this.#notes.get(taskId) ?? [])].join('; ');
     const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
     if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
     const error = this.#apiMounts?.stopReason(info.Id, state.finishedAtMs);
-    if (error !== undefined) return { ...state, error };
-    return this.#engine.wasAwayAt(state.finishedAtMs)
-      ? { ...state, error: 'it ended while the engine was away' }
-      : state;
+    return { ...state, error: error ?? (await this.#exits.interruption(taskId, info, signal)) };
   }
 
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {

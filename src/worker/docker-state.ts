@@ -24,7 +24,9 @@ export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo):
     const running = { ...base, phase: 'running', container, networks, error: '' } as const;
     return health === undefined ? running : { ...running, health };
   }
-  if (State.Status === 'created') return { ...base, phase: 'created', container, error: State.Error };
+  // One that is being removed has the status "removing" and exit code 0, even if it never ran.
+  if (State.Status === 'created' || Date.parse(State.StartedAt) < 0)
+    return { ...base, phase: 'created', container, error: State.Error };
   const finishedAtMs = Date.parse(State.FinishedAt);
   return {
     ...base,

@@ -119,6 +119,9 @@ export class OperationRunner {
       return { kind: 'done', taskId, operation, observed };
     } catch (error) {
       const { code, message, details } = toSwarmdError(error, 'RUNTIME');
+      // What is missing may be a network that was pruned; the retry must find it.
+      if (code === 'NOT_FOUND' && (operation === 'create' || operation === 'start'))
+        void this.#dependencies.networks.reconcile?.();
       const failure = { code, message, waits: details['waits'] === true };
       return { kind: 'failed', taskId, operation, failure };
     }

@@ -37,7 +37,7 @@ export interface PodPlace {
 }
 
 /** What a runtime knows of one task it holds something for. */
-export interface RuntimeTaskState extends Pick<Observation, 'reason' | 'needs' | 'waitsFor'> {
+export interface RuntimeTaskState extends Pick<Observation, 'reason' | 'needs' | 'waitsFor' | 'main'> {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;
@@ -176,6 +176,8 @@ export interface TaskNetworkProvider {
     networks: ReadonlyMap<string, AssignedNetwork>,
     signal: AbortSignal,
   ): Promise<TaskNetworking>;
+  /** Creates again what other programs have removed. Never rejects. */
+  reconcile?(): Promise<void>;
 }
 
 /** The routing part of the assignments, given to DNS, ingress and network after every change. */

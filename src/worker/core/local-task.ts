@@ -23,6 +23,8 @@ export interface Observation {
   readonly needs?: 'create' | 'start' | 'stop';
   /** Of a pod that runs and is not up yet: the container that it waits for, in words. */
   readonly waitsFor?: string;
+  /** Of a pod whose main container has not started, or does not exist any more. */
+  readonly main?: 'created' | 'missing';
   readonly error: string;
   readonly note?: string;
   readonly finishedAtMs?: number;
@@ -49,6 +51,11 @@ export interface LocalTask {
   readonly stale: boolean;
   /** What is missing was fetched in this life of the worker. */
   readonly prepared: boolean;
+  /** Its command has certainly not started, so the task may be created again. */
+  readonly neverRan: boolean;
+  /** The step that a rebuild is at; null: none is in progress. */
+  readonly rebuild: 'remove' | 'create' | null;
+  readonly rebuilds: number;
   /** It listens on its published ports, or had its time to. */
   readonly listens: boolean;
   /** Set when the worker itself ends the task: the words for its FAILED status. */

@@ -145,6 +145,11 @@ export function podState(shape: PodShape, states: MemberStates): RuntimeTaskStat
   const main = mainOf(shape, states);
   if (main.phase === 'running') return withSidecars(shape, states, main);
   const isUp = [...states.values()].some(({ phase }) => phase === 'running');
+  const init = shape.init.find(
+    (name) => !sidecarsOf(shape).includes(name) && states.get(name)?.phase === 'running',
+  );
+  if (main.main === 'missing' && init !== undefined)
+    return { ...main, phase: 'running', waitsFor: memberTitle(shape, init) };
   if (main.phase === 'exited')
     return isUp ? { ...main, phase: 'running', needs: 'stop' } : ended(shape, states, main);
   const failure = failureBeforeMain(shape, states);
@@ -152,6 +157,7 @@ export function podState(shape: PodShape, states: MemberStates): RuntimeTaskStat
     return {
       ...main,
       phase: 'running',
+      main: 'created',
       ...(failure === null ? nextBeforeMain(shape, states) : { needs: 'stop' }),
     };
   return failure ?? (isWhole(shape, states) ? main : { ...main, needs: 'create' });
@@ -175,6 +181,7 @@ function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
     phase: 'exited',
     container,
     ports: [],
+    main: 'missing',
     error: 'its main container was removed by somebody else',
   };
 }

@@ -21,6 +21,7 @@ import {
   type WorkerEvent,
   type WorkerState,
 } from './local-task.ts';
+import { rebuildAfter, withEvidence } from './rebuild.ts';
 import { advance, afterFailure } from './task-step.ts';
 
 /** Why a task ended that its service does not want on a node without managers. */
@@ -98,8 +99,25 @@ function absorb(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
   }
 }
 
+/** The fields of a record for which nothing was done yet. */
+const UNTOUCHED = {
+  busy: null,
+  aborting: false,
+  stale: false,
+  prepared: false,
+  rebuild: null,
+  rebuilds: 0,
+  listens: false,
+  verdict: null,
+  stuck: null,
+  attempts: 0,
+  outages: 0,
+  retryAt: null,
+} as const;
+
 function newRecord(task: Task, status: TaskStatus, nowMs: number): LocalTask {
   return {
+    ...UNTOUCHED,
     id: task.id,
     runtime: task.spec.runtime,
     task,
@@ -107,16 +125,7 @@ function newRecord(task: Task, status: TaskStatus, nowMs: number): LocalTask {
     status,
     // A task no worker ever took up cannot have anything in a runtime.
     observed: compareTaskStates(status.state, 'assigned') <= 0 ? null : 'unknown',
-    busy: null,
-    aborting: false,
-    stale: false,
-    prepared: false,
-    listens: false,
-    verdict: null,
-    stuck: null,
-    attempts: 0,
-    outages: 0,
-    retryAt: null,
+    neverRan: compareTaskStates(status.state, 'starting') < 0,
     stopAt: isReached(status, task) ? nowMs + UNROUTED_WAIT_MS : null,
     touched: 0,
   };
@@ -193,7 +202,7 @@ function absorbList(draft: Draft, event: Extract<WorkerEvent, { kind: 'listed' }
   for (const [id, local] of draft.tasks) {
     if (local.runtime !== event.runtime || local.busy !== null || local.touched > event.since) continue;
     draft.tasks.set(id, {
-      ...local,
+      ...withEvidence(local, found.get(id) ?? null),
       observed: found.get(id) ?? null,
       outages: 0,
       // The runtime answers again: what waited for that waits no longer.
@@ -215,22 +224,14 @@ function stray(
   nowMs: number,
 ): LocalTask {
   return {
+    ...UNTOUCHED,
     id: observation.taskId,
     runtime: event.runtime,
     task: null,
     assigned: false,
     status: { state: 'assigned', at: nowMs, message: 'found', error: '' },
     observed: observation,
-    busy: null,
-    aborting: false,
-    stale: false,
-    prepared: false,
-    listens: false,
-    verdict: null,
-    stuck: null,
-    attempts: 0,
-    outages: 0,
-    retryAt: null,
+    neverRan: false,
     stopAt: null,
     touched: event.since,
   };
@@ -255,7 +256,7 @@ function absorbDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>)
   if (local === undefined || local.busy !== event.operation) return [];
   draft.sequence += 1;
   draft.tasks.set(local.id, {
-    ...local,
+    ...withEvidence({ ...local, rebuild: rebuildAfter(local, event.operation) }, event.observed),
     busy: null,
     aborting: false,
     // Pulling does not look at the task itself.
@@ -334,7 +335,13 @@ function settleTask(draft: Draft, id: TaskId): void {
         return;
       case 'run':
         draft.sequence += 1;
-        draft.tasks.set(id, { ...local, busy: next.operation, retryAt: null, touched: draft.sequence });
+        draft.tasks.set(id, {
+          ...local,
+          busy: next.operation,
+          neverRan: local.neverRan && next.operation !== 'start',
+          retryAt: null,
+          touched: draft.sequence,
+        });
         draft.effects.push({
           kind: 'run',
           taskId: id,

@@ -21,6 +21,7 @@ import {
   RETRY_CAP_MS,
 } from './local-task.ts';
 import { isSettled } from './pod.ts';
+import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
 
 /** What a transition leads to. */
 export type Advance =
@@ -91,6 +92,9 @@ function bringDown(local: LocalTask, observed: Observation | null, context: Step
 
 function bringUp(local: LocalTask, seen: Observation | null, context: StepContext): Advance | null {
   const { state } = local.status;
+  if (local.rebuild !== null) return { kind: 'run', operation: rebuildOperation(local, seen) };
+  if ((state === 'ready' || state === 'starting') && local.neverRan && isIncomplete(seen))
+    return replaceRemoved(local, seen, context);
   // Half a pod is as good as none.
   const observed = seen?.needs === 'create' ? null : seen;
   switch (state) {
@@ -122,6 +126,14 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
     default:
       return assertNever(state);
   }
+}
+
+/** A task that lost its container before its command started. */
+function replaceRemoved(local: LocalTask, seen: Observation | null, context: StepContext): Advance | null {
+  if (local.task?.desiredState === 'ready' || seen?.waitsFor !== undefined) return null;
+  const next = beginRebuild(local, context.nowMs);
+  if (next !== null) return { kind: 'record', local: next };
+  return fail(local, context, 'its container was removed again and again before it could start');
 }
 
 /** A task that was or is about to be started. */
@@ -234,6 +246,14 @@ function sameStatus(a: TaskStatus, b: TaskStatus): boolean {
   );
 }
 
+/** Whether the failure may come from something that was removed since the task was prepared. */
+function needsRebuild(local: LocalTask, operation: Operation, { code, waits }: OperationFailure): boolean {
+  if (waits || code === 'TIMEOUT') return false;
+  if (operation === 'create') return code === 'NOT_FOUND';
+  // CONFLICT: the container is being removed. One created before a reboot lacks the files that were held in memory.
+  return operation === 'start' && (code === 'NOT_FOUND' || code === 'CONFLICT' || !local.prepared);
+}
+
 /** The record after a failed operation; `news` when the managers should hear of it. */
 export function afterFailure(
   local: LocalTask,
@@ -257,6 +277,8 @@ export function afterFailure(
   if (operation === 'inspect' || operation === 'listen') return { local: retrying, news: false };
   if (operation === 'stop' || operation === 'remove')
     return { local: failure.waits ? retrying : { ...retrying, stuck: failure.message }, news: false };
+  const rebuilding = needsRebuild(local, operation, failure) ? beginRebuild(idle, nowMs) : null;
+  if (rebuilding !== null) return { local: rebuilding, news: false };
   const mayRetry =
     operation === 'start'
       ? failure.code === 'TIMEOUT'
