@@ -1,8 +1,8 @@
 /**
  * Keeps the node's task networks as the cluster wants them: observes, plans, applies, one pass at a time.
  *
- * Owns the engine networks labelled with this node's id, the VXLAN devices with its alias and the chain
- * SWARMD-FORWARD. Invariants: passes never overlap; a pass that fails for one network goes on with the others; what
+ * Owns the engine networks labelled with this node's id, the VXLAN devices with its alias and swarmd's
+ * firewall rules. Invariants: passes never overlap; a pass that fails for one network goes on with the others; what
  * an engine restart or a hand undid is put back by the next pass; nothing that swarmd did not make is removed.
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
@@ -15,6 +15,7 @@ import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worke
 import { AttachedContainers } from './attached-containers.ts';
 import type { CommandRunner } from './commands.ts';
 import type { EngineNetworks } from './engine-networks.ts';
+import { HostFirewall } from './host-firewall.ts';
 import type { KernelView } from './kernel-view.ts';
 import type { KernelEvent } from './kernel-watch.ts';
 import type { NftSession } from './kernel-session.ts';
@@ -23,6 +24,7 @@ import { applySteps } from './network-steps.ts';
 import { observeNetworks } from './observe.ts';
 import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan.ts';
 import { bareAddress, tunnelAddress } from './plan-family.ts';
+import { firewallNeeds } from './plan-iptables.ts';
 import { forwardingRemoval } from './plan-kernel.ts';
 import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan-state.ts';
 import type { NetworkRung } from './rung.ts';
@@ -46,6 +48,8 @@ export interface OverlayOptions {
   readonly gatewayDns?: boolean;
   /** The bridges are made by `kernel-networks.ts`, not by an engine. Default false. */
   readonly ownBridges?: boolean;
+  /** Whether queries to the gateways are redirected to the DNS server's bridge ports. Default false. */
+  readonly redirectsDns?: boolean;
 }
 
 /** What {@link OverlayNetworks} works with. */
@@ -96,6 +100,10 @@ export class OverlayNetworks implements TaskNetworkProvider {
   readonly containers: AttachedContainers | null;
   #watch: { close(): Promise<void> } | null = null;
   readonly #losses: Losses;
+  /** Null off the overlay rung. */
+  readonly #firewall: HostFirewall | null;
+  /** Separate from the passes, which wait for an engine that is starting while it rearranges the firewall. */
+  readonly #firewallChanges: Losses;
   /** Looks at everything since the last change or loss. */
   #calmChecks = 0;
   /** Networks that tasks asked for, by network id. */
@@ -126,7 +134,15 @@ export class OverlayNetworks implements TaskNetworkProvider {
       encrypts: deps.wireguard !== null,
       vxlanPort: options.vxlanPort ?? DATA_PATH_PORT,
       overlay: options.rung.rung === 'overlay',
+      filtersIngress: options.rung.features !== null && deps.nft !== null,
     };
+    const engine = options.ownBridges === true ? null : deps.engine;
+    this.#firewall = this.#settings.overlay ? new HostFirewall({ ...deps, engine }) : null;
+    this.#firewallChanges = new Losses({
+      clock: deps.clock,
+      isMissed: async () => false,
+      mend: () => void this.#repairFirewall(),
+    });
     this.#losses = new Losses({
       clock: deps.clock,
       isMissed: (removals) => this.#isMissed(removals),
@@ -136,12 +152,12 @@ export class OverlayNetworks implements TaskNetworkProvider {
       },
     });
     this.containers = deps.engine === null ? null : new AttachedContainers(deps.engine, deps.logger);
-    const { nodeId, address, ownBridges = false } = options;
+    const { nodeId, address, redirectsDns = false } = options;
     const features = options.rung.features;
     this.#services =
       features === null || deps.nft === null
         ? null
-        : new ServiceRules({ nodeId, address, features, ownBridges }, { ...deps, nft: deps.nft });
+        : new ServiceRules({ nodeId, address, features, redirectsDns }, { ...deps, nft: deps.nft });
   }
 
   /** Whether virtual addresses of services lead to their tasks on this node. */
@@ -151,7 +167,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
 
   /** What else does not work now, in words. */
   get problems(): readonly string[] {
-    return [this.#services?.error ?? '', ...(this.containers?.errors ?? [])].filter((text) => text !== '');
+    const rules = this.#services === null ? [] : [this.#services.error, this.#firewall?.error ?? ''];
+    return [...rules, ...(this.containers?.errors ?? [])].filter((text) => text !== '');
   }
 
   /** Takes the new routing state and brings the networks up to it in the background. */
@@ -162,7 +179,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     }
     this.#routing = routing;
     this.#calmChecks = 0;
-    if (this.#settings.overlay && routing.networks.size > 0) {
+    if (this.#settings.overlay && (routing.networks.size > 0 || this.#services !== null)) {
       this.#watch ??= this.#deps.watch?.((event) => this.#onKernelEvent(event)) ?? null;
     }
     this.#followed = this.#request();
@@ -272,8 +289,10 @@ export class OverlayNetworks implements TaskNetworkProvider {
     await this.#running;
     await this.#services?.close();
     this.#timer?.cancel();
-    this.#losses.close();
     await this.#watch?.close();
+    this.#losses.close();
+    this.#firewallChanges.close();
+    await this.#firewall?.settled();
     await this.#deps.nft?.close();
   }
 
@@ -313,6 +332,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     await this.#followTunnel();
     const moves = applied === null ? null : planForwarding(applied, desired);
     const complete = moves === null ? await this.#wholePass(desired) : (await this.#apply(moves)).size === 0;
+    await this.#followFirewall(moves === null);
     await this.#followServices(applied === null);
     if (this.#closing.signal.aborted) return;
     if (complete) this.#built = desired;
@@ -379,6 +399,19 @@ export class OverlayNetworks implements TaskNetworkProvider {
     }
   }
 
+  async #followFirewall(check: boolean): Promise<void> {
+    // Nodes without rules for services may share a kernel, and its INPUT chain.
+    const services = this.#services === null ? [] : this.#routing.services.values();
+    const needs = firewallNeeds(this.#wanted(), services, this.#deps.foreignPorts?.() ?? new Set());
+    await this.#firewall?.follow(needs, check, this.#closing.signal);
+  }
+
+  async #repairFirewall(): Promise<void> {
+    const before = JSON.stringify(this.#firewall?.translated);
+    await this.#firewall?.repair(this.#closing.signal);
+    if (JSON.stringify(this.#firewall?.translated) !== before) this.refresh();
+  }
+
   /** What goes over the networks that are built: those that could not be made have no bridge to send it over. */
   async #followServices(check: boolean): Promise<void> {
     const { signal } = this.#closing;
@@ -388,8 +421,11 @@ export class OverlayNetworks implements TaskNetworkProvider {
     if (this.#services === null) return;
     const networks = new Map(ready.map((network) => [network.id as string, network]));
     const before = this.virtualIps;
-    const foreign = this.#deps.foreignPorts?.() ?? new Set<string>();
-    await this.#services.follow({ ...this.#routing, networks }, foreign, check, signal);
+    const host = {
+      foreignPorts: this.#deps.foreignPorts?.() ?? new Set<string>(),
+      translated: this.#firewall?.translated ?? { ip: [], ip6: [] },
+    };
+    await this.#services.follow({ ...this.#routing, networks }, host, check, signal);
     if (this.virtualIps !== before) this.#deps.onChange?.();
   }
 
@@ -398,7 +434,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       this.#services?.welcome(event.device, event.bridge, this.#closing.signal);
       return;
     }
-    this.#losses.add(event);
+    (event.kind === 'firewall' ? this.#firewallChanges : this.#losses).add(event);
   }
 
   /** Whether one of these lines would remove what should be there, once passes under way have ended. */

@@ -5,7 +5,7 @@
  * `netlink-view.ts`) show the same.
  */
 import type { RouteEntry } from './plan-routes.ts';
-import type { ObservedDevice, ObservedForward, ObservedRoute } from './plan-state.ts';
+import type { ObservedDevice, ObservedRoute } from './plan-state.ts';
 
 export interface KernelLinks {
   /** All VXLAN devices. */
@@ -29,8 +29,10 @@ export interface KernelView {
   routes(signal: AbortSignal): Promise<readonly ObservedRoute[]>;
   /** Routes, policy rules and neighbours of ours, by key. */
   ownRouting(signal: AbortSignal): Promise<ReadonlyMap<string, RouteEntry>>;
-  /** Null where there is no iptables. */
-  forward(signal: AbortSignal): Promise<ObservedForward | null>;
+  /** The lines of a command that lists firewall rules; null if it is not installed or fails. */
+  ruleListing(argv: readonly string[], signal: AbortSignal): Promise<readonly string[] | null>;
+  /** Whether the kernel reports changes of iptables rules as they happen. It does not for legacy iptables. */
+  reportsRuleChanges(): Promise<boolean>;
   /** Values of sysctls, by their key; those that exist. */
   settings(keys: readonly string[], signal: AbortSignal): Promise<ReadonlyMap<string, string>>;
   /** A number that is one more after each transaction of anybody in nftables; null when that cannot be seen. */

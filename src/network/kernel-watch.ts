@@ -25,6 +25,8 @@ const MONITORS = [
 /** What a line of a monitor means. */
 export type KernelEvent =
   | { readonly kind: 'lost' }
+  /** A table that the engine, ufw or firewalld writes to has changed. */
+  | { readonly kind: 'firewall' }
   /** A route, neighbour or forwarding entry, by the line of a batch that would remove it; perhaps we did. */
   | { readonly kind: 'gone'; readonly removal: string }
   | { readonly kind: 'port'; readonly device: string; readonly bridge: string };

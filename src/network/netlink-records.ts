@@ -12,6 +12,8 @@ export type Family = keyof typeof FAMILIES;
 export const AF_BRIDGE = 7;
 /** Of neighbours that the host answers for. */
 export const NTF_PROXY = 8;
+/** NUD_NOARP or NUD_PERMANENT. */
+const NUD_STATIC = 0xc0;
 
 const [RTA_DST, RTA_OIF, RTA_GATEWAY, RTA_TABLE] = [1, 4, 5, 15];
 const [RT_TABLE_MAIN, RT_TABLE_LOCAL] = [254, 255];
@@ -52,8 +54,9 @@ export function neighbourRecord(body: Buffer, deviceName: DeviceName): Record<st
   return isProxy ? { ...where, proxy: null } : { ...where, lladdr: hardwareText(entry.get(NDA_LLADDR)) };
 }
 
-/** Where a VXLAN device sends frames; null for entries of other devices. */
+/** Where a VXLAN device sends frames; null for learned entries and for those of other devices. */
 export function forwardingEntry(body: Buffer): ForwardingEntry | null {
+  if ((body.readUInt16LE(8) & NUD_STATIC) === 0) return null;
   const entry = readAttributes(body, 12);
   const [mac, peer] = [hardwareText(entry.get(NDA_LLADDR)), addressText(entry.get(NDA_DST))];
   return mac === '' || peer === '' ? null : { mac, peer };

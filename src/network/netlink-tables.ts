@@ -42,6 +42,7 @@ const [INTEGER, ADDRESS] = [4, { ip: 7, ip6: 8, bridge: 0 }];
 const SHOWN = Buffer.from('000401000000010402000000060400000000', 'hex');
 /** Forms of lists that are kept; others are written anew. */
 const BLANKS_MAX = 256;
+const IP_PROTOCOLS = { tcp: 6, udp: 17, sctp: 132 } as const;
 const NFT_GOTO = 0xfffffffc;
 const [DOT, ZERO] = ['.'.charCodeAt(0), '0'.charCodeAt(0)];
 
@@ -254,7 +255,7 @@ function putAddress(into: Uint8Array, at: number, text: string): void {
   into[at] = octet;
 }
 
-/** A value as it is in packets. */
+/** A value as it is in packets. Short ones occur only in concatenations, which pad each part to four bytes. */
 function valueBytes(type: string | undefined, text: string): Uint8Array {
   switch (type) {
     case 'ipv4_addr':
@@ -268,6 +269,10 @@ function valueBytes(type: string | undefined, text: string): Uint8Array {
       name.write(text.slice(1, -1));
       return name;
     }
+    case 'inet_proto':
+      return Uint8Array.of(IP_PROTOCOLS[text as keyof typeof IP_PROTOCOLS], 0, 0, 0);
+    case 'inet_service':
+      return Uint8Array.of(Number(text) >> 8, Number(text) & 0xff, 0, 0);
     default:
       throw new Error(`${type} is left`);
   }

@@ -30,7 +30,7 @@ import {
   tableName,
 } from './netlink-records.ts';
 import { ownEntries, ROUTE_PROTOCOL } from './plan-routes.ts';
-import type { ForwardingEntry, ObservedDevice, ObservedForward, ObservedRoute } from './plan-state.ts';
+import type { ForwardingEntry, ObservedDevice, ObservedRoute } from './plan-state.ts';
 import { toolView } from './tool-view.ts';
 
 const [RTM_GETLINK, RTM_GETROUTE, RTM_GETNEIGH, RTM_GETRULE] = [18, 26, 30, 34];
@@ -43,7 +43,7 @@ const RTEXT_FILTER_SKIP_STATS = 8;
 const IFF_UP = 1;
 const [IFLA_ADDRESS, IFLA_IFNAME, IFLA_MTU, IFLA_MASTER, IFLA_LINKINFO, IFLA_IFALIAS] = [1, 3, 4, 10, 18, 20];
 const [INFO_KIND, INFO_DATA, INFO_SLAVE_KIND, INFO_SLAVE_DATA] = [1, 2, 4, 5];
-const [VXLAN_ID, VXLAN_LOCAL, VXLAN_PORT, VXLAN_LOCAL6] = [1, 4, 15, 17];
+const [VXLAN_ID, VXLAN_LOCAL, VXLAN_LEARNING, VXLAN_PORT, VXLAN_LOCAL6] = [1, 4, 7, 15, 17];
 const BRPORT_HAIRPIN = 4;
 const RT_TABLE_MAIN = 254;
 const NUD_PERMANENT = 0x80;
@@ -73,20 +73,26 @@ export function netlinkView(library: SystemLibrary, tools: KernelView): KernelVi
     }
   };
   const generation = (): number | null => ask(NETLINK_NETFILTER, readGeneration);
-  let forward: { readonly generation: number; readonly rules: ObservedForward | null } | null = null;
+  const listings = new Map<string, readonly string[] | null>();
+  let listedAt: number | null = null;
   return {
     links: async (signal) => ask(NETLINK_ROUTE, readLinks) ?? (await tools.links(signal)),
     ports: async (signal) => ask(NETLINK_ROUTE, readPorts) ?? (await tools.ports(signal)),
     routes: async (signal) => ask(NETLINK_ROUTE, readRoutes) ?? (await tools.routes(signal)),
     ownRouting: async (signal) => ask(NETLINK_ROUTE, readOwnRouting) ?? (await tools.ownRouting(signal)),
-    async forward(signal) {
-      const now = generation();
-      if (now !== null && forward?.generation === now) return forward.rules;
-      const rules = await tools.forward(signal);
-      // The older iptables has tables of its own, which nothing tells of.
-      forward = now === null || (await hasOlderTables()) ? null : { generation: now, rules };
-      return rules;
+    async ruleListing(argv, signal) {
+      const [key, now] = [argv.join(' '), generation()];
+      if (now !== listedAt) listings.clear();
+      listedAt = now;
+      const known = listings.get(key);
+      if (known !== undefined) return known;
+      const lines = await tools.ruleListing(argv, signal);
+      // Legacy iptables has tables of its own, which the generation does not count.
+      const isCounted = now !== null && !(await hasOlderTables());
+      if (isCounted && now === listedAt) listings.set(key, lines);
+      return lines;
     },
+    reportsRuleChanges: async () => generation() !== null && !(await hasOlderTables()),
     async settings(keys) {
       const read = async (key: string): Promise<[string, string][]> => {
         try {
@@ -164,6 +170,7 @@ function readLinks(socket: NetlinkSocket): KernelLinks {
       mtu: attributes.get(IFLA_MTU)?.readUInt32LE(0) ?? 0,
       master: masterOf(attributes, links),
       up: isUp,
+      learning: data.get(VXLAN_LEARNING)?.[0] === 1,
       alias: readText(attributes.get(IFLA_IFALIAS)),
       forwarding: forwarding.get(index) ?? [],
     });

@@ -14,6 +14,7 @@ import {
   readAttributes,
   readText,
 } from '../system/netlink.ts';
+import { ENGINE_TABLE, FIREWALLD_TABLE } from './host-firewall.ts';
 import type { KernelEvent } from './kernel-watch.ts';
 import {
   AF_BRIDGE,
@@ -27,12 +28,14 @@ import { isDoorChain } from './plan-doors.ts';
 import { forwardingRemoval } from './plan-kernel.ts';
 import { ownEntries, ROUTE_PROTOCOL } from './plan-routes.ts';
 import { TABLE } from './plan-services.ts';
-import { FORWARD_CHAIN } from './plan-state.ts';
 
 /** Links, neighbours, and in IPv4 and IPv6 routes and policy rules. */
 const ROUTE_GROUPS = [1, 3, 7, 8, 11, 19];
 const NFTABLES_GROUPS = [7];
 const [NEWLINK, DELLINK, GETLINK, DELRULE, DELTABLE, DELFILTER] = [16, 17, 18, 33, 0x0a02, 0x0a08];
+const [NEWCHAIN, NEWFILTER] = [0x0a03, 0x0a06];
+/** The chains of iptables that swarmd's place among the rules depends on, and those of the engine. */
+const SHARED_CHAIN = /^(FORWARD$|POSTROUTING$|DOCKER|SWARMD-)/;
 const [NEWROUTE, DELROUTE, NEWNEIGH, DELNEIGH] = [24, 25, 28, 29];
 /** Neighbours change all the time by themselves. */
 const IGNORED = [NEWROUTE, NEWNEIGH];
@@ -41,7 +44,7 @@ const IFF_UP = 1;
 const EVERYTHING = 0xffffffff;
 const [IFLA_IFNAME, IFLA_MASTER] = [3, 10];
 const FRA_PROTOCOL = 21;
-const [NFTA_TABLE_NAME, NFTA_RULE_CHAIN] = [1, 2];
+const [NFTA_TABLE_NAME, NFTA_RULE_CHAIN, NFTA_CHAIN_NAME] = [1, 2, 3];
 
 /** Tells `listener` until the returned function is called; null where this cannot be had. */
 export function watchByNetlink(listener: (event: KernelEvent) => void): (() => void) | null {
@@ -112,12 +115,16 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
     }
     case DELTABLE:
       return readText(readAttributes(body, 4).get(NFTA_TABLE_NAME)) === TABLE ? { kind: 'lost' } : null;
-    // As flushes do. We change those of doors ourselves, all the time.
+    case NEWCHAIN:
+    case NEWFILTER:
     case DELFILTER: {
       const rule = readAttributes(body, 4);
-      const chain = readText(rule.get(NFTA_RULE_CHAIN));
-      const isOurs = readText(rule.get(NFTA_TABLE_NAME)) === TABLE && !isDoorChain(chain);
-      return isOurs || chain === FORWARD_CHAIN ? { kind: 'lost' } : null;
+      const table = readText(rule.get(NFTA_TABLE_NAME));
+      const chain = readText(rule.get(type === NEWCHAIN ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN));
+      // As flushes do. We change those of doors ourselves, all the time.
+      if (table === TABLE) return type === DELFILTER && !isDoorChain(chain) ? { kind: 'lost' } : null;
+      const isShared = table === ENGINE_TABLE || table === FIREWALLD_TABLE || SHARED_CHAIN.test(chain);
+      return isShared || (type === DELFILTER && chain === 'INPUT') ? { kind: 'firewall' } : null;
     }
     case DELRULE:
       return readAttributes(body, 12).get(FRA_PROTOCOL)?.[0] === ROUTE_PROTOCOL ? { kind: 'lost' } : null;

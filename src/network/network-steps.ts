@@ -3,6 +3,7 @@ import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './commands.ts';
 import type { EngineNetworks } from './engine-networks.ts';
+import { ENGINE_CHAINS } from './plan-engine-rules.ts';
 import type { NetworkStep } from './plan-state.ts';
 
 export interface StepDependencies {
@@ -53,7 +54,15 @@ async function createNetwork(
   signal: AbortSignal,
 ): Promise<void> {
   try {
-    await engine?.create(spec, signal);
+    await engine?.create(spec, signal).catch(async (error: unknown) => {
+      if (!/No chain\/target\/match by that name/.test(errorMessage(error))) throw error;
+      await createEngineChains(
+        spec.subnet6 === undefined ? ['iptables'] : ['iptables', 'ip6tables'],
+        commands,
+        signal,
+      );
+      await engine.create(spec, signal);
+    });
   } catch (error) {
     // One that did not answer may be making it still.
     const isRefused = error instanceof SwarmdError && error.code === 'RUNTIME';
@@ -61,6 +70,18 @@ async function createNetwork(
     throw error;
   }
   logger.info('task network made', { network: spec.name, subnet: spec.subnet });
+}
+
+/** For a firewall that was flushed before this daemon could save the engine's rules. A chain that exists is left as it is. */
+async function createEngineChains(
+  tools: readonly string[],
+  commands: CommandRunner,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const tool of tools) {
+    for (const [table, chain] of ENGINE_CHAINS)
+      await commands([tool, '-w', '5', '-t', table, '-N', chain], { signal });
+  }
 }
 
 async function removeNetwork(

@@ -12,14 +12,10 @@ export async function observeNetworks(
 ): Promise<ObservedNetworks> {
   const networks = engine === null ? [] : await engine.list(signal);
   const routes = engine === null ? [] : await view.routes(signal);
-  if (desired.forwardBridges === null) {
-    return { networks, routes, devices: [], bridges: new Map(), sysctls: new Map(), forward: null };
+  if (!desired.overlay) {
+    return { networks, routes, devices: [], bridges: new Map(), sysctls: new Map() };
   }
   const keys = desired.sysctls.map(({ key }) => key);
-  const [links, sysctls, forward] = await Promise.all([
-    view.links(signal),
-    view.settings(keys, signal),
-    view.forward(signal),
-  ]);
-  return { networks, routes, ...links, sysctls, forward };
+  const [links, sysctls] = await Promise.all([view.links(signal), view.settings(keys, signal)]);
+  return { networks, routes, ...links, sysctls };
 }

@@ -14,6 +14,8 @@ export interface FamilyNetwork {
   readonly subnet: string;
   /** This node's own address there. */
   readonly gateway: string;
+  /** Hardware address of this node's bridge. */
+  readonly mac: string;
   /** Hardware and IP address of the bridges elsewhere, with the node they belong to. */
   readonly peers: readonly {
     readonly nodeId: string;
@@ -80,6 +82,7 @@ export function familyNetworks(networks: Iterable<AssignedNetwork>, family: 'ip'
           ingress,
           subnet,
           gateway: bareAddress(family === 'ip' ? network.gateway : (network.gateway6 ?? '')),
+          mac: gatewayMac(bareAddress(network.gateway)),
           peers: network.peers.flatMap((peer) => {
             const gateway = bareAddress(family === 'ip' ? peer.gateway : (peer.gateway6 ?? ''));
             if (gateway === '') return [];

@@ -1,16 +1,16 @@
 /**
- * PURE: the kernel half of the network plan: VXLAN devices, forwarding entries and forwarding rules.
+ * PURE: the kernel half of the network plan: VXLAN devices and their forwarding entries.
+ *
+ * Tasks and gateways have static entries. The devices also learn, for addresses that the cluster's state does not have: those of
+ * attached containers, and the random ones that engines 28.0 to 29.2 give on connect. Frames to these would be flooded.
  *
  * Invariants: a device without swarmd's alias is never touched; forwarding entries go in one batch a device.
  */
-import { MESH_MARK, MESH_MASK } from './plan-mesh.ts';
 import {
   FLOOD_MAC,
-  FORWARD_CHAIN,
   type ForwardingEntry,
   type NetworkStep,
   type ObservedDevice,
-  type ObservedForward,
   type ObservedNetworks,
   type VxlanDevice,
 } from './plan-state.ts';
@@ -35,9 +35,13 @@ export function diffDevice(
   if (found !== undefined && current === undefined) steps.push(run('ip', 'link', 'del', 'dev', name));
   if (current === undefined) {
     const type = ['type', 'vxlan', 'id', String(wanted.vni), 'local', wanted.local];
-    const options = ['dstport', String(wanted.port), 'nolearning'];
+    const options = ['dstport', String(wanted.port), 'learning'];
     steps.push(run('ip', 'link', 'add', name, 'mtu', String(wanted.mtu), ...type, ...options));
     steps.push(run('ip', 'link', 'set', 'dev', name, 'alias', alias));
+  }
+  if (current?.learning === false) {
+    const argv = ['ip', 'link', 'set', 'dev', name, 'type', 'vxlan', 'learning'];
+    steps.push({ kind: 'run', networkId, argv, optional: true });
   }
   if (current === undefined || fresh || current.master !== wanted.bridge || !current.up) {
     steps.push(run('ip', 'link', 'set', 'dev', name, 'master', wanted.bridge, 'up'));
@@ -103,48 +107,4 @@ function forwardingBatch(
     );
   }
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
-}
-
-/** The rules of our chain, as `iptables -S` writes them after its name. */
-export function forwardRules(bridges: readonly string[]): string[] {
-  return [
-    `-m connmark --mark 0x${MESH_MARK.toString(16)}/${MESH_MASK} -j ACCEPT`,
-    ...bridges.map((bridge) => `-i ${bridge} -o ${bridge} -j ACCEPT`),
-  ];
-}
-
-/**
- * Steps that keep our chain first in FORWARD and accepting exactly the traffic within `bridges` and that of the mesh.
- * `displaced`: an earlier step makes the engine put its own jumps back on top.
- */
-export function diffForwarding(
-  bridges: readonly string[],
-  observed: ObservedForward,
-  displaced: boolean,
-): NetworkStep[] {
-  const run = (...args: string[]): NetworkStep => ({
-    kind: 'run',
-    networkId: '',
-    argv: ['iptables', '-w', '5', ...args],
-    optional: true,
-  });
-  const rules = forwardRules(bridges);
-  const jump = ['FORWARD', '-j', FORWARD_CHAIN];
-  const steps: NetworkStep[] = [];
-  if (bridges.length === 0) {
-    for (const _ of observed.jumps) steps.push(run('-D', ...jump));
-    if (observed.chainExists) steps.push(run('-F', FORWARD_CHAIN), run('-X', FORWARD_CHAIN));
-    return steps;
-  }
-  if (!observed.chainExists) steps.push(run('-N', FORWARD_CHAIN));
-  for (const rule of rules) {
-    if (!observed.rules.includes(rule)) steps.push(run('-A', FORWARD_CHAIN, ...rule.split(' ')));
-  }
-  for (const rule of observed.rules) {
-    if (!rules.includes(rule)) steps.push(run('-D', FORWARD_CHAIN, ...rule.split(' ')));
-  }
-  if (!displaced && observed.jumps.length === 1 && observed.jumps[0] === 0) return steps;
-  for (const _ of observed.jumps) steps.push(run('-D', ...jump));
-  steps.push(run('-I', 'FORWARD', '1', '-j', FORWARD_CHAIN));
-  return steps;
 }

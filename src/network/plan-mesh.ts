@@ -7,6 +7,7 @@
  * Invariants: a task on the node itself is preferred; clients that nodes reach by another way (nodes themselves and
  * tasks) are translated, and only those; without routing by mark, all are.
  */
+import { allPorts } from '../model/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { type Door, doorChain, type DoorTarget, targetsOn } from './plan-doors.ts';
 import { bridgeName, type FamilyNetwork } from './plan-family.ts';
@@ -63,23 +64,23 @@ export function planMesh(
   const doors = meshDoors(routing, endpoints, ingress, settings);
   const nodes = family === 'ip' ? [settings.address, ...ingress.peers.map(({ address }) => address)] : [];
   const known = new Set(nodes.filter((address) => !address.includes(':') && address !== ''));
-  const published: NftSet = {
-    kind: 'map',
-    options: ['type inet_proto . inet_service : verdict'],
-    elements: new Map(doors.map(({ id }) => [id.replace('-', ' . '), `goto ${doorChain(id)}`])),
-  };
   const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
+  const published = portMaps(doors, type);
   // The gateway of a network is the node's own business: its name server and, for published ports, the proxy.
   const called = `${family} daddr != @networks fib daddr type local meta l4proto . th dport vmap @published`;
+  const bound = `fib daddr type local ${family} daddr . meta l4proto . th dport vmap @bound`;
+  // A neighbour can address a packet to 127.0.0.1, which must not count as the host's own.
+  const outside = family === 'ip' ? 'ip daddr != 127.0.0.0/8 ' : 'ip6 daddr != ::1 ';
   const sent = `ct mark ${CALLED_HERE} oifname "${bridge}"`;
   const { policyRouting } = settings.features;
   // In IPv6 no packet of the loopback address leaves the loopback device.
-  const proxied =
-    family === 'ip6' ? 'ip6 daddr != ::1 ' : settings.loopback === true ? '' : 'ip daddr != 127.0.0.0/8 ';
-  const own = { doors, prerouting: [called], output: [`${proxied}${called}`] };
-  if (!policyRouting) {
-    return { ...NOTHING, ...own, sets: [['published', published]], postrouting: [`${sent} masquerade`] };
-  }
+  const proxied = family === 'ip' && settings.loopback === true ? '' : outside;
+  const own = {
+    doors,
+    prerouting: [`${outside}${bound}`, called],
+    output: [`${proxied}${bound}`, `${proxied}${called}`],
+  };
+  if (!policyRouting) return { ...NOTHING, ...own, sets: published, postrouting: [`${sent} masquerade`] };
   const ways = ingress.peers.map((peer) => ({
     ...peer,
     mark: MESH_MARK + hostPart(peer.mac),
@@ -87,7 +88,7 @@ export function planMesh(
   return {
     ...own,
     sets: [
-      ['published', published],
+      ...published,
       [
         'nodes',
         { kind: 'set', options: [`type ${type}`], elements: new Map([...known].map((one) => [one, ''])) },
@@ -123,28 +124,55 @@ export function planMesh(
   };
 }
 
+/** A published port; `addresses` are those of this family on which it answers, or null for all. */
+interface MeshDoor extends Door {
+  readonly addresses: readonly string[] | null;
+}
+
+/** The maps that lead a connection to its port's chain: `published` on every address, `bound` on some. */
+function portMaps(doors: readonly MeshDoor[], addressType: string): MeshPlan['sets'] {
+  const [published, bound] = [new Map<string, string>(), new Map<string, string>()];
+  for (const { id, addresses } of doors) {
+    const [port, verdict] = [id.replace('-', ' . '), `goto ${doorChain(id)}`];
+    if (addresses === null) published.set(port, verdict);
+    for (const address of addresses ?? []) bound.set(`${address} . ${port}`, verdict);
+  }
+  const type = 'inet_proto . inet_service : verdict';
+  return [
+    ['published', { kind: 'map', options: [`type ${type}`], elements: published }],
+    ['bound', { kind: 'map', options: [`type ${addressType} . ${type}`], elements: bound }],
+  ];
+}
+
 function meshDoors(
   routing: RoutingState,
   endpoints: TaskGroups,
   ingress: FamilyNetwork,
   settings: RuleSettings,
-): Door[] {
-  const doors = new Map<string, Door>();
+): MeshDoor[] {
+  const doors = new Map<string, MeshDoor>();
   for (const service of [...routing.services.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
     const tasks = endpoints.get(service.id) ?? [];
-    for (const { protocol, publishedPort, targetPort, publishMode, proxyProtocol } of service.ports) {
+    for (const config of allPorts(service)) {
+      const { protocol, publishedPort, targetPort, publishMode, proxyProtocol, hostIps } = config;
       const id = `${protocol}-${publishedPort}`;
       if (publishMode !== 'ingress' || publishedPort === 0 || doors.has(id)) continue;
       const all = targetsOn(ingress, tasks, settings.nodeId);
       // A task that is reached at a port of its node, or wants a header, is the proxy's.
-      const proxied = all.length < tasks.length || tasks.some(({ ports }) => ports.length > 0);
+      const isMapped = tasks.some(({ ports }) =>
+        ports.some((port) => port.protocol === protocol && port.targetPort === targetPort),
+      );
+      const proxied = all.length < tasks.length || isMapped;
       const local = all.filter((target) => target.local);
-      const isForeign = settings.foreignPorts?.has(`${protocol}/${publishedPort}`) === true;
-      const targets =
-        isForeign || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
+      const isFree = (suffix: string): boolean =>
+        settings.foreignPorts?.has(`${protocol}/${publishedPort}${suffix}`) !== true;
+      const addresses =
+        hostIps?.filter((ip) => ip.includes(':') === (ingress.family === 'ip6') && isFree(`@${ip}`)) ?? null;
+      const isOpen = addresses === null ? isFree('') : addresses.length > 0;
+      const targets = !isOpen || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
       const port = { protocol, number: targetPort };
       const sticky = service.sessionAffinity === 'client-ip';
-      doors.set(id, { id, port, targets, sticky, mark: `ct mark set ${CALLED_HERE} ` });
+      doors.set(id, { id, port, addresses, targets, sticky, mark: `ct mark set ${CALLED_HERE} ` });
     }
   }
   return [...doors.values()].filter(({ targets }) => targets.length > 0);

@@ -29,6 +29,15 @@ export interface NftTable {
   readonly chains: ReadonlyMap<string, NftChain>;
 }
 
+/** A set of `elements`. */
+export function plainSet(type: string, elements: Iterable<string>, ...flags: string[]): NftSet {
+  return {
+    kind: 'set',
+    options: [`type ${type}`, ...flags],
+    elements: new Map([...elements].map((key) => [key, ''])),
+  };
+}
+
 /** Loads the table in place of whatever has its name. */
 export function loadTable(table: NftTable): string {
   const empty: NftTable = { ...table, sets: new Map(), chains: new Map() };

@@ -9,10 +9,12 @@
  */
 import type { ServiceRecord } from '../model/wire.ts';
 import type { RoutingState } from '../worker/types.ts';
+import { withDnsChains } from './plan-dns.ts';
 import { type Door, doorChain, doorChains, type DoorTarget, targetsOn } from './plan-doors.ts';
 import { bridgeName, type FamilyNetwork, familyNetworks, solicitedAddress } from './plan-family.ts';
+import { bridgeFilter, forwardFilter, loopbackGuard, type TablePart } from './plan-filter.ts';
 import { type MeshPlan, planMesh } from './plan-mesh.ts';
-import type { NftChain, NftSet, NftTable } from './plan-nft.ts';
+import { type NftChain, type NftSet, type NftTable, plainSet as set } from './plan-nft.ts';
 import { localRoute, proxiedNeighbour, type RouteEntry } from './plan-routes.ts';
 import type { RuleSettings } from './plan-state.ts';
 import { groupTasks, type TaskGroups } from './plan-tasks.ts';
@@ -42,15 +44,6 @@ const PROTOCOLS = 'meta l4proto { tcp, udp, sctp }';
 const CLOSED = ['protocol tcp', 'policy = { last_ack : 5, time_wait : 1 }'];
 
 /**
- * Where packets of the loopback address may leave (`route_localnet`), the kernel also lets others send to it: containers would
- * reach what the host keeps to itself. This comes before answers get their former address back.
- */
-const GUARD = [
-  'type filter hook prerouting priority -300',
-  'iifname "sw*" ip daddr 127.0.0.0/8 drop',
-] as const;
-
-/**
  * The rules for `routing` on the node of `settings`. `endpoints` are those of `routing`; given as grouped after the last
  * plan, services whose tasks did not change cost little.
  */
@@ -64,12 +57,16 @@ export function planRules(
   const targets = new Set<readonly DoorTarget[]>();
   const silent = new Set<string>();
   const silent6 = new Set<string>();
+  const ingress: FamilyNetwork[] = [];
   for (const family of ['ip', 'ip6'] as const) {
     const networks = familyNetworks(routing.networks.values(), family);
     if (networks.length === 0) continue;
     const doors = virtualDoors(routing, endpoints, networks, settings);
     const mesh = planMesh(routing, endpoints, networks, family, settings);
-    tables.push(serviceTable(family, networks, doors, mesh, settings));
+    const filter = forwardFilter(routing, endpoints, networks, settings, refusals(family));
+    const guard = family === 'ip' ? [loopbackGuard(routing)] : [];
+    tables.push(withParts(serviceTable(family, networks, doors, mesh, settings), filter, ...guard));
+    ingress.push(...networks.filter((network) => network.ingress));
     for (const { network, address } of doors) {
       const device = bridgeName(network);
       const entry = family === 'ip' ? localRoute(address) : proxiedNeighbour(address, device);
@@ -80,8 +77,19 @@ export function planRules(
     for (const entry of mesh.routes) routes.set(entry.key, entry);
     for (const door of [...doors, ...mesh.doors]) targets.add(door.targets);
   }
-  if (tables.length > 0) tables.push(bridgeTable(silent, silent6));
-  return { tables, routes, targets };
+  if (tables.length > 0) {
+    tables.push(withParts(bridgeTable(silent, silent6), bridgeFilter(ingress, settings)));
+  }
+  if (settings.redirectsDns !== true) return { tables, routes, targets };
+  return { tables: tables.map((table) => withDnsChains(table, routing.networks.values())), routes, targets };
+}
+
+function withParts(table: NftTable, ...parts: TablePart[]): NftTable {
+  return {
+    ...table,
+    sets: new Map([...table.sets, ...parts.flatMap(({ sets }) => sets)]),
+    chains: new Map([...table.chains, ...parts.flatMap(({ chains }) => chains)]),
+  };
 }
 
 /** Addresses that connections are sent to by `before` and not by `after`, with their nodes. */
@@ -125,14 +133,6 @@ function virtualDoors(
 
 function doorOf(service: ServiceRecord): Pick<Door, 'sticky' | 'port'> {
   return { sticky: service.sessionAffinity === 'client-ip', port: null };
-}
-
-function set(type: string, elements: Iterable<string>, ...flags: string[]): NftSet {
-  return {
-    kind: 'set',
-    options: [`type ${type}`, ...flags],
-    elements: new Map([...elements].map((key) => [key, ''])),
-  };
 }
 
 function policy(...options: string[]): NftSet {
@@ -234,50 +234,32 @@ function serviceTable(
           `${family} saddr @virtual masquerade`,
           ...(mark === '' ? [] : [`ct mark ${VIP_MARK} masquerade`]),
           ...mesh.postrouting,
-          ...(settings.ownBridges ? leaving(family, networks) : []),
+          ...leaving(family, networks, settings.translated?.[family] ?? []),
         ),
       ],
-      // A virtual address without a task refuses at once instead of leaving the caller to wait.
-      ...(['input', 'forward'] as const).map(
-        (hook) =>
-          [
-            `${hook}_refuse`,
-            chain(
-              `type filter hook ${hook} priority -10`,
-              `${family} daddr @virtual ct state new meta l4proto tcp reject with tcp reset`,
-              `${family} daddr @virtual ct state new meta l4proto { udp, sctp } reject`,
-            ),
-          ] as const,
-      ),
+      ['input_refuse', chain('type filter hook input priority -10', ...refusals(family))],
       ...mesh.chains,
-      ...(family === 'ip' ? [['guard', chain(...GUARD)] as const] : []),
-      ...(settings.ownBridges ? [['forward_apart', apart(networks)] as const] : []),
     ]),
   };
 }
 
-/** What tasks send to the outside leaves with the node's address, where no engine sees to it. */
-function leaving(family: 'ip' | 'ip6', networks: readonly FamilyNetwork[]): string[] {
-  return networks
-    .filter(({ internal }) => !internal)
-    .map((network) => `${family} saddr ${network.subnet} oifname != "${bridgeName(network)}" masquerade`);
+/** A virtual IP without a task refuses at once instead of leaving the caller to wait. */
+function refusals(family: 'ip' | 'ip6'): string[] {
+  return [
+    `${family} daddr @virtual ct state new meta l4proto tcp reject with tcp reset`,
+    `${family} daddr @virtual ct state new meta l4proto { udp, sctp } reject`,
+  ];
 }
 
-/** Networks do not reach one another, nor internal ones the outside, where no engine sees to it. */
-function apart(networks: readonly FamilyNetwork[]): NftChain {
-  const bridges = networks.map((network) => `"${bridgeName(network)}"`).join(', ');
-  return {
-    hook: 'type filter hook forward priority 0',
-    rules: [
-      'ct mark and 0xff000000 == 0x5d000000 accept',
-      ...networks.flatMap((network) => {
-        const own = `"${bridgeName(network)}"`;
-        return network.internal
-          ? [`iifname ${own} oifname != ${own} drop`, `oifname ${own} iifname != ${own} drop`]
-          : [`iifname ${own} oifname != ${own} oifname { ${bridges} } drop`];
-      }),
-    ],
-  };
+/** What tasks send to the outside leaves with the node's address, unless a rule of the engine has the bridge `translated`. */
+function leaving(
+  family: 'ip' | 'ip6',
+  networks: readonly FamilyNetwork[],
+  translated: readonly string[],
+): string[] {
+  return networks
+    .filter((network) => !network.internal && !translated.includes(bridgeName(network)))
+    .map((network) => `${family} saddr ${network.subnet} oifname != "${bridgeName(network)}" masquerade`);
 }
 
 /** Each host answers for virtual addresses itself: questions about them do not cross to the others. */

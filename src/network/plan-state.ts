@@ -18,6 +18,8 @@ export interface OverlaySettings {
   readonly encrypts: boolean;
   /** False on the host-ports rung: bridge networks of the engine only, nothing in the kernel. */
   readonly overlay: boolean;
+  /** Whether swarmd's own rules protect the ingress network, so that the engine's need not. Default false. */
+  readonly filtersIngress?: boolean;
 }
 
 /** What the node's kernel can do. */
@@ -38,10 +40,12 @@ export interface RuleSettings {
   readonly features: KernelFeatures;
   /** Whether packets of the loopback address get onto the ingress network and back: published ports then answer there. */
   readonly loopback?: boolean;
-  /** Published ports, as `tcp/80`, that another program of the node has: they stay its own. */
+  /** Published ports, as `tcp/80` or `tcp/80@127.0.0.1`, that another program of the node has: they stay its own. */
   readonly foreignPorts?: ReadonlySet<string>;
-  /** No engine cares for the bridges: what leaves them is translated, and kept apart, here. */
-  readonly ownBridges: boolean;
+  /** Bridges whose outbound traffic the engine translates, by family. Default: none. */
+  readonly translated?: Readonly<Record<'ip' | 'ip6', readonly string[]>>;
+  /** Whether queries to the gateways are redirected to the DNS server's bridge ports. */
+  readonly redirectsDns?: boolean;
 }
 
 /** Outer IPv4, UDP and VXLAN headers and the inner Ethernet header, bytes. */
@@ -89,8 +93,8 @@ export interface DesiredNetworks {
   readonly nodeAddresses: ReadonlyMap<string, readonly string[]>;
   readonly devices: readonly VxlanDevice[];
   readonly sysctls: readonly SysctlValue[];
-  /** Bridges within which forwarding is accepted whatever the FORWARD policy is; null: iptables is left alone. */
-  readonly forwardBridges: readonly string[] | null;
+  /** False: the kernel is left alone. */
+  readonly overlay: boolean;
 }
 
 export interface ObservedDevice {
@@ -102,8 +106,11 @@ export interface ObservedDevice {
   /** Name of the bridge it is enslaved to, '' for none. */
   readonly master: string;
   readonly up: boolean;
+  /** Whether it learns from received frames where hardware addresses are. */
+  readonly learning: boolean;
   /** Interface alias: `swarmd:<node id>` on ours. */
   readonly alias: string;
+  /** Without those that it has learned. */
   readonly forwarding: readonly ForwardingEntry[];
 }
 
@@ -116,8 +123,6 @@ export interface ObservedNetworks {
   readonly routes: readonly ObservedRoute[];
   /** Only the keys that were asked for and exist. */
   readonly sysctls: ReadonlyMap<string, string>;
-  /** Null where iptables is absent: then no rule is planned. */
-  readonly forward: ObservedForward | null;
 }
 
 /** A route of the host. */
@@ -128,17 +133,6 @@ export interface ObservedRoute {
   /** Next hop, '' where there is none. */
   readonly gateway: string;
 }
-
-export interface ObservedForward {
-  readonly chainExists: boolean;
-  /** Positions of the jumps to our chain in FORWARD, 0 first. */
-  readonly jumps: readonly number[];
-  /** Rules of our chain, in the form of `iptables -S` without the chain's name. */
-  readonly rules: readonly string[];
-}
-
-/** Our chain in the filter table: accepts what stays within one of our bridges, and what the mesh sends on. */
-export const FORWARD_CHAIN = 'SWARMD-FORWARD';
 
 /** One step of a plan. `networkId` is '' for what serves all networks. */
 export type NetworkStep =

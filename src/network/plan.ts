@@ -1,8 +1,8 @@
 /**
  * PURE: what the networks of a node should look like, and the ordered steps from what is there to that.
  *
- * Invariants: steps touch only what swarmd made (engine networks with its label, VXLAN devices with its alias, its
- * own iptables chain); every step names the network it serves, so that one network's failure stops only that one;
+ * Invariants: steps touch only what swarmd made (engine networks with its label, VXLAN devices with its alias);
+ * every step names the network it serves, so that one network's failure stops only that one;
  * the plan of a state that is already as wanted is empty.
  */
 import { isIPv4 } from 'node:net';
@@ -10,7 +10,7 @@ import type { AssignedNetwork, EndpointRecord } from '../model/wire.ts';
 import type { EngineNetwork, EngineNetworkSpec } from './engine-networks.ts';
 import { MTU_OPTION } from '../model/defaults.ts';
 import { bareAddress, gatewayMac, taskMac, tunnelAddress } from './plan-family.ts';
-import { diffDevice, diffForwarding, forwardingSteps } from './plan-kernel.ts';
+import { diffDevice, forwardingSteps } from './plan-kernel.ts';
 import {
   type DesiredNetworks,
   FLOOD_MAC,
@@ -52,7 +52,7 @@ export function desiredNetworks(
     sorted.map((network) => [network.id, [settings.address, ...network.peers.map((peer) => peer.address)]]),
   );
   const base = { nodeId: settings.nodeId, networks: specs, nodeAddresses, unencryptable };
-  if (!settings.overlay) return { ...base, devices: [], sysctls: [], forwardBridges: null };
+  if (!settings.overlay) return { ...base, devices: [], sysctls: [], overlay: false };
 
   const remote = remoteTasks(endpoints, settings);
   const devices = sorted.map((network) => ({
@@ -82,7 +82,7 @@ export function desiredNetworks(
     ...base,
     devices,
     sysctls: sysctls.length === 0 ? [] : [setting('', 'all.send_redirects', '0'), ...sysctls],
-    forwardBridges: devices.map((device) => device.bridge),
+    overlay: true,
   };
 }
 
@@ -107,6 +107,7 @@ function engineNetwork(network: AssignedNetwork, settings: OverlaySettings): Eng
       gateway: bareAddress(network.gateway),
       mtu: networkMtu(network, settings),
       internal: network.internal,
+      ...(network.ingress && settings.filtersIngress === true ? { unprotected: true } : {}),
       ...(network.subnet6 === undefined ? {} : { subnet6: network.subnet6 }),
       ...(gateway6 === undefined ? {} : { gateway6: bareAddress(gateway6) }),
       ...(driver === undefined ? {} : { driver, options: network.options ?? {} }),
@@ -210,9 +211,6 @@ export function planNetworks(desired: DesiredNetworks, observed: ObservedNetwork
     if (observed.sysctls.get(key) === value && !created.has(networkId)) continue;
     steps.push({ kind: 'run', networkId, argv: ['sysctl', '-qw', `${key}=${value}`], optional: true });
   }
-  if (desired.forwardBridges !== null && observed.forward !== null) {
-    steps.push(...diffForwarding(desired.forwardBridges, observed.forward, created.size > 0));
-  }
   return steps;
 }
 
@@ -291,7 +289,7 @@ function planEngineNetwork(
       (spec.subnet !== '' && network.subnet === spec.subnet),
   );
   const isBridgeNew =
-    desired.forwardBridges !== null &&
+    desired.overlay &&
     spec.bridge !== '' &&
     (!observed.bridges.has(spec.bridge) || obstacles.some((network) => network.bridge === spec.bridge));
   return [
@@ -308,7 +306,7 @@ function mendBridge(
   created: Set<string>,
 ): NetworkStep[] {
   const address = observed.bridges.get(bridge);
-  if (desired.forwardBridges === null || bridge === '' || (address ?? '') !== '') return [];
+  if (!desired.overlay || bridge === '' || (address ?? '') !== '') return [];
   created.add(networkId);
   const run = (...argv: string[]): NetworkStep => ({ kind: 'run', networkId, argv });
   const own = (ip: string, cidr: string): string => `${ip}${cidr.slice(cidr.indexOf('/'))}`;

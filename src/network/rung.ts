@@ -209,7 +209,6 @@ function sampleRules(connectionTimes: boolean): string {
       nodeId: 'a',
       address: '198.51.100.1',
       features: { bridgeNetfilter: false, policyRouting: true, connectionTimes },
-      ownBridges: true,
     },
   );
   return tables.map(loadTable).join('');

@@ -66,7 +66,7 @@ export class ServiceRules {
   /** Brings the kernel up to `routing`. With `check`, what other programs undid is put back too. */
   async follow(
     routing: RoutingState,
-    foreignPorts: ReadonlySet<string>,
+    host: Pick<RuleSettings, 'foreignPorts' | 'translated'>,
     check: boolean,
     signal: AbortSignal,
   ): Promise<void> {
@@ -76,7 +76,7 @@ export class ServiceRules {
       const ingress = [...routing.networks.values()].find((network) => network.ingress);
       await this.#loopback.turnTo(ingress === undefined ? '' : bridgeName(ingress), check, signal);
       const planned = (): RulePlan =>
-        planRules(routing, { ...this.#settings, foreignPorts, loopback: this.#loopback.isOpen }, this.#tasks);
+        planRules(routing, { ...this.#settings, ...host, loopback: this.#loopback.isOpen }, this.#tasks);
       const plan = planned();
       if (check && this.working && !(await this.#rules.verify(plan, signal))) {
         logger.warn('rules of services were changed by another program; they are put back');

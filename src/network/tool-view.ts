@@ -8,13 +8,7 @@ import type { CommandRunner } from './commands.ts';
 import type { BridgePort, KernelView } from './kernel-view.ts';
 import { number, parseList, record, text } from './plan-json.ts';
 import { parseRouting, type RouteEntry, routingQuestions } from './plan-routes.ts';
-import {
-  FORWARD_CHAIN,
-  type ForwardingEntry,
-  type ObservedDevice,
-  type ObservedForward,
-  type ObservedRoute,
-} from './plan-state.ts';
+import { type ForwardingEntry, type ObservedDevice, type ObservedRoute } from './plan-state.ts';
 
 export function toolView(commands: CommandRunner): KernelView {
   const read = async (signal: AbortSignal, ...argv: string[]): Promise<string> => {
@@ -57,10 +51,11 @@ export function toolView(commands: CommandRunner): KernelView {
       }
       return found;
     },
-    async forward(signal) {
-      const rules = await optional(commands(['iptables', '-w', '5', '-S'], { signal }));
-      return rules === null || rules.exitCode !== 0 ? null : parseForward(rules.stdout);
+    async ruleListing(argv, signal) {
+      const rules = await optional(commands(argv, { signal }));
+      return rules === null || rules.exitCode !== 0 ? null : rules.stdout.split('\n');
     },
+    reportsRuleChanges: async () => false,
     async settings(keys, signal) {
       if (keys.length === 0) return new Map();
       // -e: keys of bridges that do not exist yet are no error.
@@ -89,6 +84,7 @@ export function parseDevices(
         mtu: number(link['mtu']),
         master: text(link['master']),
         up: isUp(link),
+        learning: info['learning'] === true,
         alias: text(link['ifalias']),
         forwarding: entries.get(name) ?? [],
       },
@@ -112,7 +108,8 @@ export function parseForwardingEntries(output: string): ReadonlyMap<string, read
   const byDevice = new Map<string, ForwardingEntry[]>();
   for (const entry of parseList(output)) {
     const [device, mac, peer] = [text(entry['ifname']), text(entry['mac']), text(entry['dst'])];
-    if (device === '' || mac === '' || peer === '') continue;
+    const isLearned = !['static', 'permanent'].includes(text(entry['state']));
+    if (device === '' || mac === '' || peer === '' || isLearned) continue;
     const entries = byDevice.get(device);
     if (entries === undefined) byDevice.set(device, [{ mac, peer }]);
     else entries.push({ mac, peer });
@@ -136,17 +133,6 @@ export function parseRoutes(output: string): ObservedRoute[] {
     const cidr = prefix === 'default' ? '' : prefix.includes('/') ? prefix : `${prefix}/32`;
     return [{ prefix: cidr, device, gateway: text(route['gateway']) }];
   });
-}
-
-/** From `iptables -S`. */
-export function parseForward(output: string): ObservedForward {
-  const rules = output.split('\n').filter((line) => line.startsWith('-A FORWARD '));
-  const own = [...output.matchAll(/^-A SWARMD-FORWARD (.*)$/gm)];
-  return {
-    chainExists: output.includes(`-N ${FORWARD_CHAIN}`),
-    jumps: rules.flatMap((line, index) => (line === `-A FORWARD -j ${FORWARD_CHAIN}` ? [index] : [])),
-    rules: own.flatMap(([, rule]) => rule ?? []),
-  };
 }
 
 /** `key = value` lines. */

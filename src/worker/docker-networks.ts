@@ -15,6 +15,11 @@ const NETWORK_LABEL = 'swarmd.network';
 const NODE_LABEL = 'swarmd.node';
 const BRIDGE_OPTION = 'com.docker.network.bridge.name';
 const MTU_OPTION = 'com.docker.network.driver.mtu';
+/** From 28 on the engine drops connections to ports that it has not published itself, unless a network has this mode. */
+const UNPROTECTED = {
+  'com.docker.network.bridge.gateway_mode_ipv4': 'nat-unprotected',
+  'com.docker.network.bridge.gateway_mode_ipv6': 'nat-unprotected',
+};
 /** Longest wait for the engine to answer one request. */
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -24,7 +29,13 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
   return {
     async create(spec, signal) {
       try {
-        await docker.createNetwork({ ...creation(spec), abortSignal: signal });
+        const create = (one: EngineNetworkSpec): Promise<unknown> =>
+          docker.createNetwork({ ...creation(one), abortSignal: signal });
+        await create(spec).catch((error: unknown) => {
+          // Engine 27 knows the option and not this value. It drops nothing that our iptables chain accepts.
+          if (!/unknown gateway mode/.test(errorMessage(error))) throw error;
+          return create({ ...spec, unprotected: false });
+        });
       } catch (error) {
         throw engineError(
           `the engine network ${spec.name} (${spec.subnet}) could not be made`,
@@ -99,7 +110,11 @@ function creation(spec: EngineNetworkSpec): Docker.NetworkCreateOptions {
     subnet6 === undefined
       ? []
       : [{ Subnet: subnet6, ...(gateway6 === undefined ? {} : { Gateway: gateway6 }) }];
-  const bridge = { [BRIDGE_OPTION]: spec.bridge, [MTU_OPTION]: String(spec.mtu) };
+  const bridge = {
+    [BRIDGE_OPTION]: spec.bridge,
+    [MTU_OPTION]: String(spec.mtu),
+    ...(spec.unprotected === true ? UNPROTECTED : {}),
+  };
   return {
     Name: spec.name,
     Driver: driver ?? 'bridge',

@@ -69,7 +69,7 @@ class PlainNode {
   }
 
   async start(): Promise<void> {
-    const setup = `iptables -P FORWARD ACCEPT; ip link set lo up; ip link add up0 type veth; ip addr add ${ADDRESS}/24 dev up0; ip link set up0 up`;
+    const setup = `iptables -P FORWARD ACCEPT; ip6tables -P FORWARD ACCEPT; ip link set lo up; ip link add up0 type veth; ip addr add ${ADDRESS}/24 dev up0; ip link set up0 up`;
     const agent = [
       process.execPath,
       ...this.#flags,

@@ -361,7 +361,8 @@ test('three hosts: overlay, names, virtual addresses, published ports', async (t
     await c.host.run(['ip', 'rule', 'flush', 'protocol', '93']);
     await waitFor('the overlay to be mended', async () => {
       const rules = await b.host.run(['iptables', '-S', 'FORWARD']);
-      return rules.split('\n')[1] === '-A FORWARD -j SWARMD-FORWARD';
+      const accepts = await b.host.run(['iptables', '-S', 'SWARMD-FORWARD']);
+      return /-j DOCKER-USER\n-A FORWARD -j SWARMD-FORWARD\n/.test(rules) && accepts.includes('-j ACCEPT');
     });
     await assertReach(one, two);
     await waitFor('the rules to be back', async () => {

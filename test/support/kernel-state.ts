@@ -82,8 +82,6 @@ function readRules(listing: unknown): string[] {
     const key = [rule['family'], rule['table'], rule['chain']].join(' ');
     chains.set(key, [...(chains.get(key) ?? []), plain(rule['expr'])]);
   }
-  // Every rule of this chain accepts something: their order says nothing.
-  for (const [key, rules] of chains) if (key.endsWith(' SWARMD-FORWARD')) rules.sort();
   return [...others, ...[...chains].map(([chain, rules]) => [chain, ...rules].join('\n'))].sort();
 }
 

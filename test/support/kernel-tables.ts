@@ -17,7 +17,6 @@ const settings = {
   nodeId: 'node-a',
   address: '192.0.2.1',
   features: { bridgeNetfilter: true, policyRouting: true, connectionTimes: true },
-  ownBridges: true,
 };
 
 /** Services `from` up to `to`, of `tasks` tasks each. */

@@ -85,7 +85,7 @@ async function show(view: KernelView): Promise<unknown> {
     settings: [
       ...(await view.settings(['net.ipv4.conf.sw4097.rp_filter', 'net.ipv4.conf.sw9.rp_filter'], signal)),
     ],
-    forward: await view.forward(signal),
+    rules: await view.ruleListing(['iptables', '-S'], signal),
   };
 }
 

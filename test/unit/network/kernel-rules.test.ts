@@ -11,7 +11,7 @@ import { toolView } from '../../../src/network/tool-view.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';
 
 const signal = new AbortController().signal;
-const noPorts = new Set<string>();
+const noPorts = {};
 const app = network('app', 4097, { peerList: [['192.0.2.2', '10.16.1.3/24']] });
 const web = service('web', { virtualIps: [{ networkId: app.id, address: '10.16.1.254/24' }] });
 const here = endpoint('web', 1, { on: [[app, '10.16.1.11']] });
@@ -44,7 +44,7 @@ function start(answers: Readonly<Record<string, string>> = {}) {
   const features = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
   const clock = new ManualClock();
   const rules = new ServiceRules(
-    { nodeId: 'node-a', address: '192.0.2.1', features, ownBridges: false },
+    { nodeId: 'node-a', address: '192.0.2.1', features },
     { nft, commands, view: toolView(commands), clock, logger: silentLogger },
   );
   const next = (): string[] => told.splice(0);

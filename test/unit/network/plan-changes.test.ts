@@ -53,7 +53,7 @@ const states = fc
       ),
       endpoints: tasks,
     }),
-    settings: { ...overlay, ownBridges: true, features: { ...features, bridgeNetfilter } },
+    settings: { ...overlay, features: { ...features, bridgeNetfilter } },
   }));
 
 const addresses = ({ targets }: RulePlan): ReadonlySet<string> =>

@@ -8,7 +8,6 @@ import {
   planForwarding,
   planNetworks,
 } from '../../../src/network/plan.ts';
-import { forwardRules } from '../../../src/network/plan-kernel.ts';
 import type {
   DesiredNetworks,
   ForwardingEntry,
@@ -39,7 +38,6 @@ const nothing: ObservedNetworks = {
   bridges: new Map(),
   routes: [],
   sysctls: new Map(),
-  forward: { chainExists: false, jumps: [], rules: [] },
 };
 
 /** A line a step, as it would be typed. */
@@ -82,25 +80,21 @@ function observedFor(desired: DesiredNetworks): ObservedNetworks {
       mtu: device.mtu,
       master: device.bridge,
       up: true,
+      learning: true,
       alias: `swarmd:${desired.nodeId}`,
       forwarding: device.forwarding,
     })),
     routes: [],
     bridges: new Map(desired.devices.map((device) => [device.bridge, device.bridgeMac])),
     sysctls: new Map(desired.sysctls.map(({ key, value }) => [key, value])),
-    forward: {
-      chainExists: true,
-      jumps: (desired.forwardBridges ?? []).length === 0 ? [] : [0],
-      rules: forwardRules(desired.forwardBridges ?? []),
-    },
   };
 }
 
-test('from nothing: engine network, VXLAN, forwarding entries, sysctls, forwarding rules', () => {
+test('from nothing: engine network, VXLAN, forwarding entries, sysctls', () => {
   const steps = planNetworks(desiredNetworks([app], [remote], settings), nothing);
   assert.deepEqual(golden(steps), [
     'engine create sw-app-net-app 10.16.1.0/24 10.16.1.2 sw4097 mtu 1450',
-    'ip link add vx4097 mtu 1450 type vxlan id 4097 local 192.0.2.1 dstport 4790 nolearning',
+    'ip link add vx4097 mtu 1450 type vxlan id 4097 local 192.0.2.1 dstport 4790 learning',
     'ip link set dev vx4097 alias swarmd:node-a',
     'ip link set dev vx4097 master sw4097 up',
     'ip link set dev sw4097 address 02:5d:0a:10:01:02',
@@ -113,10 +107,6 @@ test('from nothing: engine network, VXLAN, forwarding entries, sysctls, forwardi
     'sysctl -qw net.ipv4.conf.all.send_redirects=0',
     'sysctl -qw net.ipv4.conf.sw4097.send_redirects=0',
     'sysctl -qw net.ipv4.conf.sw4097.rp_filter=2',
-    'iptables -w 5 -N SWARMD-FORWARD',
-    'iptables -w 5 -A SWARMD-FORWARD -m connmark --mark 0x5d000000/0xff000000 -j ACCEPT',
-    'iptables -w 5 -A SWARMD-FORWARD -i sw4097 -o sw4097 -j ACCEPT',
-    'iptables -w 5 -I FORWARD 1 -j SWARMD-FORWARD',
   ]);
 });
 
@@ -125,9 +115,18 @@ test('a state that is as wanted needs no step', () => {
   assert.deepEqual(planNetworks(desired, observedFor(desired)), []);
 });
 
+test("the engine leaves the ingress network unprotected only where swarmd's rules protect it", () => {
+  const networks = [app, network('ingress', 4096, { ingress: true })];
+  const unprotected = (filtersIngress: boolean): string[] =>
+    desiredNetworks(networks, [], { ...settings, filtersIngress }).networks.flatMap((spec) =>
+      spec.unprotected === true ? [spec.bridge] : [],
+    );
+  assert.deepEqual([unprotected(true), unprotected(false)], [['sw4096'], []]);
+});
+
 test('host-ports rung: plain bridges of the engine, nothing in the kernel', () => {
   const desired = desiredNetworks([app], [remote], { ...settings, overlay: false });
-  assert.deepEqual(golden(planNetworks(desired, { ...nothing, forward: null })), [
+  assert.deepEqual(golden(planNetworks(desired, nothing)), [
     'engine create sw-app-net-app 10.16.1.0/24 10.16.1.2 sw4097 mtu 1450',
   ]);
 });
@@ -165,9 +164,6 @@ test('a network that is not wanted goes, with its device once the engine let go'
     'engine remove sw-app-net-app',
     '  then ip link del dev vx4097',
     '  then ip link del dev sw4097',
-    'iptables -w 5 -D FORWARD -j SWARMD-FORWARD',
-    'iptables -w 5 -F SWARMD-FORWARD',
-    'iptables -w 5 -X SWARMD-FORWARD',
   ]);
 });
 
@@ -182,7 +178,7 @@ test('networks of another node are left alone unless they stand in the way', () 
     '  then ip link del dev vx4097',
     '  then ip link del dev sw4097',
     'engine create sw-app-net-app 10.16.1.0/24 10.16.1.2 sw4097 mtu 1450',
-    'ip link add vx4097 mtu 1450 type vxlan id 4097 local 192.0.2.1 dstport 4790 nolearning',
+    'ip link add vx4097 mtu 1450 type vxlan id 4097 local 192.0.2.1 dstport 4790 learning',
   ]);
 });
 
@@ -237,14 +233,7 @@ test('what an engine restart or a hand undid is put back', () => {
       { bridges: new Map([['sw4097', '02:42:aa:bb:cc:dd']]) },
       ['ip link set dev sw4097 address 02:5d:0a:10:01:02'],
     ],
-    [
-      { forward: { chainExists: true, jumps: [3], rules: forwardRules(['sw4097', 'sw9']) } },
-      [
-        'iptables -w 5 -D SWARMD-FORWARD -i sw9 -o sw9 -j ACCEPT',
-        'iptables -w 5 -D FORWARD -j SWARMD-FORWARD',
-        'iptables -w 5 -I FORWARD 1 -j SWARMD-FORWARD',
-      ],
-    ],
+    [{ devices: [{ ...device, learning: false }] }, ['ip link set dev vx4097 type vxlan learning']],
     [
       { sysctls: new Map([['net.ipv4.conf.all.send_redirects', '0']]) },
       ['send_redirects=0', 'rp_filter=2'].map((value) => `sysctl -qw net.ipv4.conf.sw4097.${value}`),
@@ -296,7 +285,7 @@ test('another MTU makes the network and the device anew', () => {
     '  then ip link del dev vx4097',
     '  then ip link del dev sw4097',
     'engine create sw-app-net-app 10.16.1.0/24 10.16.1.2 sw4097 mtu 8950',
-    'ip link add vx4097 mtu 8950 type vxlan id 4097 local 192.0.2.1 dstport 4790 nolearning',
+    'ip link add vx4097 mtu 8950 type vxlan id 4097 local 192.0.2.1 dstport 4790 learning',
   ]);
 });
 

@@ -10,7 +10,7 @@ import { endpoint, network, routing, service } from '../../support/routing.ts';
 const app = network('app', 4097, { peerList: [['192.0.2.2', '10.16.1.3/24']] });
 const ingress = network('ingress', 4096, { ingress: true, peerList: [['192.0.2.2', '10.16.0.3/24']] });
 const full: KernelFeatures = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
-const settings: RuleSettings = { nodeId: 'node-a', address: '192.0.2.1', features: full, ownBridges: false };
+const settings: RuleSettings = { nodeId: 'node-a', address: '192.0.2.1', features: full };
 const there = { nodeId: 'peer-0', nodeAddress: '192.0.2.2' };
 const web = service('web', {
   tcp: [[8080, 80]],
@@ -163,7 +163,8 @@ test('published ports answer on loopback where its packets get out, and nobody e
   ] as const) {
     const plan = planRules(state, { ...settings, loopback });
     assert.equal(rules(plan, 'output').at(-1), rule);
-    assert.deepEqual(rules(plan, 'guard'), ['iifname "sw*" ip daddr 127.0.0.0/8 drop']);
+    assert.deepEqual(rules(plan, 'guard'), ['ip daddr 127.0.0.0/8 goto to_loopback']);
+    assert.equal(rules(plan, 'to_loopback')[0], 'iifname "sw*" drop');
   }
 });
 
@@ -204,6 +205,7 @@ test('one endpoint that goes changes the chains of its doors alone', () => {
     'add rule ip swarmd d_10_16_1_254 dnat to 10.16.1.12',
     'add rule ip swarmd d_tcp_8080 ct mark set 0x5d000000 meta l4proto tcp dnat to 10.16.0.12:80',
     'delete element ip swarmd itself { 10.16.1.11 . 10.16.1.11 }',
+    'delete element ip swarmd exposed { 10.16.0.11 . tcp . 80 }',
     '',
   ]);
   assert.equal(diffTable(after, after), '');

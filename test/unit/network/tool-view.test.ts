@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import {
   parseBridges,
   parseDevices,
-  parseForward,
   parseForwardingEntries,
   parseRoutes,
   parseSettings,
@@ -26,6 +25,8 @@ const ENTRIES = JSON.stringify([
   { mac: '33:33:00:00:00:01', ifname: 'sw5', flags: ['self'], state: 'permanent' },
   { mac: '82:a7:85:fe:2e:99', ifname: 'vx5', flags: [], master: 'sw5', state: 'permanent' },
   { mac: '02:42:0a:00:00:01', ifname: 'vx5', dst: '10.9.9.1', flags: ['self'], state: 'static' },
+  // Learned from a frame.
+  { mac: '9a:31:7c:05:e2:01', ifname: 'vx5', dst: '10.9.9.2', flags: ['self'], state: '' },
   { mac: '00:00:00:00:00:00', ifname: 'vx5', dst: '10.9.9.1', flags: ['self'], state: 'permanent' },
 ]);
 
@@ -40,6 +41,7 @@ test('devices with their forwarding entries', () => {
     mtu: 1450,
     master: 'sw5',
     up: true,
+    learning: false,
     alias: 'swarmd:abc',
     forwarding: [
       { mac: '02:42:0a:00:00:01', peer: '10.9.9.1' },
@@ -66,18 +68,6 @@ test('bridges and sysctls', () => {
   );
   assert.equal(values.get('net.ipv4.conf.all.send_redirects'), '0');
   assert.equal(values.get('net.ipv4.conf.sw5.send_redirects'), '1');
-});
-
-test('where our jump stands among the forwarding rules', () => {
-  const forward = '-P FORWARD DROP\n-A FORWARD -j DOCKER-USER\n-A FORWARD -j SWARMD-FORWARD\n';
-  const chain =
-    '-N SWARMD-FORWARD\n-A SWARMD-FORWARD -i sw5 -o sw5 -j ACCEPT\n-A SWARMD-FORWARD -i sw5 -o sw6 -j ACCEPT\n';
-  assert.deepEqual(parseForward(forward + chain), {
-    chainExists: true,
-    jumps: [1],
-    rules: ['-i sw5 -o sw5 -j ACCEPT', '-i sw5 -o sw6 -j ACCEPT'],
-  });
-  assert.deepEqual(parseForward('-P FORWARD ACCEPT\n'), { chainExists: false, jumps: [], rules: [] });
 });
 
 test('routes: default, networks and single hosts', () => {
