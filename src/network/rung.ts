@@ -111,7 +111,13 @@ async function probeRung(
 
 /** The size of packets on the device that has the node's address. */
 async function readPathMtu(address: string, commands: CommandRunner, signal: AbortSignal): Promise<number> {
-  const { stdout } = await commands(['ip', '-j', 'addr', 'show', 'to', address], { signal });
+  const { stdout } = await commands(['ip', '-j', 'addr', 'show', 'to', address], { signal }).catch(
+    (error: unknown) => {
+      // A slow command must not end the daemon. The caller repeats the probes before it accepts the default.
+      if (error instanceof SwarmdError && error.code === 'TIMEOUT') return { stdout: '[]' };
+      throw error;
+    },
+  );
   const mtu = number(parseList(stdout).find((link) => text(link['ifname']) !== 'lo')?.['mtu']);
   return mtu === 0 ? ETHERNET_MTU : mtu;
 }

@@ -58,8 +58,9 @@ export class Wireguard {
     if (inKernel) await works('ip', 'link', 'del', 'dev', PROBE_DEVICE);
     else if (!(await works('wireguard-go', '--version'))) return null;
     const maker = inKernel ? ['ip', 'link', 'add', DEVICE, 'type', 'wireguard'] : ['wireguard-go', DEVICE];
-    const { stdout } = await commands(['wg', 'show', DEVICE, 'private-key'], { signal });
-    return new Wireguard(keysOf(privateKeyOf(stdout.trim())), maker, commands);
+    // A slow command must not end the daemon. Without the device's key the node makes a new one, which its peers learn.
+    const shown = await commands(['wg', 'show', DEVICE, 'private-key'], { signal }).catch(() => null);
+    return new Wireguard(keysOf(privateKeyOf(shown?.stdout.trim() ?? '')), maker, commands);
   }
 
   /** Makes the device with `own` as its address, and lets exactly `peers` in. */

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { CommandRunner } from '../../../src/network/commands.ts';
 import { detectRung, type NetworkRung } from '../../../src/network/rung.ts';
+import { Wireguard } from '../../../src/network/wireguard.ts';
 
 /** Probes a host on which every command succeeds, except that `slow` times out the first `times` times. */
 function detect(slow: string, times: number): Promise<NetworkRung> {
@@ -25,4 +26,14 @@ test('a command that is slow at boot costs the node no network feature', async (
 test('an nft that always hangs leaves the node running without rules for services', async () => {
   const { rung, features, missing } = await detect('nft', Infinity);
   assert.deepEqual([rung, features, missing], ['overlay', null, ['no rules for services: too slow']]);
+});
+
+test('no command that always times out makes the probes fail', async () => {
+  for (const slow of ['ip -V', 'bridge', 'ip link', 'ip -j addr', 'ip -batch', 'modprobe', 'sysctl'])
+    await assert.doesNotReject(detect(slow, Infinity), slow);
+  const commands: CommandRunner = async (argv) => {
+    if (argv[1] === 'show') throw new SwarmdError('TIMEOUT', 'too slow');
+    return { exitCode: 0, stdout: '', stderr: '' };
+  };
+  assert.notEqual(await Wireguard.detect(commands, new AbortController().signal), null);
 });
