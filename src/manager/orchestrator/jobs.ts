@@ -1,10 +1,10 @@
 /**
  * PURE: jobs. Tasks that are to COMPLETE, a number of times (replicated job) or once a node (global job).
  *
- * Invariants: only tasks of the service's present iteration count, older ones are asked to go; a slot or node that
+ * Invariants: only tasks of the service's present iteration count, older ones stop and are history; a slot or node that
  * completed is never run again in the same iteration; at most `maxConcurrent` slots of a replicated job are wanted at
  * a time; restarts keep the policy (`any` acts as `on-failure`), attempts included, and lost nodes are replaced; a job
- * with a schedule has no tasks made between its runs, and its former runs are history as other ended tasks.
+ * with a schedule has no tasks made between its runs.
  */
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
@@ -63,13 +63,12 @@ function isWanted(task: Task): boolean {
   return taskStateRank[task.desiredState] <= taskStateRank.complete && task.status.state !== 'complete';
 }
 
-/** The runs of the present iteration by slot or node; tasks of older ones are asked to go, or to stop and stay as history. */
+/** The runs of the present iteration by slot or node; tasks of older ones are asked to stop, and stay as history. */
 function runsOf(draft: Draft, view: StateView, service: Service): Map<string, Run> {
   const iteration = service.jobIteration ?? 0;
-  const past = service.scheduleStatus === undefined ? 'remove' : 'shutdown';
   const groups = new Map<string, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
-    if ((task.jobIteration ?? 0) !== iteration) raiseDesired(draft, task, past);
+    if ((task.jobIteration ?? 0) !== iteration) raiseDesired(draft, task, 'shutdown');
     else if (task.desiredState !== 'remove') {
       const key = slotKey(service, task);
       groups.set(key, [...(groups.get(key) ?? []), task]);

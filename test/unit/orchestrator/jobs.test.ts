@@ -94,7 +94,7 @@ test('a job task on a node that goes down or is drained runs elsewhere', () => {
   }
 });
 
-test('every update runs the job again, also with the same spec; the old run goes', () => {
+test('every update runs the job again, also with the same spec; the former run stays as history', () => {
   const cluster = jobCluster({ kind: 'replicated-job', maxConcurrent: 0, totalCompletions: 3 });
   cluster.fate = () => 'complete';
   cluster.settle();
@@ -102,8 +102,37 @@ test('every update runs the job again, also with the same spec; the old run goes
   cluster.update((spec) => spec);
   cluster.settle();
   assert.deepEqual(completed(cluster), [0, 1, 2]);
-  assert.ok(cluster.tasks().every((task) => !first.includes(task.id)));
+  const former = cluster.tasks().filter((task) => first.includes(task.id));
+  assert.deepEqual(
+    former.map(({ status }) => status.state),
+    ['complete', 'complete', 'complete'],
+  );
   assert.equal(cluster.service().updateStatus, undefined, 'no rolling update');
+});
+
+for (const mode of [five, { kind: 'global-job' }] as const) {
+  test(`a ${mode.kind} keeps its latest runs, as many as the history limit allows`, () => {
+    const cluster = jobCluster(mode);
+    cluster.fate = () => 'complete';
+    cluster.settle();
+    const tasksPerRun = cluster.tasks().length;
+    for (let run = 1; run <= 7; run++) {
+      cluster.update((spec) => spec);
+      cluster.settle();
+    }
+    const runs = Map.groupBy(cluster.tasks(), (task) => task.jobIteration);
+    assert.deepEqual([...runs.keys()].toSorted(), [3, 4, 5, 6, 7]);
+    assert.ok(runs.values().every((tasks) => tasks.length === tasksPerRun));
+  });
+}
+
+test('a run that is still going is stopped by the next one, and kept', () => {
+  const cluster = jobCluster({ kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 1 });
+  cluster.settle();
+  cluster.update((spec) => spec);
+  cluster.settle();
+  const states = cluster.tasks().map((task) => `${task.jobIteration ?? 0} ${task.status.state}`);
+  assert.deepEqual(states.toSorted(), ['0 shutdown', '1 running']);
 });
 
 test('a global job runs once on every ready and active node, and on one that comes later', () => {
