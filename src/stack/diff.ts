@@ -97,6 +97,7 @@ function sameNetwork(found: NetworkSpec, wanted: NetworkSpec): boolean {
   const shape = (spec: NetworkSpec): unknown => ({
     ...spec,
     labels: {},
+    dockerEcho: undefined,
     subnet: wanted.subnet && spec.subnet,
   });
   return sameValue(shape(found), shape(wanted));
@@ -134,7 +135,10 @@ export function planServices(
     }
     // The force counter is the cluster's own: a deploy neither resets nor needs it.
     const task = { ...resolved.value.task, forceUpdate: found.spec.task.forceUpdate };
-    const spec = keepFoundNumber({ ...resolved.value, task }, found.spec);
+    // Nor is it a change that a Docker client wrote the service last.
+    const { dockerEcho } = found.spec;
+    const echo = dockerEcho === undefined ? {} : { dockerEcho };
+    const spec = keepFoundNumber({ ...resolved.value, task, ...echo }, found.spec);
     changes.push({ kind: sameValue(spec, found.spec) ? 'unchanged' : 'update', spec, existing: found });
   }
   return { changes, problems };

@@ -3,13 +3,15 @@ import { SwarmdError } from '../../base/errors.ts';
 import { nodeNetwork } from '../../model/node-networks.ts';
 import type { Network } from '../../model/objects.ts';
 import { type NetworkDriver, type NetworkSpec } from '../../model/spec.ts';
+import { withEcho } from './echo.ts';
 import { DockerError, managerError, NOT_A_MANAGER } from './errors.ts';
 import type { EngineDoor } from './engine.ts';
 import { type Filters, matchesLabels, matchesOne, parseFilters } from './filters.ts';
 import { networkToDocker } from './objects.ts';
 import { type Answer, type DockerRequest, param, readBody, type SwarmCalls } from './request.ts';
 import { containerCreate, type DockerNetworkCreate, networkConnect, networkCreate } from './schema.ts';
-import { compact, given } from './values.ts';
+import { nameProblem } from './service-checks.ts';
+import { compact, filled, given } from './values.ts';
 
 const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
 /** Marks the bridges that carry the cluster's networks on a node: they are not for users. */
@@ -140,6 +142,16 @@ export async function findNetwork(
   }
 }
 
+/** `docker service create --network host` asks for it in the swarm's scope, before the cluster has an object for it. */
+export async function hostNetworkForServices(
+  engine: EngineDoor,
+  { params, query, version, signal }: DockerRequest,
+): Promise<object | null> {
+  if (params['id'] !== HOST || param(query, 'scope') !== 'swarm') return null;
+  const network = (await engine.json(`/networks/${HOST}`, version, signal)) as object | null;
+  return network === null ? null : { ...network, Scope: 'swarm' };
+}
+
 export function networkNotFound(id: string): DockerError {
   return new DockerError(404, `network ${id} not found`);
 }
@@ -205,7 +217,7 @@ export async function startNetworkRef(
   if (attachable && driver === 'overlay') return network.id;
   throw new DockerError(
     403,
-    `network ${name} is not attachable: only services join it; make it with --attachable for other containers`,
+    `Could not attach to network ${name}: rpc error: code = PermissionDenied desc = network ${name} not manually attachable; create it with --attachable for containers that are not tasks`,
   );
 }
 
@@ -215,7 +227,8 @@ export function isClusterNetwork({ Driver, Scope, Ingress }: DockerNetworkCreate
 }
 
 export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
-  const spec = networkFromDocker(readBody(request, networkCreate));
+  const asked = readBody(request, networkCreate);
+  const spec = await withEcho(networkFromDocker(asked), networkEcho(asked), swarm, request.signal);
   let networks: readonly Network[];
   try {
     networks = await swarm.call('network.list', { stack: null }, request.signal);
@@ -224,9 +237,12 @@ export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): 
     if (!isWorkers || error.details['isMember'] === false) throw error;
     throw new DockerError(403, NOT_A_MANAGER);
   }
-  if (networks.some((network) => network.spec.name === spec.name)) {
+  const isNodes = spec.driver === 'overlay' && nodeNetwork(spec.name) !== null;
+  if (isNodes || networks.some((network) => network.spec.name === spec.name)) {
     throw new DockerError(409, `network with name ${spec.name} already exists`);
   }
+  const problem = nameProblem(spec.name);
+  if (problem !== null) throw managerError('InvalidArgument', problem);
   const ingress = networks.find((network) => network.spec.ingress);
   if (spec.ingress && ingress !== undefined) {
     throw managerError('AlreadyExists', `ingress network (${ingress.id}) is already present`);
@@ -235,8 +251,17 @@ export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): 
   return { status: 201, body: { Id: id, Warning: '' } };
 }
 
+/** Settings of address management that have no effect here: nodes choose their own IPv6 gateways, for one. */
+function networkEcho({ IPAM: ipam = {} }: DockerNetworkCreate): object {
+  const six = ipam.Config?.find(({ Subnet }) => Subnet?.includes(':') === true);
+  const IPv6Config = filled(compact<object>({ IPRange: given(six?.IPRange), Gateway: given(six?.Gateway) }));
+  return { IPAMOptions: filled(ipam.Options), IPv6Config };
+}
+
 function networkFromDocker(asked: DockerNetworkCreate): NetworkSpec {
-  const { encrypted, ...driverOptions } = asked.Options ?? {};
+  const { encrypted, ...others } = asked.Options ?? {};
+  // The option counts by being there, as the docker CLI writes it. Any other value is kept, to be read back.
+  const driverOptions = [undefined, '', 'false'].includes(encrypted) ? others : asked.Options;
   const configs = asked.IPAM?.Config ?? [];
   const six = configs.filter(({ Subnet }) => Subnet?.includes(':') === true);
   const four = configs.filter((config) => !six.includes(config));
@@ -254,8 +279,8 @@ function networkFromDocker(asked: DockerNetworkCreate): NetworkSpec {
     ipRange: given(four[0]?.IPRange),
     ipv6: given(asked.EnableIPv6),
     subnet6: given(six[0]?.Subnet),
-    // The option counts by being there, as the docker CLI writes it.
-    encrypted: encrypted === undefined || encrypted === 'false' ? undefined : true,
+    encrypted: encrypted === undefined ? undefined : encrypted !== 'false',
+    dockerEcho: undefined,
   });
 }
 

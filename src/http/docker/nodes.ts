@@ -2,6 +2,7 @@
 import type { NodeView } from '../../model/api.ts';
 import { isNodeUp } from '../../model/objects.ts';
 import type { NodeSpec } from '../../model/spec.ts';
+import { withEcho } from './echo.ts';
 import { DockerError, managerError } from './errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from './filters.ts';
 import { nodeToDocker } from './objects.ts';
@@ -16,6 +17,7 @@ import {
 } from './request.ts';
 import { type DockerNodeSpec, nodeSpec } from './schema.ts';
 import { trustOf } from './trust.ts';
+import { given } from './values.ts';
 
 const filterKeys = ['id', 'label', 'membership', 'name', 'node.label', 'role'] as const;
 
@@ -58,7 +60,8 @@ export async function inspectNode(swarm: SwarmCalls, { params, signal }: DockerR
 
 export async function updateNode(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
   const version = objectVersion(request.query, 'node');
-  const spec = nodeSpecFromDocker(readBody(request, nodeSpec));
+  const asked = readBody(request, nodeSpec);
+  const spec = await withEcho(nodeSpecFromDocker(asked), { Name: given(asked.Name) }, swarm, request.signal);
   await swarm.call('node.update', { ref: request.params['id'] ?? '', version, spec }, request.signal);
   return { status: 200 };
 }

@@ -2,6 +2,7 @@
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Config, Meta, Network, Secret, Service, UpdateStatus } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { echoOf, filledIn } from './echo.ts';
 import { endpointToDocker, isJobMode, portToDocker, serviceSpecToDocker } from './service-spec.ts';
 import { genericToDocker } from './task-spec.ts';
 import { filled, timestamp } from './values.ts';
@@ -139,7 +140,7 @@ export function networkToDocker(network: Network): object {
     Driver: spec.driver,
     EnableIPv4: true,
     EnableIPv6: spec.ipv6 === true,
-    IPAM: { Driver: 'default', Options: null, Config: ipamConfigs(network) },
+    IPAM: { Driver: 'default', Options: echoOf(spec)['IPAMOptions'] ?? null, Config: ipamConfigs(network) },
     Internal: spec.internal,
     Attachable: spec.attachable,
     Ingress: spec.ingress,
@@ -153,17 +154,19 @@ export function networkToDocker(network: Network): object {
 
 function networkOptions({ spec, vni }: Network): Readonly<Record<string, string>> {
   return {
+    ...(spec.encrypted === undefined ? {} : { encrypted: spec.encrypted ? '' : 'false' }),
     ...spec.driverOptions,
     ...(vni === 0 ? {} : { 'com.docker.network.driver.overlay.vxlanid_list': String(vni) }),
-    ...(spec.encrypted === true ? { encrypted: '' } : {}),
   };
 }
 
-function ipamConfigs({ spec, subnet }: Network): readonly object[] {
+function ipamConfigs({ spec, subnet: allocated }: Network): readonly object[] {
+  const subnet = allocated === '' ? (spec.subnet ?? '') : allocated;
   const range = spec.ipRange === undefined ? {} : { IPRange: spec.ipRange };
   const four =
     subnet === '' ? [] : [{ Subnet: subnet, ...range, Gateway: spec.gateway ?? firstAddress(subnet) }];
-  return spec.subnet6 === undefined ? four : [...four, { Subnet: spec.subnet6 }];
+  if (spec.subnet6 === undefined) return four;
+  return [...four, filledIn({ Subnet: spec.subnet6 }, echoOf(spec)['IPv6Config'])];
 }
 
 /** The first address of an IPv4 subnet: the gateway where none is given. */
@@ -184,7 +187,7 @@ export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
   const generic = genericToDocker(description.resources.generic);
   return {
     ...head(node.id, node.meta),
-    Spec: { Labels: spec.labels, Role: spec.role, Availability: spec.availability },
+    Spec: { ...echoOf(spec), Labels: spec.labels, Role: spec.role, Availability: spec.availability },
     Description: {
       Hostname: description.hostname,
       Platform: { Architecture: description.platform.architecture, OS: description.platform.os },

@@ -23,6 +23,7 @@ import {
   connectContainer,
   createNetwork,
   findNetwork,
+  hostNetworkForServices,
   isClusterNetwork,
   listNetworks,
   networkNotFound,
@@ -175,9 +176,12 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     sendList(reply, await listNetworks(swarm, engine, read(request, reply))),
   );
   app.get<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
-    const network = await findNetwork(swarm, read(request, reply));
+    const asked = read(request, reply);
+    const network = await findNetwork(swarm, asked);
     if (network !== null) return send(reply, { status: 200, body: networkToDocker(network) });
     if (engine === null) throw networkNotFound(request.params.id);
+    const host = await hostNetworkForServices(engine, asked);
+    if (host !== null) return send(reply, { status: 200, body: host });
     return await passOn(engine, request, reply);
   });
   app.delete<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {

@@ -1,6 +1,7 @@
 /** Service specs, both ways. */
 import { defaultUpdateConfig } from '../../model/defaults.ts';
 import type { EndpointSpec, PortConfig, ServiceMode, ServiceSpec, UpdateConfig } from '../../model/spec.ts';
+import { echoOf, filledIn, omittedZeros } from './echo.ts';
 import { DockerError } from './errors.ts';
 import type { DockerEndpointSpec, DockerServiceSpec, DockerUpdateConfig } from './schema.ts';
 import { taskSpecFromDocker, taskSpecToDocker } from './task-spec.ts';
@@ -11,20 +12,31 @@ type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
 
 /**
  * The spec in Docker's words.
- * @param insertDefaults also the settings of updates that are the defaults. Without it a job has none, as it must when it
- *   is sent back.
+ * @param insertDefaults also the settings of updates that are the defaults and that no client sent. Without it a job has
+ *   none, as it must when it is sent back.
  */
 export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): DockerServiceSpec {
-  return compact<DockerServiceSpec>({
+  const echo = echoOf(spec);
+  const answer = compact<DockerServiceSpec>({
     Name: spec.name,
     Labels: spec.labels,
     TaskTemplate: taskSpecToDocker(spec.task),
     Mode: modeToDocker(spec.mode),
-    UpdateConfig: updateToDocker(spec.update, insertDefaults),
-    RollbackConfig: updateToDocker(spec.rollback, insertDefaults),
+    UpdateConfig: updateToDocker(spec.update, insertDefaults || 'UpdateConfig' in echo),
+    RollbackConfig: updateToDocker(spec.rollback, insertDefaults || 'RollbackConfig' in echo),
     Networks: undefined,
     EndpointSpec: endpointToDocker(spec.endpoint),
   });
+  return filledIn(answer, echo);
+}
+
+/** What the client sent and would not read back from `spec`, which was made from it. */
+export function serviceEcho(sent: DockerServiceSpec, spec: ServiceSpec): object {
+  return {
+    ...(sent.UpdateConfig === undefined ? {} : { UpdateConfig: {} }),
+    ...(sent.RollbackConfig === undefined ? {} : { RollbackConfig: {} }),
+    ...(omittedZeros(sent, serviceSpecToDocker(spec, true)) as object | undefined),
+  };
 }
 
 /** @param stored the spec before an update: what Docker has no words for stays as it is there. */
@@ -46,6 +58,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     rebalance: stored?.rebalance,
     schedule: stored?.schedule,
     autoscale: stored?.autoscale,
+    dockerEcho: undefined,
   });
 }
 

@@ -2,6 +2,7 @@
 import type { ServiceView } from '../../model/api.ts';
 import type { NetworkId } from '../../model/ids.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { withEcho } from './echo.ts';
 import type { EngineDoor } from './engine.ts';
 import { DockerError, managerError } from './errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from './filters.ts';
@@ -18,7 +19,7 @@ import {
 } from './request.ts';
 import { type DockerServiceSpec, serviceSpec } from './schema.ts';
 import { checkService } from './service-checks.ts';
-import { serviceSpecFromDocker } from './service-spec.ts';
+import { serviceEcho, serviceSpecFromDocker } from './service-spec.ts';
 import { forVersion } from './versions.ts';
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
@@ -62,7 +63,8 @@ export async function createService(
   const asked = forVersion(readBody(request, serviceSpec), request.version);
   const read = serviceSpecFromDocker({ ...asked, Name: asked.Name ?? inventedName() });
   await check(swarm, asked, read, request.signal);
-  const spec = await withNetworks(swarm, engine, read, request);
+  const resolved = await withNetworks(swarm, engine, read, request);
+  const spec = await withEcho(resolved, serviceEcho(asked, read), swarm, request.signal);
   const { id } = await swarm.call('service.create', { spec, ...credentialsOf(request) }, request.signal);
   return { status: 201, body: { ID: id, Warnings: null } };
 }
@@ -147,7 +149,8 @@ export async function updateService(
   const read = serviceSpecFromDocker(asked, current.spec);
   if (read.name === current.spec.name) await check(swarm, asked, read, signal);
   requireSameKind(current, read);
-  const spec = await withNetworks(swarm, engine, read, request);
+  const resolved = await withNetworks(swarm, engine, read, request);
+  const spec = await withEcho(resolved, serviceEcho(asked, read), swarm, request.signal);
   await swarm.call('service.update', { ref, version, spec, ...credentialsOf(request) }, signal);
   return { status: 200, body: { Warnings: null } };
 }

@@ -1,6 +1,9 @@
 /** `/swarm/init` and `/swarm/join`: a daemon that is in no cluster makes one, or enters one. */
+import { sleep, systemClock } from '../../base/clock.ts';
+import { SwarmdError } from '../../base/errors.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../model/defaults.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
+import { withEcho } from './echo.ts';
 import { DockerError, SWARM_LOCKED } from './errors.ts';
 import { type Answer, type DockerRequest, readBody, type SwarmCalls } from './request.ts';
 import { initRequest, joinRequest } from './schema.ts';
@@ -12,6 +15,10 @@ const ALREADY_MEMBER =
 
 /** What the docker CLI sends when its user says nothing: then the daemon's own options hold. */
 const CLIENTS_LISTEN = '0.0.0.0:2377';
+
+/** As long as Docker waits for a node that joins. */
+const REGISTRATION_MS = 20_000;
+const REGISTRATION_POLL_MS = 25;
 
 interface Place {
   readonly ListenAddr?: string;
@@ -52,16 +59,22 @@ export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Prom
     },
     defaultClusterSpec,
   );
-  const spec: ClusterSpec = {
+  const settings: ClusterSpec = {
     ...wanted,
     defaultAddressPool: some(asked.DefaultAddrPool) ?? wanted.defaultAddressPool,
     subnetSize: given(asked.SubnetSize) ?? wanted.subnetSize,
   };
+  const echo = {
+    DefaultAddrPool: some(asked.DefaultAddrPool),
+    ForceRotate: given(asked.Spec?.CAConfig?.ForceRotate),
+  };
+  const spec = await withEcho(settings, echo, swarm, signal);
   const { nodeId } = await swarm.call(
     'node.init',
     { ...placeOf(asked), force, spec: force ? null : spec },
     signal,
   );
+  await untilRegistered(swarm, signal);
   return { status: 200, body: nodeId };
 }
 
@@ -72,5 +85,33 @@ export async function joinSwarm(swarm: SwarmCalls, request: DockerRequest): Prom
   const { RemoteAddrs: remotes = [], JoinToken: token = '' } = asked;
   if (remotes.length === 0) throw new DockerError(400, 'at least 1 RemoteAddr is required to join');
   await swarm.call('node.join', { ...placeOf(asked), token, remotes }, signal);
+  await untilRegistered(swarm, signal);
   return { status: 200 };
+}
+
+/**
+ * Waits until the leader has written what the node says of itself. Clients read the node next and update it, which fails
+ * if that write comes in between. The node is a member either way, so a slow one is answered for in the end.
+ */
+async function untilRegistered(swarm: SwarmCalls, signal: AbortSignal): Promise<void> {
+  const clock = systemClock();
+  const deadlineMs = clock.monotonicMs() + REGISTRATION_MS;
+  while (!(await isRegistered(swarm, signal)) && clock.monotonicMs() < deadlineMs)
+    await sleep(clock, REGISTRATION_POLL_MS, signal);
+}
+
+async function isRegistered(swarm: SwarmCalls, signal: AbortSignal): Promise<boolean> {
+  const { role, nodeId, managers } = await swarm.info(signal);
+  // It has left again meanwhile.
+  if (role === 'none') return true;
+  // The list of managers is the first message of a session, which opens after that write.
+  if (managers.length === 0) return false;
+  if (role === 'worker') return true;
+  try {
+    return (await swarm.call('node.inspect', { ref: nodeId }, signal)).status.state === 'ready';
+  } catch (error) {
+    // A manager that joins cannot read the state until the leader has added it.
+    if (error instanceof SwarmdError && !signal.aborted) return false;
+    throw error;
+  }
 }

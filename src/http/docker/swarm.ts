@@ -3,6 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ClusterView } from '../../model/api.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../model/defaults.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
+import { echoOf, withEcho } from './echo.ts';
 import { DockerError, managerError } from './errors.ts';
 import {
   type Answer,
@@ -26,6 +27,7 @@ const raftSettings = {
 } as const;
 
 const NINETY_DAYS_MS = 90 * 86_400_000;
+const CONFLICT_ATTEMPTS = 5;
 const SWARM_NAME = 'default';
 /** Docker's own; clients send it as the default. */
 export const DOCKERS_DATA_PATH_PORT = 4789;
@@ -38,7 +40,10 @@ export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
     Orchestration: { TaskHistoryRetentionLimit: spec.taskHistoryLimit },
     Raft: raftSettings,
     Dispatcher: { HeartbeatPeriod: nanoseconds(spec.heartbeatMs) ?? 0 },
-    CAConfig: { NodeCertExpiry: nanoseconds(spec.certificateLifeMs ?? NINETY_DAYS_MS) ?? 0 },
+    CAConfig: {
+      NodeCertExpiry: nanoseconds(spec.certificateLifeMs ?? NINETY_DAYS_MS) ?? 0,
+      ...(rotationCounter(spec) === 0 ? {} : { ForceRotate: rotationCounter(spec) }),
+    },
     TaskDefaults:
       log === undefined
         ? {}
@@ -71,6 +76,7 @@ export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec
     taskHistoryLimit: spec.Orchestration?.TaskHistoryRetentionLimit ?? stored.taskHistoryLimit,
     heartbeatMs: heartbeatMs ?? stored.heartbeatMs,
     placementStrategy: stored.placementStrategy,
+    dockerEcho: stored.dockerEcho,
     logDriver:
       spec.TaskDefaults === undefined
         ? stored.logDriver
@@ -112,7 +118,7 @@ export function clusterToDocker(cluster: ClusterView): object {
     Spec: clusterSpecToDocker(spec),
     TLSInfo: trustOf(cluster),
     RootRotationInProgress: cluster.rootRotation !== undefined,
-    DefaultAddrPool: isDefaultPool ? null : spec.defaultAddressPool,
+    DefaultAddrPool: isDefaultPool && !('DefaultAddrPool' in echoOf(spec)) ? null : spec.defaultAddressPool,
     SubnetSize: spec.subnetSize,
     DataPathPort: DATA_PATH_PORT,
   };
@@ -137,13 +143,44 @@ export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Pr
   if (flag(query, 'rotateWorkerToken')) await swarm.call('cluster.tokens', { rotate: 'worker' }, signal);
   if (flag(query, 'rotateManagerToken')) await swarm.call('cluster.tokens', { rotate: 'manager' }, signal);
   if (flag(query, 'rotateManagerUnlockKey')) await swarm.call('cluster.unlock-key', { rotate: true }, signal);
-  if (asksForNewRoot(asked)) await rotateRoot(swarm, asked, signal);
+  if (asksForNewRoot(asked, spec)) {
+    await rotateRoot(swarm, asked, signal);
+    await keepRotationCounter(swarm, asked, signal);
+  }
   return { status: 200 };
 }
 
-/** `docker swarm ca --rotate` counts up a number that is always told as none. */
-function asksForNewRoot({ CAConfig: ca = {} }: DockerSwarmSpec): boolean {
-  return (ca.ForceRotate ?? 0) > 0 || given(ca.SigningCACert) !== undefined;
+/** `ForceRotate`: a client asks for a new root by changing it. */
+function rotationCounter(spec: ClusterSpec): number {
+  const { ForceRotate: counter } = echoOf(spec);
+  return typeof counter === 'number' ? counter : 0;
+}
+
+function asksForNewRoot({ CAConfig: ca = {} }: DockerSwarmSpec, stored: ClusterSpec): boolean {
+  const counter = given(ca.ForceRotate) ?? rotationCounter(stored);
+  return counter !== rotationCounter(stored) || given(ca.SigningCACert) !== undefined;
+}
+
+/** Written only after the rotation has begun, so that a client whose rotation was refused can ask again. */
+async function keepRotationCounter(
+  swarm: SwarmCalls,
+  asked: DockerSwarmSpec,
+  signal: AbortSignal,
+): Promise<void> {
+  const ForceRotate = given(asked.CAConfig?.ForceRotate);
+  if (ForceRotate === undefined) return;
+  for (let attempt = 1; ; attempt++) {
+    const { meta, spec: stored } = await swarm.call('cluster.inspect', {}, signal);
+    const spec = await withEcho(stored, { ...echoOf(stored), ForceRotate }, swarm, signal);
+    try {
+      await swarm.call('cluster.update', { version: meta.version, spec }, signal);
+      return;
+    } catch (error) {
+      // The rotation itself changes the cluster object.
+      const isConflict = error instanceof SwarmdError && error.code === 'CONFLICT';
+      if (!isConflict || attempt === CONFLICT_ATTEMPTS) throw error;
+    }
+  }
 }
 
 async function rotateRoot(

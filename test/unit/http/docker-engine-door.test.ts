@@ -222,7 +222,7 @@ describe('Docker API: the door to the engine', () => {
     asked = [];
     const refused = await create('nowhere');
     assert.equal(refused.status, 403);
-    assert.match(JSON.stringify(refused.body), /network nowhere is not attachable.*--attachable/);
+    assert.match(JSON.stringify(refused.body), /network nowhere not manually attachable.*--attachable/);
     assert.deepEqual(calls(), []);
     for (const mode of ['default', 'bridge', 'container:x', 'local']) {
       const body = JSON.stringify({ HostConfig: { NetworkMode: mode } });
