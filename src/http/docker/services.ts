@@ -1,6 +1,7 @@
 /** `/services`. */
 import type { ServiceView } from '../../model/api.ts';
 import type { NetworkId } from '../../model/ids.ts';
+import { volumeAffinityWarning } from '../../model/local-volumes.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { withEcho } from './echo.ts';
 import type { EngineDoor } from './engine.ts';
@@ -66,7 +67,12 @@ export async function createService(
   const resolved = await withNetworks(swarm, engine, read, request);
   const spec = await withEcho(resolved, serviceEcho(asked, read), swarm, request.signal);
   const { id } = await swarm.call('service.create', { spec, ...credentialsOf(request) }, request.signal);
-  return { status: 201, body: { ID: id, Warnings: null } };
+  const warning = volumeAffinityWarning(
+    [spec],
+    [],
+    '--volume-affinity required with "swarmd service update"',
+  );
+  return { status: 201, body: { ID: id, Warnings: warning === null ? null : [warning] } };
 }
 
 /** What the client gives the nodes to pull the image with. */

@@ -4,6 +4,7 @@
  * Invariant: what is between quotes here as it is cannot need an escape: ids, states, times.
  */
 import type { Network, Task, TaskStatus } from '../../model/objects.ts';
+import { warningsOf } from '../../model/task-warnings.ts';
 import { attachedNetwork } from './objects.ts';
 import { portToDocker } from './service-spec.ts';
 import { genericToDocker, taskSpecToDocker } from './task-spec.ts';
@@ -67,7 +68,9 @@ function attachmentsText({ networks }: Task, network: NetworkText): string {
 }
 
 function statusText({ status, endpointPorts }: Task): string {
-  const { container, error, message } = status;
+  const { container, message } = status;
+  // `docker service ps` shows no message, so a warning stands in for an error.
+  const error = status.error || warningsOf(status).join('; ');
   let text = `{"Timestamp":"${timestamp(status.at)}","State":"${status.state}","Message":${JSON.stringify(message)}`;
   if (error !== '') text += `,"Err":${JSON.stringify(error)}`;
   if (container !== undefined) {
