@@ -7,6 +7,12 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { SwarmdError } from '../../base/errors.ts';
+import {
+  attachedDnsOptions,
+  connectWithNames,
+  containerNames,
+  type InspectedContainer,
+} from './attached-names.ts';
 import type { EngineDoor } from './engine.ts';
 import { DockerError } from './errors.ts';
 import type { Answer, DockerRequest, SwarmCalls } from './request.ts';
@@ -20,11 +26,16 @@ const DEFAULT_NETWORK = 'bridge';
 
 interface Endpoint {
   readonly IPAMConfig?: { readonly IPv4Address?: string } | null;
+  readonly Aliases?: readonly string[] | null;
 }
 
 /** What is changed of a request to make a container; the rest goes to the engine as it is. */
 interface CreateBody {
-  readonly HostConfig?: { readonly NetworkMode?: string; readonly Dns?: readonly string[] | null } | null;
+  readonly HostConfig?: {
+    readonly NetworkMode?: string;
+    readonly Dns?: readonly string[] | null;
+    readonly DnsOptions?: readonly string[] | null;
+  } | null;
   readonly NetworkingConfig?: { readonly EndpointsConfig?: Readonly<Record<string, Endpoint>> | null } | null;
 }
 
@@ -47,10 +58,9 @@ interface Wish {
 export async function createAttached(wish: Wish): Promise<Answer> {
   const { swarm, engine, request } = wish;
   const body = JSON.parse(request.body.toString()) as CreateBody;
-  const own = body.HostConfig?.Dns ?? [];
   const { nodeId } = await swarm.info(request.signal);
   // The gateway answers for services. On the first container of a node the network is only made for it.
-  const known = own.length > 0 ? own : await gatewaysOf(engine, wish.ref, request);
+  const known = await gatewaysOf(engine, wish.ref, request);
   const first = await attach(wish, nodeId, body, known);
   if (first.status !== 201 || known.length > 0) return first.answer;
   await remove(engine, first.id, request.version);
@@ -66,16 +76,26 @@ interface Made {
   readonly gateways: readonly string[];
 }
 
-async function attach(wish: Wish, nodeId: string, body: CreateBody, dns: readonly string[]): Promise<Made> {
+async function attach(
+  wish: Wish,
+  nodeId: string,
+  body: CreateBody,
+  gateways: readonly string[],
+): Promise<Made> {
   const { swarm, engine, request, url, ref } = wish;
   const { version, signal } = request;
   const { NetworkMode: mode = '' } = body.HostConfig ?? {};
   const { [mode]: endpoint, ...others } = body.NetworkingConfig?.EndpointsConfig ?? {};
+  const nameservers = body.HostConfig?.Dns ?? [];
+  const dns = {
+    Dns: [...gateways, ...nameservers],
+    DnsOptions: await attachedDnsOptions(body.HostConfig?.DnsOptions ?? []),
+  };
   const answer = await engine.post(
     url,
     {
       ...body,
-      HostConfig: { ...body.HostConfig, NetworkMode: 'default', Dns: dns },
+      HostConfig: { ...body.HostConfig, NetworkMode: 'default', ...dns },
       NetworkingConfig: { ...body.NetworkingConfig, EndpointsConfig: others },
     },
     version,
@@ -86,7 +106,13 @@ async function attach(wish: Wish, nodeId: string, body: CreateBody, dns: readonl
   try {
     const address = endpoint?.IPAMConfig?.IPv4Address ?? '';
     const place = { ref, node: nodeId, container: id, address: address === '' ? null : address };
-    await swarm.call('network.connect', place, signal);
+    const created = (await engine.json(
+      `/containers/${id}/json`,
+      version,
+      signal,
+    )) as InspectedContainer | null;
+    const names = containerNames(created ?? { Id: id }, endpoint?.Aliases ?? []);
+    await connectWithNames(swarm, { ...place, names, nameservers }, signal);
     const name = await joined(engine, id, mode, request);
     const off = { Container: id, Force: true };
     await engine.post(`/networks/${DEFAULT_NETWORK}/disconnect`, off, version, signal);

@@ -3,6 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { nodeNetwork } from '../../model/node-networks.ts';
 import type { Network } from '../../model/objects.ts';
 import { type NetworkDriver, type NetworkSpec } from '../../model/spec.ts';
+import { connectWithNames, containerNames, type InspectedContainer } from './attached-names.ts';
 import { withEcho } from './echo.ts';
 import { DockerError, managerError, NOT_A_MANAGER } from './errors.ts';
 import type { EngineDoor } from './engine.ts';
@@ -183,13 +184,14 @@ export async function connectContainer(
   const { version, signal } = request;
   const asked = readBody(request, networkConnect);
   const path = `/containers/${encodeURIComponent(asked.Container ?? '')}/json`;
-  const found = (await engine.json(path, version, signal)) as { readonly Id: string } | null;
+  const found = (await engine.json(path, version, signal)) as InspectedContainer | null;
   if (found === null) throw new DockerError(404, `No such container: ${asked.Container ?? ''}`);
   const { nodeId } = await swarm.info(signal);
   const place = { ref, node: nodeId, container: found.Id };
   if (isOn) {
     const address = given(asked.EndpointConfig?.IPAMConfig?.IPv4Address) ?? null;
-    await swarm.call('network.connect', { ...place, address }, signal);
+    const names = containerNames(found, asked.EndpointConfig?.Aliases ?? []);
+    await connectWithNames(swarm, { ...place, address, names }, signal);
   } else {
     await swarm.call('network.disconnect', place, signal);
   }

@@ -251,6 +251,7 @@ export const networkConnect = struct('network.ConnectOptions', {
   Container: text,
   EndpointConfig: struct('network.EndpointSettings', {
     IPAMConfig: struct('network.EndpointIPAMConfig', { IPv4Address: text }),
+    Aliases: texts,
   }),
 });
 

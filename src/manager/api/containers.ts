@@ -1,4 +1,5 @@
 /** API methods that put containers which are no tasks on networks of the cluster. They run on the leader. */
+import { isIP } from 'node:net';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/ip-address.ts';
@@ -8,10 +9,12 @@ import { findNetwork, findNode } from './lookup.ts';
 
 /** Containers that one node may have on networks by hand. */
 const CONTAINERS_MAX = 1_000;
+/** Names, and name servers, of one container on one network. */
+const DNS_ENTRIES_MAX = 64;
 
 export async function connectContainer(
   context: ApiContext,
-  { ref, node: nodeRef, container, address }: ApiParams<'network.connect'>,
+  { ref, node: nodeRef, container, address, names = [], nameservers = [] }: ApiParams<'network.connect'>,
   signal: AbortSignal,
 ): Promise<null> {
   const network = findNetwork(context.view, ref);
@@ -48,9 +51,37 @@ export async function connectContainer(
     );
   }
   const asked = address === null ? {} : { asked: address };
-  const added = { container, networkId: network.id, address: '', ...asked };
+  const added = {
+    container,
+    networkId: network.id,
+    address: '',
+    ...asked,
+    ...dnsSettings(names, nameservers),
+  };
   await write(context, node, [...containers, added], signal);
   return null;
+}
+
+/** Every node of the cluster is sent these, so they are limited. */
+function dnsSettings(
+  names: readonly string[],
+  nameservers: readonly string[],
+): Pick<AttachedContainer, 'names' | 'nameservers'> {
+  const isName = (one: unknown): boolean => typeof one === 'string' && /^[!-~]{1,253}$/.test(one);
+  if (names.length > DNS_ENTRIES_MAX || !names.every(isName)) {
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `invalid container names: give at most ${DNS_ENTRIES_MAX}, each of 1 to 253 ASCII characters without spaces`,
+    );
+  }
+  const isAddress = (one: unknown): boolean => typeof one === 'string' && one.length < 64 && isIP(one) !== 0;
+  if (nameservers.length > DNS_ENTRIES_MAX || !nameservers.every(isAddress)) {
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `invalid name servers: give at most ${DNS_ENTRIES_MAX} IP addresses`,
+    );
+  }
+  return { ...(names.length === 0 ? {} : { names }), ...(nameservers.length === 0 ? {} : { nameservers }) };
 }
 
 export async function disconnectContainer(

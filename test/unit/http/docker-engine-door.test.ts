@@ -183,9 +183,14 @@ describe('Docker API: the door to the engine', () => {
     node.plan();
     const create = (mode: string, address = '') => {
       const NetworkingConfig = {
-        EndpointsConfig: { [mode]: { IPAMConfig: { IPv4Address: address } }, other: {} },
+        EndpointsConfig: { [mode]: { IPAMConfig: { IPv4Address: address }, Aliases: ['tool'] }, other: {} },
       };
-      const HostConfig = { NetworkMode: mode, Memory: 7 };
+      const HostConfig = {
+        NetworkMode: mode,
+        Memory: 7,
+        Dns: ['192.0.2.53'],
+        DnsOptions: ['ndots:2', 'rotate'],
+      };
       const body = JSON.stringify({ Image: 'tool', HostConfig, NetworkingConfig });
       return node.send('POST', '/v1.41/containers/create?name=new', body);
     };
@@ -202,12 +207,17 @@ describe('Docker API: the door to the engine', () => {
     const [creation] = asked.filter(({ method }) => method === 'POST');
     assert.deepEqual(JSON.parse(String(creation?.body)), {
       Image: 'tool',
-      HostConfig: { NetworkMode: 'default', Memory: 7, Dns: ['10.9.0.254'] },
+      HostConfig: {
+        NetworkMode: 'default',
+        Memory: 7,
+        Dns: ['10.9.0.254', '192.0.2.53'],
+        DnsOptions: ['rotate'],
+      },
       NetworkingConfig: { EndpointsConfig: { other: {} } },
     });
     assert.deepEqual(
-      attached().map(({ container }) => container),
-      ['beef'],
+      attached().map(({ container, names, nameservers }) => [container, names, nameservers]),
+      [['beef', ['tool'], ['192.0.2.53']]],
     );
 
     asked = [];
