@@ -102,17 +102,22 @@ function trimHistory(draft: Draft, view: StateView, service: Service, ended: Tas
     const key = slotKey(service, task);
     counts.set(key, (counts.get(key) ?? 0) + 1);
     const known = newest.get(key);
-    if (known === undefined || byCreation(known, task) < 0) newest.set(key, task);
+    if (known === undefined || byAge(known, task) < 0) newest.set(key, task);
   }
   for (const [key, tasks] of slots) {
     let excess = (counts.get(key) ?? 0) - limit;
-    for (const task of tasks.sort(byCreation)) {
+    for (const task of tasks.sort(byAge)) {
       if (excess <= 0) break;
       if (isCounted(service, task) || (task.finished === true && newest.get(key) === task)) continue;
       drop(draft, task);
       excess--;
     }
   }
+}
+
+/** Oldest first. The runs of a job are in order even where the clocks of two leaders differed. */
+function byAge(a: Task, b: Task): number {
+  return (a.jobIteration ?? 0) - (b.jobIteration ?? 0) || byCreation(a, b);
 }
 
 /** Whether an update under way reads its progress from the task. */

@@ -121,7 +121,7 @@ for (const mode of [five, { kind: 'global-job' }] as const) {
       cluster.settle();
     }
     const runs = Map.groupBy(cluster.tasks(), (task) => task.jobIteration);
-    assert.deepEqual([...runs.keys()].toSorted(), [3, 4, 5, 6, 7]);
+    assert.deepEqual(new Set(runs.keys()), new Set([3, 4, 5, 6, 7]));
     assert.ok(runs.values().every((tasks) => tasks.length === tasksPerRun));
   });
 }
