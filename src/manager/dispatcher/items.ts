@@ -4,7 +4,8 @@
  * Invariants: a task is assigned to exactly the node it names; an endpoint exists exactly while its task runs,
  * is healthy, is wanted and its node is not down; a network is assigned to exactly the nodes attached to it.
  */
-import { withPeers } from '../../model/network-peers.ts';
+import { endpointNames } from '../../model/endpoint-names.ts';
+import { containersOn, withPeers } from '../../model/network-peers.ts';
 import { containersOf } from '../../model/pod.ts';
 import { recordPorts } from '../../model/port-addresses.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
@@ -71,6 +72,7 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
         ? task.networks
         : task.networks.map(({ networkId, aliases }) => ({ networkId, aliases, address: '' })),
     ports: task.status.ports ?? [],
+    ...endpointNames(task, node),
   };
 }
 
@@ -106,10 +108,12 @@ function imagesOf({ spec, previousSpec }: Service): readonly string[] {
 export function peerOf(node: ClusterNode | null): PeerRecord | null {
   if (node === null || node.attachments.length === 0 || node.status.address === '') return null;
   const { wireguardKey } = node.description;
+  const { containers = [] } = node;
   return {
     nodeId: node.id,
     address: node.status.address,
     attachments: node.attachments,
+    ...(containers.length === 0 ? {} : { containers }),
     ...(wireguardKey === undefined ? {} : { wireguardKey }),
     ...(node.status.state === 'down' ? { down: true } : {}),
   };
@@ -144,13 +148,7 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
   const { driver, driverOptions } = network.spec;
   const encrypted = isEncrypted(network.spec);
   if (driver === 'overlay' && network.subnet === '') return null;
-  const containers = (node.containers ?? [])
-    .filter(({ networkId, address }) => networkId === id && address !== '')
-    .map(({ container, address, address6 }) => ({
-      container,
-      address,
-      ...(address6 === undefined ? {} : { address6 }),
-    }));
+  const containers = containersOn(id, node.containers);
   return {
     id,
     name: network.spec.name,
