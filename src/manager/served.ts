@@ -14,11 +14,12 @@ import {
   takeAnnouncement,
 } from './announcer.ts';
 import type { NodeApiContext } from './api/nodes.ts';
-import { hostOf } from './dispatcher/answers.ts';
+import { hostOf, requirePeer } from './dispatcher/answers.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './group-refusals.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './joining.ts';
 import type { LeaderCalls } from './leader-calls.ts';
+import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './node-claims.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './own-containers.ts';
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
 import type { TaskAccess } from './task-access.ts';
@@ -101,6 +102,14 @@ export function servedToNodes(own: Serving): RpcHandlers {
           throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed to renew it');
         own.blocked.refuse(peer);
         return await renewCertificate(own.api(), peer.nodeId, (params as { csrPem: unknown }).csrPem);
+      },
+      [HOLDER_METHOD]: async (_params, context) =>
+        await findHolder(dispatcherFor(context), own.api().view, context),
+      [FATES_METHOD]: async (params, context) => {
+        requirePeer(context);
+        // Only the leader's state is certain to have every node.
+        dispatcherFor(context);
+        return nodeFates(own.api().view, params);
       },
       [OWN_CONTAINERS_METHOD]: (params, context) => {
         const { method, params: inner } = ownContainersCall(context.connection.peer, params);

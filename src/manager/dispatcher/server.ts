@@ -19,6 +19,7 @@ import type { HeartbeatAnswer, ManagerPeer, SessionMessage, SessionRequest } fro
 import { encodeOnce } from '../../rpc/message-pack.ts';
 import type { RpcConnection, RpcContext, RpcStream, Watch } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
+import { refuseDuplicate } from '../node-claims.ts';
 import type { Change, Proposer } from '../state/actions.ts';
 import type { Store } from '../state/store.ts';
 import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './answers.ts';
@@ -178,6 +179,7 @@ export class DispatcherServer {
     const request = parseSessionRequest(params);
     this.#core.requested(nodeId, this.#dependencies.clock.monotonicMs());
     this.#arm();
+    await refuseDuplicate(this, this.#dependencies.store, params, context);
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
     const leave = (): void => session.over.abort();
