@@ -50,6 +50,11 @@ export class SwarmdError extends Error {
   }
 }
 
+/** That a service names an object that does not exist, in Docker's words, which scripts match. */
+export function notFound(kind: string, name: string): string {
+  return kind === 'network' ? `network ${name} not found` : `${kind} not found: ${name}`;
+}
+
 /** Whether `code` is one of the known codes (for values read from a peer). */
 export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(errorCodes, code);

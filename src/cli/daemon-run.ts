@@ -93,7 +93,7 @@ async function memberError(
     if (role === 'none') return error;
     const ways =
       'leave that first with "swarmd leave", or give another node on this machine its own --data-dir';
-    return new SwarmdError('LOCKED', `this node is already part of a swarm, as ${role}; ${ways}`, {
+    return new SwarmdError('LOCKED', `This node is already part of a swarm, as ${role}; ${ways}`, {
       cause: error,
     });
   } catch {

@@ -26,6 +26,6 @@ export function requireSameSpec(
   if (now.specVersion === before.specVersion) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
-    `somebody else changed service ${name} at the same moment; ${again}`,
+    `update out of sequence: somebody else changed service ${name} at the same moment; ${again}`,
   );
 }

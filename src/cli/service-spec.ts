@@ -25,7 +25,7 @@ import { compact } from '../stack/reader.ts';
 import type { IdsByName } from '../stack/resolve.ts';
 import { effectiveCapabilities } from '../stack/capabilities.ts';
 import { didYouMean } from '../stack/compose-error.ts';
-import { SwarmdError } from '../base/errors.ts';
+import { notFound, SwarmdError } from '../base/errors.ts';
 import { parseArtifact } from './artifact-flag.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale-flag.ts';
 import { UsageError } from './command.ts';
@@ -323,7 +323,7 @@ export function updateConfigOf(
 function idOf<Id extends string>(kind: string, ids: ReadonlyMap<string, Id>, name: string): Id {
   const found = ids.get(name) ?? [...ids.values()].find((id) => id === name);
   if (found !== undefined) return found;
-  throw new SwarmdError('NOT_FOUND', `the ${kind} "${name}" does not exist.${didYouMean(name, ids.keys())}`);
+  throw new SwarmdError('NOT_FOUND', `${notFound(kind, name)}.${didYouMean(name, ids.keys())}`);
 }
 
 /** `NAME` or `name=NAME,alias=OTHER,driver-opt=key=value`. */

@@ -25,7 +25,7 @@ export function noLeaderError({ members, memberId }: RaftStatus): SwarmdError {
   }
   return new SwarmdError(
     'NO_LEADER',
-    `the cluster has no leader: ${needed} of ${voters} managers must be up and reach one another. Start the managers that are down, or check the network between them`,
+    `The swarm does not have a leader: ${needed} of ${voters} managers must be up and reach one another. Start the managers that are down, or check the network between them`,
     { details: { voters, needed } },
   );
 }

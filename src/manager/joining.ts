@@ -84,13 +84,16 @@ export async function admitNode(
   const token = parseJoinToken(request.token);
   if (!token.ok) throw new SwarmdError('UNAUTHENTICATED', describeJoinTokenRefusal(token.reason));
   if (token.value.digest !== rootDigest(cluster.rootCertificatePem)) {
-    throw new SwarmdError('UNAUTHENTICATED', 'the join token belongs to another cluster; check the address');
+    throw new SwarmdError(
+      'UNAUTHENTICATED',
+      'A valid join token is necessary to join this cluster: this one belongs to another cluster; check the address',
+    );
   }
   const role = roleOfSecret(token.value.secret, cluster.joinSecrets);
   if (role === null) {
     throw new SwarmdError(
       'UNAUTHENTICATED',
-      'the join token is not valid for this cluster (it may have been rotated); print the current one with "swarmd join-token worker" (or manager) on a manager',
+      'A valid join token is necessary to join this cluster: this one is not valid (it may have been rotated); print the current one with "swarmd join-token worker" (or manager) on a manager',
     );
   }
   const nodeId = newId<NodeId>(context.random);

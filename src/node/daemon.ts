@@ -283,7 +283,7 @@ class Daemon implements RunningNode {
       if (before !== null && !isForced) {
         throw new SwarmdError(
           'FAILED_PRECONDITION',
-          `this node is already part of a swarm (node ${before.nodeId} of cluster ${before.clusterId}); leave that first`,
+          `This node is already part of a swarm (node ${before.nodeId} of cluster ${before.clusterId}); leave that first`,
         );
       }
       if (isForced && before?.role === 'worker') {

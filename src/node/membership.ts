@@ -80,7 +80,7 @@ export async function becomeMember(
   } else if (known !== null) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `this node is already part of a swarm: ${options.dataDir} belongs to node ${known.identity.nodeId} of cluster ${known.identity.clusterId}. Run it with "swarmd daemon", leave with "swarmd leave --force", or choose another --data-dir`,
+      `This node is already part of a swarm: ${options.dataDir} belongs to node ${known.identity.nodeId} of cluster ${known.identity.clusterId}. Run it with "swarmd daemon", leave with "swarmd leave --force", or choose another --data-dir`,
     );
   }
   await forgetIdentity(options.dataDir);

@@ -47,9 +47,11 @@ export function planPrerequisites(plan: StackPlan, existing: ExistingObjects): P
       if (names.has(name)) continue;
       const one = kind.slice(0, -1);
       const file = kind === 'networks' ? '' : ' FILE';
-      problems.push(
-        `the external ${one} "${name}" does not exist; create it first: swarmd ${one} create ${name}${file}`,
-      );
+      const missing =
+        kind === 'networks'
+          ? `network "${name}" is declared as external, but could not be found`
+          : `${one} not found: ${name} is declared as external`;
+      problems.push(`${missing}; create it first: swarmd ${one} create ${name}${file}`);
     }
   }
   const networks = plan.networks.filter((spec) => {
@@ -58,7 +60,7 @@ export function planPrerequisites(plan: StackPlan, existing: ExistingObjects): P
     if (isNodeNetwork(found.spec, spec)) return false;
     if (found.spec.labels[STACK_LABEL] !== plan.name) {
       problems.push(
-        `a network "${spec.name}" exists but is not of this stack; declare it \`external: true\``,
+        `network with name ${spec.name} already exists but is not of this stack; declare it \`external: true\``,
       );
     } else if (!sameNetwork(found.spec, spec)) {
       notes.push(
@@ -123,13 +125,13 @@ export function planServices(
       continue;
     }
     if (found.spec.labels[STACK_LABEL] !== plan.name) {
-      problems.push(`a service "${named.name}" exists but is not of this stack; rename one of them`);
+      problems.push(`service ${named.name} already exists but is not of this stack; rename one of them`);
       continue;
     }
     const [was, is] = [found.spec.mode.kind, named.mode.kind];
     if (was !== is) {
       problems.push(
-        `the mode of service ${named.name} cannot change from ${was} to ${is}; remove it first: swarmd service rm ${named.name}`,
+        `service mode change is not allowed: the mode of service ${named.name} cannot change from ${was} to ${is}; remove it first: swarmd service rm ${named.name}`,
       );
       continue;
     }

@@ -1,4 +1,5 @@
 /** Names in a stack's service specs replaced by the ids the cluster gave them. */
+import { notFound } from '../base/errors.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import type { ConfigId, NetworkId, SecretId } from '../model/ids.ts';
 import { mapContainers } from '../model/pod.ts';
@@ -17,8 +18,7 @@ export function resolveSpec(spec: ServiceSpec, ids: IdsByName): Result<ServiceSp
   const missing: string[] = [];
   const find = <Id extends string>(kind: string, map: ReadonlyMap<string, Id>, name: string): Id => {
     const id = map.get(name);
-    if (id === undefined)
-      missing.push(`the ${kind} "${name}" does not exist.${didYouMean(name, map.keys())}`);
+    if (id === undefined) missing.push(`${notFound(kind, name)}.${didYouMean(name, map.keys())}`);
     return id ?? ('' as Id);
   };
   const networks = spec.task.networks.map((network) => ({

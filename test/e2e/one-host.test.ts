@@ -291,7 +291,7 @@ test('docker run takes attachable networks of the cluster, and finds services th
   // The name may come a moment after the task.
   const found = await docker('open', 'until nslookup there | grep "^Address: 10"; do sleep 0.2; done');
   assert.match(found.stdout, /^Address: 10\./, found.stderr);
-  assert.match((await docker('closed', 'true')).stderr, /network closed is not attachable/);
+  assert.match((await docker('closed', 'true')).stderr, /network closed not manually attachable/);
   await daemon.run('service', 'rm', 'there');
   await noContainers();
   await daemon.run('network', 'rm', 'closed');
@@ -302,7 +302,7 @@ test('docker run takes attachable networks of the cluster, and finds services th
 test('a container put on a network gives its address back when it is removed', async () => {
   await daemon.run('network', 'create', '--attachable', 'shared');
   const mistyped = await daemon.cli(['network', 'connect', 'shared', 'tolo']);
-  assert.match(mistyped.stderr, /there is no container "tolo" on this node/);
+  assert.match(mistyped.stderr, /No such container: tolo on this node/);
   const id = await engine.runContainer({ Image: BUSYBOX_IMAGE }, 'tool');
   await daemon.run('network', 'connect', 'shared', 'tool');
   const addressOf = async (): Promise<string> => {

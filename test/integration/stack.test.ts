@@ -74,7 +74,7 @@ describe('stacks', () => {
     );
     await waitFor('the notice', async () => (await text(own)) === 'one\n');
     const refused = await manager.cli(['package', 'upgrade', 'notice', '--set', `PORT=${port}`]);
-    assert.match(refused.stderr, /already in use by service hello_web/);
+    assert.match(refused.stderr, /already in use by service 'hello_web'/);
     await manager.run('package', 'upgrade', 'notice', '--set', 'MESSAGE=two');
     await waitFor('the new notice', async () => (await text(own)) === 'two\n');
     assert.match(await manager.run('package', 'ls'), /notice +2 +notice +1.0.0/);

@@ -5,6 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { EventFeed } from '../../src/http/docker/event-feed.ts';
@@ -96,6 +97,7 @@ export async function startApiNode(
             members: 1,
           },
         }),
+    featureLevel: { supported: SUPPORTED_FEATURE_LEVEL, cluster: SUPPORTED_FEATURE_LEVEL },
     refused: { connections: 0, violations: 0, frames: 0 },
     managers: [{ nodeId, address: '127.0.0.1:2377' }],
     dnsAddress: '',

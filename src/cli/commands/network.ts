@@ -337,6 +337,6 @@ async function containerId(outside: Outside, endpoint: Endpoint, ref: string): P
   const { status, body } = await outside.askEngine(endpoint, path, {}, outside.interrupt);
   const { Id: id, message } = (body ?? {}) as { Id?: string; message?: string };
   if (status === 200 && id !== undefined) return id;
-  if (status === 404) throw new SwarmdError('NOT_FOUND', `there is no container "${ref}" on this node`);
+  if (status === 404) throw new SwarmdError('NOT_FOUND', `No such container: ${ref} on this node`);
   throw new SwarmdError('UNAVAILABLE', message ?? `the node's container engine does not answer (${status})`);
 }

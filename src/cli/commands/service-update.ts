@@ -204,7 +204,7 @@ async function scaleOne(
   if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `service ${ref} is of mode ${mode.kind}: it runs one task on each node and cannot be scaled`,
+      `scale can only be used with replicated or replicated-job mode; service ${ref} is of mode ${mode.kind}: it runs one task on each node and cannot be scaled`,
     );
   }
   const changed =

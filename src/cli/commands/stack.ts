@@ -61,7 +61,7 @@ async function stackServices(outside: Outside, api: ApiConnection, stack: string
 async function noStack(outside: Outside, api: ApiConnection, stack: string): Promise<SwarmdError> {
   const all = await api.call('service.list', { stack: null }, { signal: outside.interrupt });
   const names = new Set(all.flatMap((service) => service.spec.labels[STACK_LABEL] ?? []));
-  return new SwarmdError('NOT_FOUND', `there is no stack "${stack}".${didYouMean(stack, names)}`);
+  return new SwarmdError('NOT_FOUND', `nothing found in stack: ${stack}.${didYouMean(stack, names)}`);
 }
 
 function registerPs(parent: SwarmdCommand, run: Run): void {

@@ -4,6 +4,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
 import { type Action, BATCH_BYTES_MAX, type Proposer, type Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
+import { nameTaken } from './lookup.ts';
 import { AppliedBefore, type CallKey } from './once.ts';
 
 /** What the methods of the API work with. They run on the leader. */
@@ -81,13 +82,16 @@ export function refusalError(refusal: Refusal): SwarmdError {
     case 'version':
       return outOfSequence(refusal.table, refusal.id, refusal.expected, refusal.actual);
     case 'missing':
-      return new SwarmdError('NOT_FOUND', `${refusal.table} ${refusal.id} does not exist any more`);
+      return new SwarmdError(
+        'NOT_FOUND',
+        `${refusal.table} ${refusal.id} not found; it was removed meanwhile`,
+      );
     case 'exists':
-      return new SwarmdError('ALREADY_EXISTS', `${refusal.table} ${refusal.id} exists`);
+      return new SwarmdError('ALREADY_EXISTS', `${refusal.table} ${refusal.id} already exists`);
     case 'name-taken':
       return new SwarmdError(
         'ALREADY_EXISTS',
-        `a ${refusal.table} named ${refusal.name} exists; choose another name`,
+        `${nameTaken(refusal.table, refusal.name)}; choose another name`,
       );
     case 'feature-level':
       return new SwarmdError('FAILED_PRECONDITION', refusal.message);

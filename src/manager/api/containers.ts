@@ -23,7 +23,7 @@ export async function connectContainer(
   if (!attachable || driver !== 'overlay') {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `network ${name} is not attachable: only services join it; make it with --attachable for other containers`,
+      `network ${name} not manually attachable; create it with --attachable for containers that are not tasks`,
     );
   }
   if (!/^[0-9a-f]{1,64}$/.test(container)) {
@@ -42,7 +42,7 @@ export async function connectContainer(
   }
   const { containers = [] } = node;
   if (containers.some((one) => one.networkId === network.id && one.container === container)) {
-    throw new SwarmdError('ALREADY_EXISTS', `container ${container} is on network ${name} already`);
+    throw new SwarmdError('ALREADY_EXISTS', `container ${container} is already attached to network ${name}`);
   }
   if (containers.length >= CONTAINERS_MAX) {
     throw new SwarmdError(
@@ -94,7 +94,10 @@ export async function disconnectContainer(
   const containers = node.containers ?? [];
   const left = containers.filter((one) => one.networkId !== network.id || one.container !== container);
   if (left.length === containers.length) {
-    throw new SwarmdError('NOT_FOUND', `container ${container} is not on network ${network.spec.name}`);
+    throw new SwarmdError(
+      'NOT_FOUND',
+      `container ${container} is not connected to network ${network.spec.name}`,
+    );
   }
   await write(context, node, left, signal);
   return null;

@@ -75,8 +75,14 @@ export function requireFreeName<T extends NamedTable>(view: StateView, table: T,
   if (owner === undefined) return;
   throw new SwarmdError(
     'ALREADY_EXISTS',
-    `a ${table} named ${name} exists (id ${owner.id}); ${insteadOf(table, name)}`,
+    `${nameTaken(table, name)} (id ${owner.id}); ${insteadOf(table, name)}`,
   );
+}
+
+/** That a name is taken, in Docker's words, which scripts match. */
+export function nameTaken(table: string, name: string): string {
+  if (table === 'service') return `name conflicts with an existing object: service ${name} already exists`;
+  return `${table === 'network' ? 'network with name' : table} ${name} already exists`;
 }
 
 /** What to do where a name is taken. */

@@ -134,7 +134,7 @@ function requireRemovable(context: NodeApiContext, node: ClusterNode, force: boo
   if (!force) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `node ${node.description.hostname} is a manager; removing it changes the quorum (${voters.length} voters now). Repeat with --force`,
+      `node ${node.description.hostname} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal; removing it changes the quorum (${voters.length} voters now). Repeat with --force to do both`,
     );
   }
   if (raftId === status.memberId) {

@@ -32,10 +32,18 @@ export async function createNetwork(
   const object: Network = { id: newId<NetworkId>(context.random), meta: NEW_META, spec, subnet: '', vni: 0 };
   const refusal = networkRefusal(context.view, object) ?? encryptionRefusal(context.view, spec);
   if (refusal !== null) {
-    throw new SwarmdError('FAILED_PRECONDITION', `network ${spec.name} cannot be made: ${refusal}`);
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `${poolOverlap(refusal)}network ${spec.name} cannot be made: ${refusal}`,
+    );
   }
   await commit(context, [{ kind: 'create', table: 'network', object }], signal);
   return context.view.get('network', object.id) ?? object;
+}
+
+/** Docker's words for a subnet that is taken. */
+function poolOverlap(refusal: string): string {
+  return / overlaps /.test(refusal) ? 'Pool overlaps with other one on this address space: ' : '';
 }
 
 /** Why traffic of the network cannot be encrypted between all nodes, or null. */
@@ -56,7 +64,7 @@ export async function removeNetwork(
   if (network.spec.ingress) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `network ${network.spec.name} carries the published ports and stays`,
+      `ingress network cannot be removed: ${network.spec.name} carries the published ports`,
     );
   }
   refuseInUse('network', network.spec.name, context.view, (service) =>
@@ -68,7 +76,7 @@ export async function removeNetwork(
   if (containers.length > 0) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `network ${network.spec.name} is in use by ${containers.join(', ')}; disconnect what is no task first`,
+      `network ${network.spec.name} is in use by ${containers.join(', ')}; disconnect these containers first`,
     );
   }
   await commit(
@@ -88,9 +96,14 @@ export function refuseInUse(
   const users = [...view.all('service')].filter((service) => !service.pendingDelete && uses(service));
   if (users.length === 0) return;
   const names = users.map((service) => service.spec.name).sort();
+  // Docker words it differently for networks than for secrets and configs.
+  const inUse =
+    kind === 'network'
+      ? `network ${name} is in use by service`
+      : `${kind} '${name}' is in use by the following service${names.length === 1 ? '' : 's'}:`;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
-    `${kind} ${name} is in use by the following service${names.length === 1 ? '' : 's'}: ${names.join(', ')}; remove or update ${names.length === 1 ? 'it' : 'them'} first`,
+    `${inUse} ${names.join(', ')}; remove or update ${names.length === 1 ? 'it' : 'them'} first`,
     { details: { services: names } },
   );
 }

@@ -114,7 +114,7 @@ export function requireQuorumWithout(
   if (rest.length === 0) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `node ${name} is the last manager of the swarm: ${doing} it would lose the cluster. Promote another node first`,
+      `attempting to ${doing === 'removing' ? 'remove' : 'demote'} the last manager of the swarm: node ${name} is the last manager, and ${doing} it would lose the cluster. Promote another node first`,
     );
   }
   const isUp = (member: RaftMember): boolean =>
@@ -125,7 +125,7 @@ export function requireQuorumWithout(
   if (reachable >= needed) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
-    `${doing} node ${name} would lose the quorum: ${rest.length} managers would remain and ${needed} of them must be up, but only ${reachable} ${reachable === 1 ? 'is' : 'are'}. Bring managers back, or remove the dead ones first`,
+    `can't remove member from the raft: this would result in a loss of quorum; ${doing} node ${name} would lose the quorum: ${rest.length} managers would remain and ${needed} of them must be up, but only ${reachable} ${reachable === 1 ? 'is' : 'are'}. Bring managers back, or remove the dead ones first`,
     { details: { remaining: rest.length, needed, reachable } },
   );
 }

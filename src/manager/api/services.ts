@@ -86,13 +86,13 @@ export function updatedService(
   if (spec.name !== current.spec.name) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `service ${current.spec.name} cannot be renamed; create another one`,
+      `renaming services is not supported: service ${current.spec.name} keeps its name; create another one`,
     );
   }
   if (spec.mode.kind !== current.spec.mode.kind) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `the mode of service ${spec.name} cannot change from ${current.spec.mode.kind} to ${spec.mode.kind}; remove the service and create it again`,
+      `service mode change is not allowed: the mode of service ${spec.name} cannot change from ${current.spec.mode.kind} to ${spec.mode.kind}; remove the service and create it again`,
     );
   }
   requireFreePorts(view, spec, current.id);
@@ -272,7 +272,7 @@ function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec 
   const file = <K extends 'secret' | 'config'>(kind: K, reference: { id: string; name: string }) => {
     const object = view.get(kind, reference.id) ?? view.byName(kind, reference.name);
     if (object === undefined)
-      throw new SwarmdError('NOT_FOUND', `${kind} ${reference.name} not found; create it first`);
+      throw new SwarmdError('NOT_FOUND', `${kind} not found: ${reference.name}; create it first`);
     return object;
   };
   const secrets = container.secrets.map((one) => ({ ...one, id: file('secret', one).id }));
@@ -308,7 +308,7 @@ function requireFreePorts(view: StateView, spec: ServiceSpec, own: ServiceId | n
       const how = port.publishMode === 'host' ? 'a host-published port' : 'an ingress port';
       throw new SwarmdError(
         'FAILED_PRECONDITION',
-        `port ${key(port)} is already in use by service ${other.spec.name} (id ${other.id}) as ${how}; publish another one`,
+        `port '${port.publishedPort}' is already in use by service '${other.spec.name}' (${other.id}) as ${how}; publish a port other than ${key(port)}`,
       );
     }
   }

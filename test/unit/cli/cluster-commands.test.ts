@@ -127,7 +127,7 @@ describe('network commands', () => {
     assert.deepEqual([...cli.api.attached], ['front c0ffee']);
     const mistyped = await cli.run('network', 'connect', 'front', 'bxo');
     assert.equal(mistyped.exitCode, 1);
-    assert.match(mistyped.stderr, /there is no container "bxo" on this node/);
+    assert.match(mistyped.stderr, /No such container: bxo on this node/);
     assert.deepEqual([...cli.api.attached], ['front c0ffee']);
     assert.equal((await cli.run('network', 'disconnect', 'front', 'box')).exitCode, 0);
     assert.deepEqual([...cli.api.attached], []);

@@ -197,7 +197,10 @@ describe('stack deploy', () => {
     assert.deepEqual([missing.exitCode, missing.stderr], [1, 'Error: there is no file none.yml\n']);
     const external = await cli.run('stack', 'deploy', '-c', 'ext.yml', 's');
     assert.equal(external.exitCode, 1);
-    assert.match(external.stderr, /the external network "outer" does not exist; create it first/);
+    assert.match(
+      external.stderr,
+      /network "outer" is declared as external, but could not be found; create it first/,
+    );
     assert.deepEqual(cli.api.services, []);
   });
 
@@ -256,10 +259,13 @@ describe('stack ls, services, ps and rm', () => {
     );
     cli.api.failures.clear();
     await cli.run('stack', 'deploy', '-c', '-', 'shops');
-    assert.match((await cli.run('stack', 'rm', 'shop')).stderr, /no stack "shop"\. Did you mean "shops"/);
+    assert.match(
+      (await cli.run('stack', 'rm', 'shop')).stderr,
+      /nothing found in stack: shop\. Did you mean "shops"/,
+    );
     await cli.run('stack', 'rm', 'shops');
     const again = await cli.run('stack', 'rm', 'shop');
-    assert.deepEqual([again.exitCode, again.stderr], [1, 'Error: there is no stack "shop".\n']);
+    assert.deepEqual([again.exitCode, again.stderr], [1, 'Error: nothing found in stack: shop.\n']);
   });
 });
 

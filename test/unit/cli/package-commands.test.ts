@@ -138,7 +138,11 @@ test('a package that is wrong, or reaches for what is not its own, leaves nothin
     ['secrets: [password]', 'env_file: /etc/passwd', /reads no other file/],
     ['secrets: [password]', 'volumes: ["./data:/data"]', /has no folder/],
     ['OWNER: $USER', 'OWNER: "${TOKEN:?}"', /TOKEN/],
-    ['\nsecrets:', '\nsecrets:\n  other: {external: true}', /external secret "other" does not exist/],
+    [
+      '\nsecrets:',
+      '\nsecrets:\n  other: {external: true}',
+      /secret not found: other is declared as external/,
+    ],
   ];
   for (const [from, to, reason] of cases) {
     const { cli, refuses, objects } = setUp(PACKAGE.replace(from, to));

@@ -213,7 +213,7 @@ describe('service create', () => {
     await cli.run('network', 'create', 'front');
     const { exitCode, stderr } = await cli.run('service', 'create', '--network', 'fromt', 'x');
     assert.equal(exitCode, 1);
-    assert.match(stderr, /the network "fromt" does not exist\. Did you mean "front"\?/);
+    assert.match(stderr, /network fromt not found\. Did you mean "front"\?/);
   });
 });
 

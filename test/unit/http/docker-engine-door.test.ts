@@ -166,7 +166,7 @@ describe('Docker API: the door to the engine', () => {
     assert.equal((await put('connect')).status, 200);
     assert.match(
       JSON.stringify((await put('connect')).body),
-      /container c0ffee is on network shared already/,
+      /container c0ffee is already attached to network shared/,
     );
     assert.equal((await put('disconnect')).status, 200);
     assert.equal((await put('connect')).status, 200, 'it was taken off');

@@ -122,7 +122,10 @@ for (const kind of ['service', 'network', 'secret', 'config'] as const) {
         api.log.before = () => Promise.resolve();
         await makers[kind](another(api), 'two');
       };
-      await assert.rejects(makers[kind](api, 'two'), { code: 'ALREADY_EXISTS', message: /named two exists/ });
+      await assert.rejects(makers[kind](api, 'two'), {
+        code: 'ALREADY_EXISTS',
+        message: / two already exists/,
+      });
     });
 
     it('is listed by stack', async () => {
@@ -179,7 +182,7 @@ describe('API: service updates', () => {
       api.call('service.update', { ref: made.id, version, spec: { ...made.spec, name: 'www' } }),
       {
         code: 'FAILED_PRECONDITION',
-        message: 'service web cannot be renamed; create another one',
+        message: 'renaming services is not supported: service web keeps its name; create another one',
       },
     );
     const global = { ...made.spec, mode: { kind: 'global' } as const };
@@ -331,7 +334,7 @@ describe('API: service updates', () => {
       api.call('service.create', { spec: aServiceSpec('second', { endpoint: first.endpoint }) }),
       {
         code: 'FAILED_PRECONDITION',
-        message: /port 8080\/tcp is already in use by service first \(id .*publish another one/,
+        message: /^port '8080' is already in use by service 'first' \(.*publish a port other than 8080\/tcp/,
       },
     );
     const [host] = ports.map((port) => ({ ...port, publishMode: 'host' as const }));
@@ -341,13 +344,13 @@ describe('API: service updates', () => {
     // The port is taken on every node, so that no task could have it of its own.
     await assert.rejects(
       api.call('service.create', { spec: other }),
-      /in use by service first .*ingress port/,
+      /in use by service 'first' .*ingress port/,
     );
     const third = await api.call('service.create', { spec: aServiceSpec('third') });
     const spec = { ...third.spec, endpoint: first.endpoint };
     await assert.rejects(
       api.call('service.update', { ref: 'third', version: third.meta.version, spec }),
-      /in use by service first/,
+      /in use by service 'first'/,
     );
 
     const of = (name: string, publishMode: 'host' | 'ingress') => ({
@@ -362,7 +365,7 @@ describe('API: service updates', () => {
     await api.call('service.create', of('b', 'host'));
     await assert.rejects(
       api.call('service.create', of('c', 'ingress')),
-      /9090\/tcp is already in use by service a \(id .* as a host-published port/,
+      /'9090' is already in use by service 'a' \(.* as a host-published port/,
     );
   });
 
@@ -411,7 +414,10 @@ describe('API: service updates', () => {
     ] as const) {
       await assert.rejects(api.call(`${kind}.remove`, { ref: name }), {
         code: 'FAILED_PRECONDITION',
-        message: `${kind} ${name} is in use by the following service: web; remove or update it first`,
+        message:
+          kind === 'network'
+            ? `network ${name} is in use by service web; remove or update it first`
+            : `${kind} '${name}' is in use by the following service: web; remove or update it first`,
         details: { services: ['web'] },
       });
     }
