@@ -39,12 +39,12 @@ const addressOf = (index: number): string => `10.16.${Math.floor(index / 250)}.$
 async function serve(port: number, names: number): Promise<void> {
   const app = network('app', 4097, { subnet: '10.16.0.0/16', gateway: '10.16.255.1/16' });
   const server = new DnsServer(
-    { host: { host: '127.0.0.1', port }, gateways: false, upstreams: [] },
+    { host: { host: '127.0.0.1', port }, upstreams: [] },
     { clock: systemClock(), random: systemRandom(), logger: silentLogger },
   );
   await server.start();
   const indexes = Array.from({ length: names }, (_, index) => index);
-  server.update(
+  await server.update(
     routing({
       networks: [app],
       services: indexes.map((index) => service(nameOf(index))),

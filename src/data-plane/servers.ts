@@ -7,8 +7,9 @@ import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
+import { type DnsFacts, NO_DNS_FACTS } from '../dns/facts.ts';
+import { DnsServer } from '../dns/server.ts';
 import { IngressProxy } from '../ingress/proxy.ts';
-import { type DnsSettings, Names } from './names.ts';
 import type { ListenerCounts, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
 import { applyDiffs, NO_ROUTING, type RoutingDiff } from './routing-diff.ts';
 import { hasWork } from './work.ts';
@@ -26,10 +27,11 @@ export interface ServersDependencies {
 export class Servers {
   readonly #clock: Clock;
   readonly #settings: PlaneSettings;
-  readonly #dns: Names;
+  readonly #dns: DnsServer;
   readonly #ingress: IngressProxy;
   #routing = NO_ROUTING;
-  #dnsSettings: DnsSettings | null = null;
+  /** Until the daemon knows whether virtual IPs work, names resolve to tasks. */
+  #dnsFacts: DnsFacts = { ...NO_DNS_FACTS, hasVirtualIps: false };
   #isPartitioned = false;
   /** When a daemon last reported `isPartitioned`. */
   #reportedMs: number;
@@ -39,7 +41,10 @@ export class Servers {
     this.#clock = clock;
     this.#settings = settings;
     this.#reportedMs = clock.monotonicMs();
-    this.#dns = new Names(settings, { clock, random: systemRandom(), logger: log.child({ part: 'dns' }) });
+    this.#dns = new DnsServer(
+      { host: settings.dnsHost },
+      { clock, random: systemRandom(), logger: log.child({ part: 'dns' }) },
+    );
     this.#ingress = new IngressProxy(settings, {
       clock,
       logger: log.child({ part: 'ingress' }),
@@ -56,18 +61,16 @@ export class Servers {
   async apply(earlier: readonly RoutingDiff[], { routing, dns, isPartitioned }: PlaneUpdate): Promise<void> {
     if (routing !== undefined) {
       this.#routing = applyDiffs(this.#routing, [...earlier, routing]);
-      this.#dns.update(this.#routing);
       this.#ingress.update(this.#routing);
     }
     if (isPartitioned !== undefined) this.#reportedMs = this.#clock.monotonicMs();
     const isStale = this.#clock.monotonicMs() - this.#reportedMs >= STALE_AFTER_MS;
     const wasPartitioned = this.#isPartitioned;
     this.#isPartitioned = isPartitioned ?? (wasPartitioned || isStale);
-    this.#dnsSettings = dns ?? this.#dnsSettings;
+    this.#dnsFacts = dns ?? this.#dnsFacts;
     const hasChanged = routing !== undefined || dns !== undefined || wasPartitioned !== this.#isPartitioned;
-    if (hasChanged && this.#dnsSettings !== null) {
-      await this.#dns.configure({ ...this.#dnsSettings, isPartitioned: this.#isPartitioned });
-    }
+    if (hasChanged)
+      await this.#dns.update(this.#routing, { ...this.#dnsFacts, isCutOff: this.#isPartitioned });
     // Only now: an inherited socket receives queries at once, and they need the names.
     if (!this.#isStarted) await this.#dns.start();
     this.#isStarted = true;
@@ -96,6 +99,7 @@ export class Servers {
   /** Stops opening listeners: a successor serves now. */
   retire(): void {
     this.#ingress.retire();
+    this.#dns.retire();
   }
 
   /** Whether the proxy still carries a connection. */

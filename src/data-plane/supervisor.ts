@@ -10,11 +10,11 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { sameData } from '../base/same-data.ts';
+import type { DnsFacts } from '../dns/facts.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { CONTROL_SOCKET, initialSocket, recordedPid } from './files.ts';
 import { launch } from './launch.ts';
 import { HEALTH_INTERVAL_MS, PlaneLink, SettingsError } from './link.ts';
-import type { DnsSettings } from './names.ts';
 import type { PlaneCommand, PlaneLabels, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
 import { diffRouting, NO_ROUTING } from './routing-diff.ts';
 import { killPlane, stopDataPlane } from './stop.ts';
@@ -62,7 +62,7 @@ interface Attached {
   /** Whether it runs other code or settings than this daemon would start. */
   readonly isOutdated: boolean;
   routing: RoutingState | null;
-  dns: DnsSettings | null;
+  dns: DnsFacts | null;
 }
 
 export class DataPlane {
@@ -71,7 +71,7 @@ export class DataPlane {
   #routing = NO_ROUTING;
   /** Whether `#routing` came from a manager rather than from the disk. */
   #isCurrent = false;
-  #dns: DnsSettings | null = null;
+  #dns: DnsFacts | null = null;
   #attached: Attached | null = null;
   #status = NO_STATUS;
   #problem = '';
@@ -125,7 +125,7 @@ export class DataPlane {
   }
 
   /** Sets what the DNS server needs besides the routing state. Resolves as {@link sync}. */
-  configureDns(settings: DnsSettings): Promise<void> {
+  configureDns(settings: DnsFacts): Promise<void> {
     this.#dns = settings;
     return this.sync();
   }

@@ -1,13 +1,14 @@
 /**
- * Passes questions that are not ours to the machine's own resolvers, as raw messages.
+ * Forwards queries for names outside the cluster to other name servers, as raw messages.
  *
  * Owns one socket a question and the answers kept. Invariants: at most `inFlightMax` questions at a time, each bounded in
  * time, for at most {@link ASKERS_MAX} askers; a question that is asked already is not asked twice; an answer counts only from the asked server, with the random
  * id that was sent; the client's own id is put back.
  */
 import { createSocket } from 'node:dgram';
-import { connect, isIP, isIPv6 } from 'node:net';
-import type { Clock } from '../base/clock.ts';
+import { setMaxListeners } from 'node:events';
+import { connect, isIPv6 } from 'node:net';
+import type { Clock, Timer } from '../base/clock.ts';
 import { type Random, randomBelow } from '../base/random.ts';
 import { AnswerCache } from './answer-cache.ts';
 import { frame, type Transport } from './listener.ts';
@@ -19,7 +20,7 @@ export interface Upstream {
 
 /** Options of {@link DnsForwarder}. */
 export interface ForwarderOptions {
-  /** Time each upstream server has, milliseconds. Default 2,000. */
+  /** Time until the next server is tried as well, milliseconds; a query fails after three times that. Default 1,500. */
   readonly timeoutMs?: number;
   /** Questions under way; more are refused with SERVFAIL. Default 512. */
   readonly inFlightMax?: number;
@@ -28,17 +29,14 @@ export interface ForwarderOptions {
 /** Askers that wait for other servers; more are refused with SERVFAIL, as are those of too many questions. */
 export const ASKERS_MAX = 8_192;
 const HEADER_BYTES = 12;
-/** Servers of resolv.conf that are asked, as resolvers do. */
+/** Servers that are tried, as in stub resolvers. */
 const UPSTREAMS_MAX = 3;
+/** SERVFAIL, NOTIMP and REFUSED: another server may do better. */
+const FAILURE_RCODES = new Set([2, 4, 5]);
 
-/** The servers a resolv.conf names: addresses only, in order, three at most. */
-export function parseResolvConf(text: string): Upstream[] {
-  return text
-    .split('\n')
-    .flatMap((line) => /^\s*nameserver\s+([^\s#;]+)/.exec(line)?.[1] ?? [])
-    .filter((host) => isIP(host) !== 0)
-    .slice(0, UPSTREAMS_MAX)
-    .map((host) => ({ host, port: 53 }));
+/** The servers to try for a list of `nameserver` addresses. */
+export function upstreamsAt(addresses: readonly string[]): Upstream[] {
+  return addresses.slice(0, UPSTREAMS_MAX).map((host) => ({ host, port: 53 }));
 }
 
 /** Forwards raw DNS messages. */
@@ -54,24 +52,25 @@ export class DnsForwarder {
   #askers = 0;
 
   constructor(options: ForwarderOptions, deps: { readonly clock: Clock; readonly random: Random }) {
-    this.#timeoutMs = options.timeoutMs ?? 2_000;
+    this.#timeoutMs = options.timeoutMs ?? 1_500;
     this.#inFlightMax = options.inFlightMax ?? 512;
     this.#clock = deps.clock;
     this.#random = deps.random;
+    setMaxListeners(this.#inFlightMax, this.#closing.signal);
   }
 
   /** What is known of the answer, at once; null: nothing. */
-  kept(query: Buffer, transport: Transport): Buffer | null {
-    const answer = this.#cache.find(keyOf(query, transport), this.#clock.monotonicMs());
+  kept(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Buffer | null {
+    const answer = this.#cache.find(keyOf(query, transport, upstreams), this.#clock.monotonicMs());
     if (answer !== null) query.copy(answer, 0, 0, 2);
     return answer;
   }
 
-  /** The answer of the first of `upstreams` that gives one, asked one after the other; null: none does. Never rejects. */
+  /** The first response of `upstreams`, tried in order, that is not a failure; null without one. Never rejects. */
   async forward(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Promise<Buffer | null> {
     if (this.#askers >= ASKERS_MAX) return null;
     this.#askers++;
-    const key = keyOf(query, transport);
+    const key = keyOf(query, transport, upstreams);
     const found = await (this.#asking.get(key) ?? this.#begin(key, query, transport, upstreams));
     this.#askers--;
     if (found === null) return null;
@@ -96,41 +95,56 @@ export class DnsForwarder {
     return asked;
   }
 
-  async #askAll(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Promise<Buffer | null> {
+  /** A slow server's response still counts while the next servers are tried. */
+  #askAll(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Promise<Buffer | null> {
+    const { signal } = this.#closing;
+    if (signal.aborted) return Promise.resolve(null);
     const message = Buffer.from(query);
     message.writeUInt16BE(randomBelow(this.#random, 65_536), 0);
-    for (const upstream of upstreams) {
-      if (this.#closing.signal.aborted) return null;
-      const answer = await this.#ask(message, transport, upstream);
-      if (answer !== null) return answer;
-    }
-    return null;
+    const { promise, resolve } = Promise.withResolvers<Buffer | null>();
+    const untried = [...upstreams];
+    const pending = new Set<() => void>();
+    let nextTimer: Timer | null = null;
+    const finish = (answer: Buffer | null): void => {
+      deadline.cancel();
+      nextTimer?.cancel();
+      signal.removeEventListener('abort', abort);
+      for (const cancel of pending) cancel();
+      pending.clear();
+      resolve(answer);
+    };
+    const abort = (): void => finish(null);
+    const tryNext = (): void => {
+      nextTimer?.cancel();
+      const upstream = untried.shift();
+      if (upstream === undefined) {
+        if (pending.size === 0) abort();
+        return;
+      }
+      nextTimer = this.#clock.setTimer(this.#timeoutMs, tryNext);
+      const cancel = (transport === 'udp' ? askUdp : askTcp)(message, upstream, (answer) => {
+        if (!pending.delete(cancel)) return;
+        cancel();
+        if (answer === null || FAILURE_RCODES.has(answer.readUInt8(3) & 15)) tryNext();
+        else finish(answer);
+      });
+      pending.add(cancel);
+    };
+    const deadline = this.#clock.setTimer(UPSTREAMS_MAX * this.#timeoutMs, abort);
+    signal.addEventListener('abort', abort, { once: true });
+    tryNext();
+    return promise;
   }
 
   /** Ends every question under way. */
   close(): void {
     this.#closing.abort();
   }
-
-  #ask(message: Buffer, transport: Transport, upstream: Upstream): Promise<Buffer | null> {
-    return new Promise((resolve) => {
-      const finish = (answer: Buffer | null): void => {
-        timer.cancel();
-        this.#closing.signal.removeEventListener('abort', abort);
-        end();
-        resolve(answer);
-      };
-      const abort = (): void => finish(null);
-      const timer = this.#clock.setTimer(this.#timeoutMs, abort);
-      this.#closing.signal.addEventListener('abort', abort, { once: true });
-      const end = transport === 'udp' ? askUdp(message, upstream, finish) : askTcp(message, upstream, finish);
-    });
-  }
 }
 
-/** Everything but the id: an answer depends on flags and extensions, and repeats the name letter by letter. */
-function keyOf(query: Buffer, transport: Transport): string {
-  return `${transport} ${query.toString('latin1', 2)}`;
+/** Everything but the id: an answer depends on the servers, flags and extensions, and repeats the name's case. */
+function keyOf(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): string {
+  return `${transport} ${upstreams.map(({ host }) => host).join()} ${query.toString('latin1', 2)}`;
 }
 
 function answers(query: Buffer, answer: Buffer): boolean {
@@ -150,8 +164,9 @@ function askUdp(
   socket.on('message', (answer) => {
     if (answers(message, answer)) finish(answer);
   });
-  socket.connect(port, host, () => {
-    if (!ended) socket.send(message, () => {});
+  socket.connect(port, host, (error?: Error) => {
+    if (error !== undefined) finish(null);
+    else if (!ended) socket.send(message, (failure) => failure && finish(null));
   });
   return () => {
     if (!ended) socket.close();

@@ -8,6 +8,8 @@ import { once } from 'node:events';
 import { createServer, isIPv6, type Server, type Socket } from 'node:net';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { type DatagramSocket, openDatagramSocket } from '../system/datagrams.ts';
+import { listenTcp } from '../system/listeners.ts';
+import type { NetworkNamespace } from '../system/network-namespace.ts';
 
 export type Transport = 'udp' | 'tcp';
 
@@ -62,12 +64,14 @@ export class DnsListener {
     for (let tries = 1; ; tries++) {
       const tcp = createServer({ allowHalfOpen: true, noDelay: true });
       try {
-        tcp.listen({ host, port });
-        await once(tcp, 'listening');
+        await listenTcp(tcp, { host, port }, `dns/tcp/${host}/${port}`);
         const bound = tcp.address();
         const boundPort = typeof bound === 'object' && bound !== null ? bound.port : port;
-        const udp = await openDatagramSocket(host, boundPort, (message, address) =>
-          handler(message, { address, transport: 'udp' }),
+        const udp = await openDatagramSocket(
+          host,
+          boundPort,
+          (message, address) => handler(message, { address, transport: 'udp' }),
+          `dns/udp/${host}/${port}`,
         );
         return new DnsListener(host, udp, tcp, handler);
       } catch (cause) {
@@ -76,6 +80,27 @@ export class DnsListener {
         if (port === 0 && systemErrorCode(cause) === 'EADDRINUSE' && tries < PORT_TRIES) continue;
         throw listenError(host, port, cause);
       }
+    }
+  }
+
+  /** Binds both sockets to an IPv4 address in another network namespace. A successor creates its own. */
+  static async openIn(
+    namespace: NetworkNamespace,
+    host: string,
+    port: number,
+    handler: MessageHandler,
+  ): Promise<DnsListener> {
+    const tcp = createServer({ allowHalfOpen: true, noDelay: true });
+    try {
+      tcp.listen({ fd: namespace.bindTcp(host, port) });
+      await once(tcp, 'listening');
+      const udp = await namespace.run(() =>
+        openDatagramSocket(host, port, (message, address) => handler(message, { address, transport: 'udp' })),
+      );
+      return new DnsListener(host, udp, tcp, handler);
+    } catch (cause) {
+      if (tcp.listening) tcp.close();
+      throw listenError(host, port, cause);
     }
   }
 

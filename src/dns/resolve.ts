@@ -1,20 +1,22 @@
 /**
  * PURE: the answer to one question, within the scope of whoever asks.
  *
- * Invariants: a name of ours is never forwarded; a name that exists without a record of the asked type gives an
- * empty NOERROR (an NXDOMAIN for AAAA would make resolvers give up on A); where several services have a name, those of
+ * Invariants: a name that does not exist in the client's scope is forwarded; a name that exists without an address of the
+ * requested family gives an empty NOERROR (an NXDOMAIN for AAAA would make resolvers give up on A); where several services have a name, those of
  * the asker's stack go first; answers come in random order.
  */
 import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
 import { formatIpAddress, parseIpAddress, prefixContains } from '../model/ip-address.ts';
-import { canonicalName, type NameScope, type Names, type NameTarget } from './table.ts';
+import { canonicalName, type KnownAsker, type NameScope, type Names, type NameTarget } from './table.ts';
 
 /** Seconds a client may keep an answer: short, because an address is gone as soon as its task is. */
 export const ANSWER_TTL_S = 1;
 
-/** Record types that are answered; any other of a name of ours is an empty answer. */
-export const recordTypes = { A: 1, PTR: 12, AAAA: 28, SRV: 33, ANY: 255 } as const;
+export const recordTypes = { A: 1, PTR: 12, MX: 15, AAAA: 28, SRV: 33, ANY: 255 } as const;
+
+/** An alias or host name may be a real domain, whose other records are forwarded. An empty MX means "use the address". */
+const SHADOWED_TYPES = new Set<number>([recordTypes.A, recordTypes.AAAA, recordTypes.MX, recordTypes.ANY]);
 
 export interface Question {
   readonly name: string;
@@ -29,8 +31,8 @@ export type Asker =
       /** Network of the listener it asked. */
       readonly networkId: string;
       readonly address: string;
-      /** Networks of the task with that address where the node knows them, else null. */
-      readonly networkIds: readonly string[] | null;
+      /** The local task or container with that address; null if the node does not know it. */
+      readonly client: KnownAsker | null;
     };
 
 export type AnswerRecord =
@@ -49,6 +51,7 @@ export type Resolution =
   | { readonly kind: 'forward' };
 
 const EMPTY: Resolution = { kind: 'answer', records: [], extra: [] };
+const FORWARD: Resolution = { kind: 'forward' };
 
 /** What the name of a question leads to for `asker`, the port of a SRV question left out. */
 export function targetsAsked(names: Names, asker: Asker, name: string): readonly NameTarget[] {
@@ -70,8 +73,8 @@ export function resolveName(
   if (address !== null) return resolveReverse(names, scopesOf(names, asker), address, question);
   const service = serviceQuestion(name);
   const all = targetsAsked(names, asker, name);
-  const ours = service?.base ?? name;
-  if (all.length === 0) return isOurs(names, ours) ? absent(names, ours) : { kind: 'forward' };
+  if (all.length === 0) return resolveMissing(names, asker, service?.base ?? name);
+  if (service === null && name.includes('.') && !SHADOWED_TYPES.has(question.type)) return FORWARD;
   const targets = all.filter((target) => !isGone(target));
   if (targets.length === 0) return EMPTY;
   if (service !== null) return resolveService(targets, question, service, random);
@@ -103,7 +106,7 @@ function addressRecord(name: string, address: string): AnswerRecord[] {
 
 function scopesOf(names: Names, asker: Asker): readonly NameScope[] {
   if (asker.kind === 'host') return [names.host];
-  const known = names.asker(asker.address)?.networkIds ?? asker.networkIds ?? [asker.networkId];
+  const known = (asker.client ?? names.asker(asker.address))?.networkIds ?? [asker.networkId];
   return [...new Set(known)].flatMap((id) => names.scope(id) ?? []);
 }
 
@@ -112,7 +115,7 @@ function targetsOf(names: Names, asker: Asker, name: string): readonly NameTarge
   const [only] = scopes;
   if (only === undefined) return [];
   const found = scopes.length === 1 ? only.targets(name) : scopes.flatMap((scope) => scope.targets(name));
-  const stack = asker.kind === 'host' ? '' : (names.asker(asker.address)?.stack ?? '');
+  const stack = asker.kind === 'host' ? '' : ((asker.client ?? names.asker(asker.address))?.stack ?? '');
   if (stack === '' || found.every((target) => target.stack === stack)) return found;
   const own = found.filter((target) => target.stack === stack);
   return own.length > 0 ? own : found;
@@ -124,25 +127,17 @@ function tasksOf(names: Names, asker: Asker, base: string): readonly NameTarget[
   return tasks.length > 0 ? tasks : targetsOf(names, asker, base);
 }
 
-/** Whether a name without a target in scope is one that only swarmd can know. */
-function isOurs(names: Names, name: string): boolean {
-  return (
-    name.startsWith('tasks.') ||
-    names.serviceState(name) !== undefined ||
-    names.serviceState(baseOf(name)) !== undefined
-  );
-}
-
-/** `web` of `tasks.web`, of `web.1` and of `web.<node id>`. */
-function baseOf(name: string): string {
-  if (name.startsWith('tasks.')) return name.slice('tasks.'.length);
-  return /^(.+)\.(?:\d+|[0-9a-z]{25})$/.exec(name)?.[1] ?? name;
-}
-
-/** A service that has no task now exists all the same; what runs elsewhere does not exist for the asker. */
-function absent(names: Names, name: string): Resolution {
-  const service = name.startsWith('tasks.') ? baseOf(name) : name;
-  return names.serviceState(service) === 'empty' ? EMPTY : { kind: 'unknown-name' };
+/** The response for a name without a target in the client's scope. */
+function resolveMissing(names: Names, asker: Asker, name: string): Resolution {
+  const state = names.serviceState(name.replace(/^tasks\./, ''));
+  // A service without tasks exists all the same.
+  if (state === 'empty') return EMPTY;
+  // No top-level domain looks like a slot or a node id.
+  const [, ofTask] = /^(.+)\.(?:\d+|[0-9a-z]{25})$/.exec(name) ?? [];
+  if (ofTask !== undefined && names.serviceState(ofTask) !== undefined) return { kind: 'unknown-name' };
+  // The host's own resolver may delegate these to this server, and would send them back.
+  const isDelegated = asker.kind === 'host' && (state !== undefined || /^tasks\.[^.]+$/.test(name));
+  return isDelegated ? { kind: 'unknown-name' } : FORWARD;
 }
 
 function resolveService(
@@ -176,7 +171,7 @@ function resolveService(
     places.add(place);
     extra.push(...addresses.flatMap((address) => addressRecord(target, address)));
   }
-  if (records.length === 0) return { kind: 'unknown-name' };
+  if (records.length === 0) return asked.base.includes('.') ? FORWARD : { kind: 'unknown-name' };
   const wanted = question.type === recordTypes.SRV || question.type === recordTypes.ANY;
   return wanted ? { kind: 'answer', records, extra } : EMPTY;
 }
@@ -202,7 +197,8 @@ function resolveReverse(
 ): Resolution {
   for (const scope of scopes) {
     const target = scope.nameOf(address);
-    if (target === undefined) continue;
+    // The name of a container may be too long for DNS.
+    if (target === undefined || target.length > 253 || /[^.]{64}/.test(target)) continue;
     const wanted = question.type === recordTypes.PTR || question.type === recordTypes.ANY;
     return wanted
       ? { kind: 'answer', records: [{ type: 'PTR', name: question.name, target }], extra: [] }
@@ -210,7 +206,7 @@ function resolveReverse(
   }
   const parsed = parseIpAddress(address);
   const ours = parsed !== null && names.subnets.some((subnet) => prefixContains(subnet, parsed));
-  return ours ? { kind: 'unknown-name' } : { kind: 'forward' };
+  return ours ? { kind: 'unknown-name' } : FORWARD;
 }
 
 /** A shuffled copy. */

@@ -1,21 +1,23 @@
 /**
- * The DNS server of a node: listens on the gateway of every task network and, if asked to, on one address for the
- * host; answers names of the cluster from the routing state and forwards the rest.
+ * The DNS server of a node: listens on the gateway of every task network and, optionally, on one address for the host;
+ * answers the cluster's names from the routing state and forwards the rest. See docs/DNS.md.
  *
- * Owns the listeners and the name table. Invariants: no message, whatever it holds, makes the server throw; a
- * listener that cannot bind is reported by `status` and tried again; answers follow the last `update`; while no manager
- * is heard, a task is in an answer only if its address answers now.
+ * Owns the listeners and the name table. Invariants: no message, whatever it holds, makes the server throw; a gateway
+ * answers only its own subnet; answers follow the last `update`; while no manager is reachable, a task is in an answer
+ * only if its address responds now.
  */
-import { readFile } from 'node:fs/promises';
-import type { Clock, Timer } from '../base/clock.ts';
-import { type SwarmdError, toSwarmdError } from '../base/errors.ts';
+import { BlockList } from 'node:net';
+import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { AddressChecks, type Probe } from './address-checks.ts';
+import { Binding, type DnsListenerStatus } from './binding.ts';
 import { bareAnswer, encodeAnswer, type Query, readQuery } from './codec.ts';
-import { DnsForwarder, type ForwarderOptions, parseResolvConf, type Upstream } from './forwarder.ts';
-import { DnsListener, type MessageOrigin } from './listener.ts';
+import { type DnsClient, type DnsFacts, type DnsGateway, NO_DNS_FACTS } from './facts.ts';
+import { DnsForwarder, type ForwarderOptions, type Upstream, upstreamsAt } from './forwarder.ts';
+import { HostUpstreams } from './host-upstreams.ts';
+import type { MessageOrigin } from './listener.ts';
 import { RecentAnswers } from './recent-answers.ts';
 import { ANSWER_TTL_S, type Asker, resolveName, targetsAsked } from './resolve.ts';
 import { NameTable, type NameTarget } from './table.ts';
@@ -24,16 +26,12 @@ import { NameTable, type NameTarget } from './table.ts';
 export interface DnsOptions {
   /** Address for programs on the host, besides the networks' gateways; null: none. Port 0: any free one. */
   readonly host: { readonly host: string; readonly port: number } | null;
-  /** Whether to answer on the networks' gateways. Default true. */
-  readonly gateways?: boolean;
-  /** Port on the gateways. Default 53, where containers ask. */
+  /** Port on the gateways. Default 53, where containers send queries. */
   readonly gatewayPort?: number;
-  /** Servers for names that are not ours. Default: those of `resolvConfPath`. */
+  /** Servers for names outside the cluster. Default: those that /etc/resolv.conf lists at the time. */
   readonly upstreams?: readonly Upstream[];
-  /** Default /etc/resolv.conf; read once, at the start. */
-  readonly resolvConfPath?: string;
   readonly forwarder?: ForwarderOptions;
-  /** Time between tries to listen where it failed. Default 1,000; 200 while the address does not exist yet. */
+  /** Time between attempts to listen. Default 1,000; 200 while the address does not exist yet. */
   readonly retryMs?: number;
 }
 
@@ -42,221 +40,159 @@ export interface DnsDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Network ids of the local task with an address, or null: tasks that have no endpoint record yet ask, too. */
-  readonly networksOf?: (address: string) => readonly string[] | null;
-  /** Whether this node hears nothing of the managers: then its records may be old, and are checked. */
-  readonly isCutOff?: () => boolean;
-  /** How addresses are checked then. */
+  /** How addresses are checked while no manager is reachable. */
   readonly probe?: Probe;
 }
 
-/** One address the server listens on, or tries to. */
-export interface DnsListenerStatus {
-  readonly host: string;
-  /** The bound port once it listens. */
-  readonly port: number;
-  /** Null: the host's own listener. */
-  readonly networkId: string | null;
-  /** `starting` includes waiting for the address, which comes with its network. */
-  readonly state: 'listening' | 'failed' | 'starting';
-  /** Why the last try failed; empty once it listens. */
-  readonly error: string;
-}
-
-interface Binding {
-  readonly networkId: string | null;
-  readonly host: string;
-  readonly port: number;
-  listener: DnsListener | null;
-  error: SwarmdError | null;
-  opening: Promise<void> | null;
-  timer: Timer | null;
-  closed: boolean;
-}
-
-const MISSING_ADDRESS_RETRY_MS = 200;
-
-/** Whether the address will not come by itself. */
-function isFailure(error: SwarmdError | null, networkId: string | null): boolean {
-  return error !== null && !(networkId !== null && error.code === 'UNAVAILABLE');
-}
 /** A port nobody listens on: an address that refuses it is there. */
 const CLOSED_PORT = 1;
+const HOST_KEY = 'host';
+/** Longer than a forwarded query can take. */
+const RETIRE_MS = 5_000;
 
 type Answer = Buffer | null;
+
+/** Where a listener is; null for the host's own. */
+type Site = { readonly gateway: DnsGateway; readonly subnet: BlockList } | null;
+
+/** A query that is being answered. */
+interface Request {
+  readonly message: Buffer;
+  readonly query: Query;
+  readonly origin: MessageOrigin;
+  readonly asker: Asker;
+  readonly upstreams: DnsClient['upstreams'];
+}
 
 /** The DNS server. `start` it, give it every routing state, `close` it. */
 export class DnsServer {
   readonly #options: DnsOptions;
   readonly #deps: DnsDependencies;
   readonly #forwarder: DnsForwarder;
+  readonly #hostUpstreams: HostUpstreams;
   readonly #recent: RecentAnswers;
   readonly #checks: AddressChecks;
-  /** By `host:port`. */
+  /** By {@link HOST_KEY}, or the JSON of the gateway. */
   readonly #bindings = new Map<string, Binding>();
-  #upstreams: readonly Upstream[] = [];
+  /** Resolves once the listeners of removed gateways are closed. */
+  #removals: Promise<unknown> = Promise.resolve();
   readonly #table = new NameTable();
-  /** What the table has not followed yet: it does at the next question, over all changes until then. */
-  #news: { readonly routing: RoutingState; readonly hasVirtualIps: boolean } | null = null;
+  /** The state that the table has yet to apply: it does at the next query, for all changes until then. */
+  #pending: RoutingState | null = null;
+  #facts: DnsFacts = NO_DNS_FACTS;
+  #clients = new Map<string, DnsClient>();
   #closed = false;
 
   constructor(options: DnsOptions, deps: DnsDependencies) {
     this.#options = options;
     this.#deps = deps;
     this.#forwarder = new DnsForwarder(options.forwarder ?? {}, deps);
+    this.#hostUpstreams = new HostUpstreams('/etc/resolv.conf', deps.clock);
     this.#recent = new RecentAnswers(deps);
     this.#checks = new AddressChecks(deps.clock, deps.probe);
   }
 
-  /** Reads the resolvers and binds the host's address. Rejects with PORT_IN_USE or PERMISSION_DENIED naming it. */
+  /** Binds the host's address. Rejects with PORT_IN_USE or PERMISSION_DENIED naming it. */
   async start(): Promise<void> {
-    this.#upstreams = this.#options.upstreams ?? (await this.#readUpstreams());
     const { host } = this.#options;
     if (host === null) return;
-    const binding = this.#bind(null, host.host, host.port);
-    await binding.opening;
+    const binding = this.#bind(HOST_KEY, host.host, host.port, null);
+    await binding.ensure();
     if (binding.error !== null) throw binding.error;
   }
 
-  /**
-   * Takes the new routing state: answers follow it at once, listeners as the addresses come to exist. Without
-   * `hasVirtualIps` names lead to tasks.
-   */
-  update(routing: RoutingState, hasVirtualIps = true): void {
-    this.#news = { routing, hasVirtualIps };
+  /** Answers follow the new state at once. Resolves when every listener is open or has failed; never rejects. */
+  async update(routing: RoutingState, facts: DnsFacts = NO_DNS_FACTS): Promise<void> {
+    this.#pending = routing;
+    this.#facts = facts;
+    this.#clients = new Map(facts.clients.flatMap((one) => one.addresses.map((address) => [address, one])));
     this.#recent.clear();
-    if (this.#closed || this.#options.gateways === false) return;
-    const wanted = new Map<string, { readonly host: string; readonly networkId: string }>();
-    for (const network of routing.networks.values()) {
-      const host = network.gateway.split('/', 1)[0] as string;
-      if (host !== '') wanted.set(host, { host, networkId: network.id });
-    }
+    if (this.#closed) return;
+    const wanted = new Map(facts.gateways.map((gateway) => [JSON.stringify(gateway), gateway]));
     for (const [key, binding] of this.#bindings) {
-      if (binding.networkId === null || wanted.get(binding.host)?.networkId === binding.networkId) continue;
+      if (key === HOST_KEY || wanted.has(key)) continue;
       this.#bindings.delete(key);
-      void this.#unbind(binding);
+      this.#removals = Promise.all([this.#removals, binding.close()]).then(() => null);
     }
-    const port = this.#options.gatewayPort ?? 53;
-    for (const { host, networkId } of wanted.values()) {
-      if (!this.#bindings.has(`${host}:${port}`)) this.#bind(networkId, host, port);
+    for (const [key, gateway] of wanted) {
+      if (this.#bindings.has(key)) continue;
+      this.#bind(key, gateway.address, this.#options.gatewayPort ?? 53, siteOf(gateway));
     }
-  }
-
-  /** Tries at once what failed to listen, as after networks were made. */
-  retry(): void {
-    for (const binding of this.#bindings.values()) {
-      if (binding.timer === null) continue;
-      binding.timer.cancel();
-      this.#open(binding);
-    }
+    // A new network may have the address of a removed one.
+    await this.#removals;
+    await Promise.all([...this.#bindings.values()].map((binding) => binding.ensure()));
   }
 
   /** Every address with its state. */
   status(): DnsListenerStatus[] {
-    return [...this.#bindings.values()].map(({ networkId, host, port, listener, error }) => ({
-      host,
-      port: listener?.port ?? port,
-      networkId,
-      state: listener !== null ? 'listening' : isFailure(error, networkId) ? 'failed' : 'starting',
-      error: error?.message ?? '',
-    }));
+    return [...this.#bindings.values()].map(({ status }) => status);
   }
 
-  /** Closes every listener and ends what is being forwarded. */
+  /** A successor serves now: closes once the queries in flight have had their time. */
+  retire(): void {
+    for (const binding of this.#bindings.values()) binding.freeze();
+    this.#deps.clock.setTimer(RETIRE_MS, () => void this.close());
+  }
+
+  /** Closes every listener and cancels what is being forwarded. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#forwarder.close();
-    await Promise.all([...this.#bindings.values()].map((binding) => this.#unbind(binding)));
+    await Promise.all([this.#removals, ...[...this.#bindings.values()].map((binding) => binding.close())]);
     this.#bindings.clear();
   }
 
-  async #readUpstreams(): Promise<Upstream[]> {
-    const path = this.#options.resolvConfPath ?? '/etc/resolv.conf';
-    try {
-      return parseResolvConf(await readFile(path, 'utf8'));
-    } catch (error) {
-      this.#deps.logger.warn('no resolvers: names outside the cluster cannot be answered', { path, error });
-      return [];
-    }
-  }
-
-  #bind(networkId: string | null, host: string, port: number): Binding {
-    const binding: Binding = {
-      networkId,
-      host,
-      port,
-      listener: null,
-      error: null,
-      opening: null,
-      timer: null,
-      closed: false,
-    };
-    this.#bindings.set(`${host}:${port}`, binding);
-    this.#open(binding);
+  #bind(key: string, host: string, port: number, site: Site): Binding {
+    const { retryMs = 1_000 } = this.#options;
+    const binding = new Binding(
+      {
+        host,
+        port,
+        gateway: site?.gateway ?? null,
+        retryMs,
+        handler: (message, origin) => this.#handle(message, origin, site),
+      },
+      this.#deps,
+    );
+    this.#bindings.set(key, binding);
     return binding;
   }
 
-  #open(binding: Binding): void {
-    const { logger, clock } = this.#deps;
-    const { host, port, networkId } = binding;
-    binding.timer = null;
-    const open = async (): Promise<void> => {
-      try {
-        const listener = await DnsListener.open(host, port, (message, origin) =>
-          this.#handle(message, origin, networkId),
-        );
-        if (binding.closed) await listener.close();
-        else binding.listener = listener;
-        binding.error = null;
-        logger.info('DNS server listens', { host, port: listener.port });
-      } catch (cause) {
-        const error = toSwarmdError(cause);
-        const missing = error.code === 'UNAVAILABLE';
-        if (!missing && binding.error?.message !== error.message) {
-          logger.warn('DNS server cannot listen', { host, port, code: error.code, error });
-        }
-        binding.error = error;
-        if (binding.closed) return;
-        const delayMs = missing ? MISSING_ADDRESS_RETRY_MS : (this.#options.retryMs ?? 1_000);
-        binding.timer = clock.setTimer(delayMs, () => this.#open(binding));
-      }
-    };
-    binding.opening = open().finally(() => {
-      binding.opening = null;
-    });
-  }
-
-  async #unbind(binding: Binding): Promise<void> {
-    binding.closed = true;
-    binding.timer?.cancel();
-    binding.timer = null;
-    await binding.opening;
-    await binding.listener?.close();
-    binding.listener = null;
-  }
-
-  /** Answers one raw message; at once where nobody has to be asked. Never rejects. */
-  #handle(received: Buffer, origin: MessageOrigin, networkId: string | null): Answer | Promise<Answer> {
-    const isCutOff = this.#deps.isCutOff?.() ?? false;
-    const scope = `${origin.transport} ${networkId === null ? '' : `${networkId} ${origin.address}`}`;
+  /** Answers one raw message; synchronously unless it is forwarded or needs probes. Never rejects. */
+  #handle(received: Buffer, origin: MessageOrigin, site: Site): Answer | Promise<Answer> {
+    const { isCutOff = false } = this.#facts;
+    const scope = `${origin.transport} ${site === null ? '' : `${site.gateway.networkId} ${origin.address}`}`;
     const recent = isCutOff ? null : this.#recent.find(scope, received);
     if (recent !== null) return recent;
+    if (site !== null && !site.subnet.check(origin.address)) return null;
     // It is needed for longer than this call.
     const message = Buffer.from(received);
     const query = readQuery(message);
     if (query === 'ignore') return null;
     if (typeof query === 'string') return bareAnswer(message, query);
-    const asker = this.#asker(origin, networkId);
-    if (isCutOff) return this.#answerChecked(message, query, asker, origin);
-    const answer = this.#answer(query, asker, null, origin);
-    if (answer === null) return this.#forward(message, query.question.name, origin);
+    const request = { message, query, origin, ...this.#identify(origin, site) };
+    if (isCutOff) return this.#answerChecked(request);
+    const answer = this.#answer(request, null);
+    if (answer === null) return this.#forward(request);
     this.#recent.keep(scope, message, answer);
     return answer;
   }
 
+  #identify({ address }: MessageOrigin, site: Site): Pick<Request, 'asker' | 'upstreams'> {
+    if (site === null) return { asker: { kind: 'host' }, upstreams: 'host' };
+    const { networkId, internal } = site.gateway;
+    const known = this.#clients.get(address);
+    // Subnets are reused: the entry may be of a task on a network that was here before.
+    const client = known?.networkIds.includes(networkId) === true ? known : null;
+    return {
+      asker: { kind: 'container', networkId, address, client },
+      upstreams: client?.upstreams ?? (internal ? 'none' : 'host'),
+    };
+  }
+
   #names(): NameTable {
-    if (this.#news !== null) this.#table.follow(this.#news.routing, this.#news.hasVirtualIps);
-    this.#news = null;
+    if (this.#pending !== null) this.#table.follow(this.#pending, this.#facts.hasVirtualIps);
+    this.#pending = null;
     return this.#table;
   }
 
@@ -264,12 +200,7 @@ export class DnsServer {
    * The answer about a name of ours; null: it is none. `gone`: what did not answer where all was checked. Clients must not
    * keep such an answer, since nobody will tell this node when it is no longer true.
    */
-  #answer(
-    query: Query,
-    asker: Asker,
-    gone: ReadonlySet<string> | null,
-    { transport }: MessageOrigin,
-  ): Answer {
+  #answer({ query, asker, origin: { transport } }: Request, gone: ReadonlySet<string> | null): Answer {
     const isGone = (target: NameTarget): boolean => gone?.has(placeOf(target)) ?? false;
     const ttlS = gone === null ? ANSWER_TTL_S : 0;
     const resolution = resolveName(this.#names(), asker, query.question, this.#deps.random, isGone);
@@ -283,15 +214,13 @@ export class DnsServer {
     }
   }
 
-  async #answerChecked(message: Buffer, query: Query, asker: Asker, origin: MessageOrigin): Promise<Answer> {
+  async #answerChecked(request: Request): Promise<Answer> {
     const gone = new Set<string>();
-    const targets = targetsAsked(this.#names(), asker, query.question.name);
+    const targets = targetsAsked(this.#names(), request.asker, request.query.question.name);
     await Promise.all(
       targets.map(async (target) => (await this.#isThere(target)) || gone.add(placeOf(target))),
     );
-    return (
-      this.#answer(query, asker, gone, origin) ?? (await this.#forward(message, query.question.name, origin))
-    );
+    return this.#answer(request, gone) ?? (await this.#forward(request));
   }
 
   #isThere({ endpoint, addresses }: NameTarget): Promise<boolean> {
@@ -303,34 +232,38 @@ export class DnsServer {
       : this.#checks.answers({ address, port: CLOSED_PORT }, false);
   }
 
-  #asker({ address }: MessageOrigin, networkId: string | null): Asker {
-    if (networkId === null) return { kind: 'host' };
-    const known = this.#deps.networksOf?.(address) ?? null;
-    // An address is given out again: what is known may be of a task that is gone, on a network that was here before.
-    const networkIds = known?.includes(networkId) === true ? known : null;
-    return { kind: 'container', networkId, address, networkIds };
+  /** What other servers respond; synchronously if that is cached. */
+  #forward({ message, query, origin: { transport }, upstreams: policy }: Request): Answer | Promise<Answer> {
+    // Not SERVFAIL: that would make some resolvers give up their search list before they reach the bare name.
+    if (policy === 'none') return encodeAnswer(query, 'NXDOMAIN', [], [], transport);
+    const listed =
+      policy === 'host' ? (this.#options.upstreams ?? this.#hostUpstreams.current()) : upstreamsAt(policy);
+    const upstreams = listed.filter((upstream) => !this.#isOwn(upstream));
+    // A single label can only have been meant for the cluster if the host has no name server.
+    if (upstreams.length === 0 && policy === 'host' && !query.question.name.includes('.'))
+      return bareAnswer(message, 'NXDOMAIN');
+    return (
+      this.#forwarder.kept(message, transport, upstreams) ??
+      this.#forwarder
+        .forward(message, transport, upstreams)
+        .then((answer) => answer ?? bareAnswer(message, 'SERVFAIL'))
+    );
   }
 
-  /** What other servers say; at once where that is known. */
-  #forward(message: Buffer, name: string, origin: MessageOrigin): Answer | Promise<Answer> {
-    return this.#forwarder.kept(message, origin.transport) ?? this.#askOthers(message, name, origin);
-  }
-
-  async #askOthers(message: Buffer, name: string, origin: MessageOrigin): Promise<Buffer> {
-    const upstreams = this.#upstreams.filter((upstream) => !this.#isOwn(upstream));
-    // Without anyone to ask, a single label can only have been meant for us.
-    if (upstreams.length === 0) return bareAnswer(message, name.includes('.') ? 'SERVFAIL' : 'NXDOMAIN');
-    const answer = await this.#forwarder.forward(message, origin.transport, upstreams);
-    return answer ?? bareAnswer(message, 'SERVFAIL');
-  }
-
-  /** Whether a question sent there would come back to this server. */
+  /** Whether a query sent there would come back to this server. */
   #isOwn(upstream: Upstream): boolean {
-    return [...this.#bindings.values()].some(({ host, port, listener }) => {
-      if ((listener?.port ?? port) !== upstream.port) return false;
+    return this.status().some(({ host, port }) => {
+      if (port !== upstream.port) return false;
       return host === upstream.host || ((host === '0.0.0.0' || host === '::') && isLoopback(upstream.host));
     });
   }
+}
+
+function siteOf(gateway: DnsGateway): Site {
+  const [network = '', bits] = gateway.subnet.split('/');
+  const subnet = new BlockList();
+  subnet.addSubnet(network, Number(bits));
+  return { gateway, subnet };
 }
 
 /** A task at one of its addresses. */

@@ -10,7 +10,7 @@
 import { formatIpAddress, type IpPrefix, parseIpAddress, parseIpPrefix } from '../model/ip-address.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type { PortConfig } from '../model/spec.ts';
-import type { EndpointRecord, ServiceRecord } from '../model/wire.ts';
+import type { AssignedNetwork, ContainerRecord, EndpointRecord, ServiceRecord } from '../model/wire.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { followRecords, RecordIndex } from './record-index.ts';
 
@@ -18,7 +18,7 @@ import { followRecords, RecordIndex } from './record-index.ts';
 export interface NameTarget {
   /** One of each family at most. */
   readonly addresses: readonly string[];
-  /** Null: a virtual address, behind which every task of the service is. */
+  /** Null: a virtual IP, or a container that is not a task. */
   readonly endpoint: EndpointRecord | null;
   readonly ports: readonly PortConfig[];
   /** Stack of the service, '' for none. */
@@ -35,7 +35,7 @@ export interface KnownAsker {
 export interface NameScope {
   /** In no particular order. */
   targets(name: string): readonly NameTarget[];
-  /** Canonical task name (`web.1`), or service name, of an address. */
+  /** The name for a PTR record: `web.1.<task id>.<network>` in a network, `web.1` for the host, `web` for a virtual IP. */
   nameOf(address: string): string | undefined;
 }
 
@@ -121,6 +121,35 @@ function aliasesOf({ networks }: EndpointRecord): string[] {
   return networks.flatMap(({ aliases }) => aliases.map((alias) => canonicalName(alias)));
 }
 
+/** `name` without its network qualifier: `.app`, or the engine's name for that network, which its PTR records end in. */
+function unqualified(name: string, network: AssignedNetwork): string | null {
+  const suffix = `.${network.name.toLowerCase()}`;
+  if (name.endsWith(suffix)) return name.slice(0, -suffix.length);
+  const engineName = name.endsWith(`-${network.id.slice(0, 8)}`) ? name.lastIndexOf('.sw-') : -1;
+  return engineName > 0 ? name.slice(0, engineName) : null;
+}
+
+const containerIndexes = new WeakMap<AssignedNetwork, RecordIndex<ContainerRecord>>();
+
+/** The containers that are attached to a network on any node, by name and by `@address`. */
+function containersOn(network: AssignedNetwork): RecordIndex<ContainerRecord> {
+  const known = containerIndexes.get(network);
+  if (known !== undefined) return known;
+  const index = new RecordIndex<ContainerRecord>((record) => [
+    ...containerNames(record),
+    ...addressesOf(record).map((address) => `@${address}`),
+  ]);
+  for (const { containers = [] } of [network, ...network.peers.filter(({ down }) => down !== true)])
+    for (const record of containers) index.add(record);
+  containerIndexes.set(network, index);
+  return index;
+}
+
+/** Its own name first. */
+function containerNames({ container, names = [] }: ContainerRecord): string[] {
+  return [...names.map((name) => canonicalName(name)), container.slice(0, 12)];
+}
+
 function least(names: readonly string[]): string | undefined {
   return names.reduce<string | undefined>((a, b) => (a === undefined || b < a ? b : a), undefined);
 }
@@ -129,7 +158,7 @@ function least(names: readonly string[]): string | undefined {
 export class NameTable implements Names {
   readonly host: NameScope = {
     targets: (name) => readingsOf(name).flatMap((reading) => this.#hostTargets(reading)),
-    nameOf: (address) => this.#taskAt(address, (endpoint) => this.#hostPlace(endpoint)),
+    nameOf: (address) => this.#hostNameAt(address),
   };
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   #hasVirtualIps = true;
@@ -139,6 +168,9 @@ export class NameTable implements Names {
   );
   readonly #endpointsByService = new RecordIndex<EndpointRecord>(({ serviceId }) => [serviceId]);
   readonly #endpointsByAlias = new RecordIndex<EndpointRecord>(aliasesOf);
+  readonly #endpointsByName = new RecordIndex<EndpointRecord>(({ names = [] }) =>
+    names.map((name) => canonicalName(name)),
+  );
   readonly #endpointsByAddress = new RecordIndex<EndpointRecord>(({ networks, nodeAddress }) => [
     nodeAddress,
     ...networks.flatMap(addressesOf),
@@ -156,17 +188,21 @@ export class NameTable implements Names {
     followRecords(endpoints, routing.endpoints, [
       this.#endpointsByService,
       this.#endpointsByAlias,
+      this.#endpointsByName,
       this.#endpointsByAddress,
     ]);
   }
 
   scope(networkId: string): NameScope | undefined {
-    if (this.#routing.networks.get(networkId)?.ingress !== false) return undefined;
+    const network = this.#routing.networks.get(networkId);
+    if (network === undefined || network.ingress || network.driver !== undefined) return undefined;
     return {
-      targets: (name) => readingsOf(name).flatMap((reading) => this.#targets(networkId, reading)),
-      nameOf: (address) =>
-        this.#serviceAt(address, networkId) ??
-        this.#taskAt(address, (endpoint) => placeOf(endpoint, networkId)),
+      targets: (name) => {
+        const found = this.#networkTargets(network, name);
+        const short = found.length === 0 ? unqualified(name, network) : null;
+        return short === null ? found : this.#networkTargets(network, short);
+      },
+      nameOf: (address) => this.#serviceAt(address, networkId) ?? this.#qualifiedNameAt(address, network),
     };
   }
 
@@ -187,9 +223,50 @@ export class NameTable implements Names {
   }
 
   get subnets(): readonly IpPrefix[] {
-    return [...this.#routing.networks.values()].flatMap(({ subnet, subnet6 = '' }) =>
-      [subnet, subnet6].flatMap((text) => parseIpPrefix(text) ?? []),
+    return [...this.#routing.networks.values()].flatMap(({ driver, subnet, subnet6 = '' }) =>
+      driver === undefined ? [subnet, subnet6].flatMap((text) => parseIpPrefix(text) ?? []) : [],
     );
+  }
+
+  /** Names of services come first: a task whose host name is its service's name must not bypass the virtual IP. */
+  #networkTargets(network: AssignedNetwork, name: string): NameTarget[] {
+    const services = readingsOf(name).flatMap((reading) => this.#targets(network.id, reading));
+    if (services.length > 0 || name.startsWith('@')) return services;
+    const tasks = this.#tasksNamed(name).flatMap((endpoint) => {
+      const addresses = placeOf(endpoint, network.id);
+      const { ports = [], stack = '' } = this.#routing.services.get(endpoint.serviceId) ?? {};
+      return addresses.length === 0 ? [] : [{ addresses, endpoint, ports, stack: stack.toLowerCase() }];
+    });
+    const containers = [...containersOn(network).get(name)];
+    return [
+      ...tasks,
+      ...containers.map((one) => ({ addresses: addressesOf(one), endpoint: null, ports: [], stack: '' })),
+    ];
+  }
+
+  /** By container name (`web.1.<task id>`), host name or short container id. */
+  #tasksNamed(name: string): EndpointRecord[] {
+    const endpoint = this.#routing.endpoints.get(name.slice(name.lastIndexOf('.') + 1));
+    const isNamed = endpoint !== undefined && name === `${this.#slotName(endpoint)}.${endpoint.taskId}`;
+    return isNamed ? [endpoint] : [...this.#endpointsByName.get(name)];
+  }
+
+  #qualifiedNameAt(address: string, network: AssignedNetwork): string | undefined {
+    const tasks = [...this.#endpointsByAddress.get(address)].flatMap((endpoint) => {
+      const slotName = this.#slotName(endpoint);
+      return slotName !== undefined && placeOf(endpoint, network.id).includes(address)
+        ? [`${slotName}.${endpoint.taskId}`]
+        : [];
+    });
+    const [container] = containersOn(network).get(`@${address}`);
+    const name = least(tasks) ?? (container === undefined ? undefined : containerNames(container)[0]);
+    return name === undefined ? undefined : `${name}.${network.name.toLowerCase()}`;
+  }
+
+  /** `web.1`; undefined while the service is unknown. */
+  #slotName(endpoint: EndpointRecord): string | undefined {
+    const service = this.#routing.services.get(endpoint.serviceId);
+    return service === undefined ? undefined : `${service.name.toLowerCase()}.${taskSuffix(endpoint)}`;
   }
 
   #targets(networkId: string, { base, tasks }: Reading): NameTarget[] {
@@ -254,7 +331,8 @@ export class NameTable implements Names {
   #hostPlace(endpoint: EndpointRecord): readonly string[] {
     const { networks } = this.#routing;
     const here = endpoint.networks.filter(
-      ({ networkId, address }) => networks.has(networkId) && address !== '',
+      ({ networkId, address }) =>
+        networks.has(networkId) && networks.get(networkId)?.driver === undefined && address !== '',
     );
     const chosen = here.find(({ networkId }) => networks.get(networkId)?.ingress === false) ?? here[0];
     return chosen === undefined ? [endpoint.nodeAddress] : addressesOf(chosen);
@@ -273,15 +351,10 @@ export class NameTable implements Names {
   }
 
   /** Of several tasks at one address, as at that of a node, the first by name. */
-  #taskAt(address: string, placeIn: (endpoint: EndpointRecord) => readonly string[]): string | undefined {
+  #hostNameAt(address: string): string | undefined {
     const endpoints = [...this.#endpointsByAddress.get(address)].filter((endpoint) =>
-      placeIn(endpoint).includes(address),
+      this.#hostPlace(endpoint).includes(address),
     );
-    return least(
-      endpoints.flatMap((endpoint) => {
-        const service = this.#routing.services.get(endpoint.serviceId);
-        return service === undefined ? [] : [`${service.name.toLowerCase()}.${taskSuffix(endpoint)}`];
-      }),
-    );
+    return least(endpoints.flatMap((endpoint) => this.#slotName(endpoint) ?? []));
   }
 }

@@ -43,10 +43,6 @@ export function taskNetworking(
       return network === undefined ? [] : [{ attachment, network }];
     })
     .toSorted((a, b) => Number(b.network.ingress) - Number(a.network.ingress));
-  // Names come from the first server that knows one, so any gateway would do; the task's own networks go first.
-  const resolvers = attached
-    .filter(({ network }) => network.driver === undefined)
-    .toSorted((a, b) => Number(a.network.ingress) - Number(b.network.ingress));
   return {
     attachments: attached.map(({ attachment, network }) => ({
       engineNetwork: engineNetworkName(network),
@@ -63,7 +59,7 @@ export function taskNetworking(
           : engineAliases(task, attachment.aliases),
       ...driverOptions(task, attachment.networkId),
     })),
-    dnsServers: facts.gatewayDns ? resolvers.map(({ network }) => bareAddress(network.gateway)) : [],
+    dnsServers: facts.gatewayDns ? dnsServersOn(attached.map(({ network }) => network)) : [],
     publishOnNode: !facts.overlay,
   };
 }
@@ -92,8 +88,14 @@ function taskNamespace(
     mtu: facts.mtuOf(one.network),
     ...(one === way ? { gateway: bareAddress(one.network.gateway) } : {}),
   }));
-  const resolvers = joined.toSorted((a, b) => Number(a.network.ingress) - Number(b.network.ingress));
-  return { links, dnsServers: resolvers.map(({ network }) => bareAddress(network.gateway)) };
+  return { links, dnsServers: dnsServersOn(joined.map(({ network }) => network)) };
+}
+
+/** One gateway is enough, since each answers for all networks of the task. The service's own servers follow it. */
+function dnsServersOn(networks: readonly AssignedNetwork[]): string[] {
+  const overlays = networks.filter(({ driver }) => driver === undefined);
+  const network = overlays.find(({ ingress }) => !ingress) ?? overlays[0];
+  return network === undefined ? [] : [bareAddress(network.gateway)];
 }
 
 function driverOptions(task: Task, networkId: string): Pick<Attachment, 'driverOptions'> {

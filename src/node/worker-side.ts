@@ -24,6 +24,7 @@ import { KernelWatch } from '../network/kernel-watch.ts';
 import { kernelSession } from '../network/kernel-session.ts';
 import { kernelView } from '../network/netlink-view.ts';
 import { OverlayMonitor, unansweredPaths } from '../network/overlay-monitor.ts';
+import { redirectsDns, TaskResolvers } from '../network/task-resolvers.ts';
 import { Wireguard } from '../network/wireguard.ts';
 import { detectRung, type NetworkRung } from '../network/rung.ts';
 import { formatAddress } from '../rpc/address.ts';
@@ -72,6 +73,7 @@ export class WorkerSide {
   readonly #rung: NetworkRung;
   readonly #monitor: OverlayMonitor;
   readonly #dataPlane: DataPlane;
+  readonly #resolvers: TaskResolvers;
   readonly #agent: Agent;
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   /** Whether the agent has started: until then, its routing state is the one that it read from the disk. */
@@ -165,6 +167,7 @@ export class WorkerSide {
         rung,
         vxlanPort: DATA_PATH_PORT,
         ownBridges: engine === null,
+        redirectsDns: redirectsDns(rung),
       },
       {
         engine: engine ?? (overlay ? kernelNetworks(commands) : null),
@@ -204,6 +207,11 @@ export class WorkerSide {
         onForeignPorts: () => this.#networks.refresh(),
       },
     );
+    this.#resolvers = new TaskResolvers(rung, {
+      networks: this.#networks,
+      tasks: () => this.#agent.tasks(),
+      publish: () => this.#configureDns(),
+    });
     const describe = nodeDescriber(
       this.#runtimes,
       rung,
@@ -222,14 +230,7 @@ export class WorkerSide {
       },
       {
         runtimes: this.#runtimes,
-        networks: {
-          prepare: async (task, networks, signal) => {
-            const networking = await this.#networks.prepare(task, networks, signal);
-            // The task's first lookup, and the first connection to it, must work.
-            await this.#configureDns();
-            return networking;
-          },
-        },
+        networks: this.#resolvers,
         sockets: new TaskSockets(readListeners, clock),
         connect: (address, handlers, signal) => dependencies.connect(address, handlers, signal),
         openWatch: (address, token, signal) => dependencies.openWatch(address, token, signal),
@@ -349,6 +350,8 @@ export class WorkerSide {
     this.#routing = routing;
     this.#networks.update(routing);
     const served = this.#dataPlane.update(routing, this.#isStarted);
+    // Gateways and attached containers are part of the DNS server's facts.
+    void this.#configureDns();
     await this.#networks.followed;
     if (!this.#hasNetworks) {
       this.#hasNetworks = true;
@@ -360,7 +363,7 @@ export class WorkerSide {
   /** Names lead to virtual IPs where these work. An adopted data plane keeps its settings until that is known. */
   #configureDns(): Promise<void> {
     if (!this.#hasNetworks) return this.#dataPlane.sync();
-    return this.#dataPlane.configureDns({ hasVirtualIps: this.#networks.virtualIps, isPartitioned: false });
+    return this.#dataPlane.configureDns(this.#resolvers.facts(this.#routing));
   }
 
   async #close(): Promise<void> {

@@ -1,21 +1,24 @@
 /**
  * A network of its own for a process task: a network namespace with one veth device for each network it joins.
  *
- * The namespace is a named one (`ip netns`), so that its files under /etc/netns take the place of those in /etc for what
- * runs in it: the task asks the cluster's DNS. Owns the namespaces `swt-<task id>` and their folders there.
+ * Owns the namespaces `swt-<task id>` (`ip netns`). What runs in one sees the /etc of process-etc.ts, and so uses the
+ * cluster's DNS.
  * Invariants: a namespace is made anew for each start; removing what is not there is no error; the devices go with the
  * namespace.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { formatResolvConf } from '../model/resolv-conf.ts';
+import { createTaskEtc, removeTaskEtc, withTaskEtc } from './process-etc.ts';
 import type { TaskNamespace } from './types.ts';
 
 const run = promisify(execFile);
-const RESOLVERS = '/etc/netns';
+/** Where version 0.1.0 put the resolv.conf of its tasks. */
+const LEGACY_RESOLVERS = '/etc/netns';
 
 /** An absolute path: tasks bring a PATH of their own. */
 function tool(name: string): string {
@@ -58,9 +61,8 @@ export async function makeNamespace(taskId: string, namespace: TaskNamespace): P
   try {
     await run(ip, ['netns', 'add', name]);
     for (const command of namespaceCommands(taskId, namespace)) await run(ip, command.split(' '));
-    const lines = [...namespace.dnsServers.map((server) => `nameserver ${server}`), 'options ndots:0'];
-    await mkdir(join(RESOLVERS, name), { recursive: true });
-    await writeFile(join(RESOLVERS, name, 'resolv.conf'), `${lines.join('\n')}\n`);
+    const plain = { nameservers: namespace.dnsServers, search: [], options: ['ndots:0'] };
+    await createTaskEtc(taskId, namespace.resolvConf ?? formatResolvConf(plain));
   } catch (cause) {
     await removeNamespace(taskId);
     throw new SwarmdError('RUNTIME', `the task cannot join its networks: ${errorMessage(cause)}`, { cause });
@@ -71,7 +73,8 @@ export async function makeNamespace(taskId: string, namespace: TaskNamespace): P
 export async function removeNamespace(taskId: string): Promise<void> {
   const name = nameOf(taskId);
   if (existsSync(join('/run/netns', name))) await run(tool('ip'), ['netns', 'del', name]);
-  await rm(join(RESOLVERS, name), { recursive: true, force: true });
+  await removeTaskEtc(taskId);
+  await rm(join(LEGACY_RESOLVERS, name), { recursive: true, force: true });
 }
 
 /** A command line to be run in the task's namespace by root, as the user given. */
@@ -85,5 +88,11 @@ export function insideNamespace(
     ...(user.gid === null ? [] : [`--regid=${user.gid}`, '--clear-groups']),
   ];
   const as = ids.length === 0 ? [] : [tool('setpriv'), ...ids, '--'];
-  return [tool('ip'), 'netns', 'exec', nameOf(taskId), ...as, ...argv];
+  return [
+    tool('ip'),
+    'netns',
+    'exec',
+    nameOf(taskId),
+    ...withTaskEtc(taskId, tool('mount'), [...as, ...argv]),
+  ];
 }

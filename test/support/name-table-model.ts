@@ -16,7 +16,12 @@ import {
 } from '../../src/dns/table.ts';
 import type { RoutingState } from '../../src/worker/types.ts';
 
-type MutableScope = { readonly targets: Map<string, NameTarget[]>; readonly reverse: Map<string, string> };
+type MutableScope = {
+  readonly targets: Map<string, NameTarget[]>;
+  readonly reverse: Map<string, string>;
+  /** Absent in the host's scope. */
+  readonly networkName?: string;
+};
 
 function addressesOf({ address, address6 = '' }: Pick<NetworkAttachment, 'address' | 'address6'>): string[] {
   // IPv4 texts are as they should be, and there are many.
@@ -35,7 +40,8 @@ function serviceNames(service: ServiceRecord): string[] {
 export function buildNames(routing: RoutingState): Names {
   const networks = new Map<string, MutableScope>();
   for (const network of routing.networks.values()) {
-    if (!network.ingress) networks.set(network.id, { targets: new Map(), reverse: new Map() });
+    if (!network.ingress)
+      networks.set(network.id, { targets: new Map(), reverse: new Map(), networkName: network.name });
   }
   for (const service of routing.services.values()) {
     for (const virtual of service.virtualIps) addVirtual(networks.get(virtual.networkId), service, virtual);
@@ -134,7 +140,8 @@ function addEndpoint(
     if (virtual === undefined) put(scope, base, target);
     else if (!own.includes(base)) putAlias(scope, base, service, virtual);
   }
-  const name = `${own[0]}.${taskSuffix(endpoint)}`;
+  const qualifier = scope.networkName === undefined ? '' : `.${endpoint.taskId}.${scope.networkName}`;
+  const name = `${own[0]}.${taskSuffix(endpoint)}${qualifier}`;
   for (const address of addresses) {
     const known = scope.reverse.get(address);
     // Names of services have no dot, and go first.

@@ -12,6 +12,7 @@ import { createLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
 import { sameData } from '../../src/base/same-data.ts';
 import { DnsServer } from '../../src/dns/server.ts';
+import { redirectsDns, TaskResolvers } from '../../src/network/task-resolvers.ts';
 import { IngressProxy } from '../../src/ingress/proxy.ts';
 import type { Task } from '../../src/model/objects.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/wire.ts';
@@ -99,6 +100,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       checkMs: hasEngine ? 500 : 3_600_000,
       preparedKeepMs: 1_000,
       ownBridges: !hasEngine,
+      redirectsDns: redirectsDns(rung),
     },
     {
       engine,
@@ -109,13 +111,20 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       watch: (listener) => new KernelWatch(clock, listener),
       clock,
       logger,
-      onChange: () => dns.retry(),
+      onChange: () => void publish(),
     },
   );
   const dns: DnsServer = new DnsServer(
     { host: { host: '127.0.0.1', port: 5353 }, upstreams: [] },
-    { clock, random: systemRandom(), logger, networksOf: (asker) => networks.networksOf(asker) },
+    { clock, random: systemRandom(), logger },
   );
+  const tasks = new Map<string, Task>();
+  const resolvers: TaskResolvers = new TaskResolvers(rung, {
+    networks,
+    tasks: () => [...tasks.values()].map((task) => ({ task, status: task.status })),
+    publish: () => publish(),
+  });
+  const publish = (): Promise<void> => dns.update(state, resolvers.facts(state));
   const ingress = new IngressProxy({ nodeId, overlay: rung.rung === 'overlay' }, { clock, logger });
   await dns.start();
   let state = routing({});
@@ -133,7 +142,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
           networks.update(state);
           return networks.followed;
         });
-        dns.update(state);
+        void publish();
         ingress.update(state);
         return {};
       }
@@ -142,8 +151,11 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       case '/check':
         await networks.reconcile();
         return {};
-      case '/prepare':
-        return await networks.prepare((await readJson(request)) as Task, state.networks, signal);
+      case '/prepare': {
+        const task = (await readJson(request)) as Task;
+        tasks.set(task.id, task);
+        return await resolvers.prepare(task, state.networks, signal);
+      }
       case '/status':
         return {
           rung,

@@ -9,13 +9,12 @@ import { ManualClock, systemClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { ASKERS_MAX, DnsForwarder, parseResolvConf } from '../../../src/dns/forwarder.ts';
-import {
-  type DnsDependencies,
-  type DnsOptions,
-  type DnsListenerStatus,
-  DnsServer,
-} from '../../../src/dns/server.ts';
+import type { DnsListenerStatus } from '../../../src/dns/binding.ts';
+import { type DnsClient, type DnsFacts, NO_DNS_FACTS } from '../../../src/dns/facts.ts';
+import { ASKERS_MAX, DnsForwarder } from '../../../src/dns/forwarder.ts';
+import { type DnsDependencies, type DnsOptions, DnsServer } from '../../../src/dns/server.ts';
+import type { AssignedNetwork } from '../../../src/model/wire.ts';
+import { dnsGateways } from '../../../src/network/plan-resolvers.ts';
 import { freePort } from '../../support/free-port.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -126,7 +125,7 @@ async function startServer(
   deps: Partial<DnsDependencies> = {},
 ): Promise<{ readonly server: DnsServer; readonly port: number }> {
   const server = new DnsServer(
-    { host: { host: '127.0.0.1', port: 0 }, gateways: false, upstreams: [], ...options },
+    { host: { host: '127.0.0.1', port: 0 }, upstreams: [], ...options },
     { clock: systemClock(), random: seededRandom(1), logger: silentLogger, ...deps },
   );
   t.after(() => server.close());
@@ -148,21 +147,21 @@ function webTasks(count: number): Parameters<typeof routing>[0] {
 
 test('answers over UDP and TCP follow every update', async (t) => {
   const { server, port } = await startServer(t);
-  server.update(routing(webTasks(2)));
+  await server.update(routing(webTasks(2)));
   const answer = parse(await udpExchange(port, question('web')));
   assert.deepEqual(answer.addresses.toSorted(), ['10.16.0.1', '10.16.0.2']);
   assert.deepEqual([answer.id, answer.rcode, answer.authoritative], [4711, 0, true]);
   assert.deepEqual(answer.ttls, [1, 1]);
-  server.update(routing(webTasks(3)));
+  await server.update(routing(webTasks(3)));
   const [overTcp] = await tcpExchange(port, [question('tasks.web')]);
   assert.equal(parse(overTcp as Buffer).addresses.length, 3);
-  server.update(routing(webTasks(0)));
+  await server.update(routing(webTasks(0)));
   assert.deepEqual(parse(await udpExchange(port, question('web'))).addresses, []);
 });
 
 test('AAAA of a known name is an empty NOERROR, an unknown name of ours NXDOMAIN', async (t) => {
   const { server, port } = await startServer(t);
-  server.update(routing(webTasks(1)));
+  await server.update(routing(webTasks(1)));
   const empty = parse(await udpExchange(port, question('web', TYPE_AAAA)));
   assert.deepEqual([empty.rcode, empty.addresses], [0, []]);
   assert.equal(parse(await udpExchange(port, question('tasks.nobody'))).rcode, 3);
@@ -170,7 +169,7 @@ test('AAAA of a known name is an empty NOERROR, an unknown name of ours NXDOMAIN
 
 test('an answer that does not fit is cut and marked; TCP gives all of it', async (t) => {
   const { server, port } = await startServer(t);
-  server.update(routing(webTasks(600)));
+  await server.update(routing(webTasks(600)));
   for (const [ednsBytes, limit] of [
     [0, 512],
     [100, 512],
@@ -190,7 +189,7 @@ test('an answer that does not fit is cut and marked; TCP gives all of it', async
 
 test('TCP: many questions on one connection, in pieces of any size', async (t) => {
   const { server, port } = await startServer(t);
-  server.update(routing(webTasks(2)));
+  await server.update(routing(webTasks(2)));
   const questions = Array.from({ length: 40 }, (_, index) => question('web', TYPE_A, 0, index));
   for (const pieceBytes of [7, 10_000]) {
     const answers = await tcpExchange(port, questions, pieceBytes);
@@ -203,7 +202,7 @@ test('TCP: many questions on one connection, in pieces of any size', async (t) =
 
 test('whatever bytes arrive, the server goes on answering', async (t) => {
   const { server, port } = await startServer(t);
-  server.update(routing(webTasks(2)));
+  await server.update(routing(webTasks(2)));
   const random = seededRandom(99);
   const valid = question('web', TYPE_A, 1_232);
   const socket = createSocket('udp4');
@@ -367,7 +366,7 @@ test('who waits for another server is answered as it asked, whatever is asked me
   await once(upstream, 'listening');
   const upstreams = [{ host: '127.0.0.1', port: upstream.address().port }];
   const { server, port } = await startServer(t, { upstreams });
-  server.update(routing(webTasks(1)));
+  await server.update(routing(webTasks(1)));
   const names = ['a.example.com', 'b.example.com', 'c.example.com'];
   const waiting = names.map((name, index) => udpExchange(port, question(name, TYPE_A, 0, index)));
   await waitFor('the questions upstream', () => seen.length === names.length);
@@ -383,31 +382,29 @@ test('who waits for another server is answered as it asked, whatever is asked me
 test('while no manager is heard, a task whose address is silent is in no answer', async (t) => {
   const gone = new Set(['10.16.0.2']);
   const checked: string[] = [];
-  let isCutOff = false;
   const { server, port } = await startServer(
     t,
     {},
     {
-      isCutOff: () => isCutOff,
       probe: ({ address }) => {
         checked.push(address);
         return Promise.resolve(gone.has(address) ? 'silent' : 'refused');
       },
     },
   );
-  server.update(routing(webTasks(2)));
+  await server.update(routing(webTasks(2)));
   const found = async (): Promise<string[]> =>
     parse(await udpExchange(port, question('web'))).addresses.toSorted();
   assert.deepEqual(await found(), ['10.16.0.1', '10.16.0.2']);
   assert.deepEqual(checked, []);
-  isCutOff = true;
+  await server.update(routing(webTasks(2)), { ...NO_DNS_FACTS, isCutOff: true });
   assert.deepEqual(await found(), ['10.16.0.1']);
   assert.deepEqual(
     checked.toSorted((a, b) => (a < b ? -1 : 1)),
     ['10.16.0.1', '10.16.0.2'],
   );
   assert.deepEqual(parse(await udpExchange(port, question('web'))).ttls, [0], 'clients keep nothing');
-  isCutOff = false;
+  await server.update(routing(webTasks(2)));
   assert.deepEqual(await found(), ['10.16.0.1', '10.16.0.2']);
 });
 
@@ -471,15 +468,6 @@ test('a resolver that is this server itself is not asked', async (t) => {
   assert.equal(parse(await udpExchange(port, question('nobody'))).rcode, 3);
 });
 
-test('resolv.conf: addresses in order, three at most', () => {
-  const text =
-    '# c\nnameserver 10.0.0.1\nsearch x\n nameserver\t::1 # y\nnameserver bad.name\nnameserver 1.1.1.1\nnameserver 8.8.8.8\n';
-  assert.deepEqual(
-    parseResolvConf(text).map(({ host }) => host),
-    ['10.0.0.1', '::1', '1.1.1.1'],
-  );
-});
-
 test('resolvers understand where the ports of a service are, also while a task is replaced', async (t) => {
   const { server, port } = await startServer(t);
   const resolver = new Resolver({ timeout: 10_000 });
@@ -492,7 +480,7 @@ test('resolvers understand where the ports of a service are, also while a task i
       slot,
     }));
     const services = [service(name, { tcp: [[8080, 80]] })];
-    server.update(routing({ networks: [app], services, endpoints: tasks }));
+    await server.update(routing({ networks: [app], services, endpoints: tasks }));
     const places = await resolver.resolveSrv(`_80._tcp.${name}`);
     assert.deepEqual(places.map((place) => `${place.name}:${place.port}`).toSorted(), [
       `${name}.1:80`,
@@ -516,15 +504,26 @@ test('an address in use is PORT_IN_USE and named', async (t) => {
   });
 });
 
+/** The facts of a node that listens on these gateways in its own network namespace. */
+function factsOf(networks: readonly AssignedNetwork[], clients: readonly DnsClient[] = []): DnsFacts {
+  const settings = { onBridge: false, onHost: true, pathMtu: 1_500 };
+  return { ...NO_DNS_FACTS, gateways: dnsGateways(routing({ networks }).networks, settings), clients };
+}
+
+function clientAt(
+  address: string,
+  networkIds: readonly string[],
+  upstreams: DnsClient['upstreams'] = 'host',
+): DnsClient {
+  return { addresses: [address], networkIds, stack: '', upstreams };
+}
+
 test('each gateway answers for its own network; listeners come and go with the networks', async (t) => {
   const gatewayPort = await freePort();
   const front = network('front', 4097, { gateway: '127.11.0.1/24', subnet: '127.11.0.0/24' });
   const back = network('back', 4098, { gateway: '127.12.0.1/24', subnet: '127.12.0.0/24' });
-  const both = (address: string): readonly string[] | null => {
-    if (address === '127.11.0.78') return ['gone'];
-    return address === '127.11.0.77' ? [front.id, back.id] : null;
-  };
-  const { server } = await startServer(t, { gateways: true, gatewayPort }, { networksOf: both });
+  const clients = [clientAt('127.11.0.77', [front.id, back.id]), clientAt('127.11.0.78', ['gone'])];
+  const { server } = await startServer(t, { gatewayPort });
   const parts = {
     services: [service('web'), service('db')],
     endpoints: [
@@ -532,11 +531,11 @@ test('each gateway answers for its own network; listeners come and go with the n
       endpoint('db', 1, { on: [[back, '127.12.0.5']] }),
     ],
   };
-  server.update(routing({ ...parts, networks: [front, back] }));
+  await server.update(routing({ ...parts, networks: [front, back] }), factsOf([front, back], clients));
   const listening = (): number =>
     server.status().filter(({ networkId, state }) => networkId !== null && state === 'listening').length;
-  await waitFor('both gateways', () => listening() === 2);
-  const rcode = async (host: string, name: string, from?: string): Promise<number> =>
+  assert.equal(listening(), 2);
+  const rcode = async (host: string, name: string, from = `${host}0`): Promise<number> =>
     parse(await udpExchange(gatewayPort, question(name), host, from)).rcode;
   assert.equal(await rcode('127.11.0.1', 'web'), 0);
   assert.equal(await rcode('127.11.0.1', 'db'), 3);
@@ -545,8 +544,8 @@ test('each gateway answers for its own network; listeners come and go with the n
   assert.equal(await rcode('127.11.0.1', 'db', '127.11.0.77'), 0);
   // A container has an address that a task of a network had which is no more.
   assert.equal(await rcode('127.11.0.1', 'web', '127.11.0.78'), 0);
-  server.update(routing({ ...parts, networks: [front] }));
-  await waitFor('one gateway', () => listening() === 1);
+  await server.update(routing({ ...parts, networks: [front] }), factsOf([front]));
+  assert.equal(listening(), 1);
   assert.equal(await rcode('127.11.0.1', 'web'), 0);
 });
 
@@ -555,10 +554,10 @@ test('an address that does not exist yet, or is taken, is tried again', async (t
   const occupant = createSocket('udp4').unref();
   occupant.bind(gatewayPort, '127.13.0.1');
   await once(occupant, 'listening');
-  const { server } = await startServer(t, { gateways: true, gatewayPort, retryMs: 20 });
+  const { server } = await startServer(t, { gatewayPort, retryMs: 20 });
   const taken = network('taken', 4097, { gateway: '127.13.0.1/24' });
   const missing = network('missing', 4098, { gateway: '192.0.2.77/24' });
-  server.update(routing({ networks: [taken, missing] }));
+  await server.update(routing({ networks: [taken, missing] }), factsOf([taken, missing]));
   const status = (id: string): DnsListenerStatus | undefined =>
     server.status().find(({ networkId }) => networkId === id);
   const state = (id: string): string | undefined => status(id)?.state;
@@ -567,4 +566,47 @@ test('an address that does not exist yet, or is taken, is tried again', async (t
   assert.equal(state(missing.id), 'starting');
   await new Promise<void>((resolve) => occupant.close(() => resolve()));
   await waitFor('the address to be taken after all', () => state(taken.id) === 'listening');
+});
+
+test('what is forwarded depends on the client, and addresses outside the subnet get no response', async (t) => {
+  const gatewayPort = await freePort();
+  const upstream = await startUpstream(t);
+  const open = network('open', 4097, { gateway: '127.14.0.1/24', subnet: '127.14.0.0/24' });
+  const closed = network('closed', 4098, {
+    gateway: '127.15.0.1/24',
+    subnet: '127.15.0.0/24',
+    internal: true,
+  });
+  const upstreams = [{ host: '127.0.0.1', port: upstream.port }];
+  const { server } = await startServer(t, { gatewayPort, upstreams });
+  const clients = [
+    clientAt('127.15.0.5', [closed.id], 'none'),
+    clientAt('127.15.0.6', [closed.id, open.id], 'host'),
+    clientAt('127.14.0.7', [open.id], []),
+  ];
+  await server.update(routing({ networks: [open, closed] }), factsOf([open, closed], clients));
+  const rcode = async (from: string, name = 'example.com'): Promise<number> =>
+    parse(await udpExchange(gatewayPort, question(name), from.replace(/\d+$/, '1'), from)).rcode;
+  assert.equal(await rcode('127.15.0.6'), 0, 'a task that is also on an open network');
+  assert.equal(await rcode('127.15.0.5'), 3, 'a task on the internal network alone, even from the cache');
+  assert.equal(
+    await rcode('127.15.0.99', 'secret.example.com'),
+    3,
+    'an unknown client of the internal network',
+  );
+  assert.equal(await rcode('127.14.0.7'), 2, 'its resolver goes on to its own servers');
+  assert.equal(await rcode('127.14.0.7', 'printer'), 2);
+
+  const outsider = createSocket('udp4');
+  t.after(() => outsider.close());
+  const responses: Buffer[] = [];
+  outsider.on('message', (message) => responses.push(message));
+  outsider.bind(0, '127.16.0.5');
+  await once(outsider, 'listening');
+  await new Promise((resolve) => outsider.send(question('example.com'), gatewayPort, '127.14.0.1', resolve));
+  // Queries are answered in order, so the outsider's has been handled after this one.
+  assert.equal(await rcode('127.14.0.99'), 0);
+  await nextTurn();
+  assert.deepEqual(responses, []);
+  assert.equal(upstream.seen.length, 1);
 });

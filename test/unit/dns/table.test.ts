@@ -17,7 +17,12 @@ function container(
   address = '10.9.9.9',
   networkIds: readonly string[] | null = null,
 ): Asker {
-  return { kind: 'container', networkId, address, networkIds };
+  return {
+    kind: 'container',
+    networkId,
+    address,
+    client: networkIds === null ? null : { networkIds, stack: '' },
+  };
 }
 
 function namesOf(state: RoutingState): NameTable {
@@ -74,12 +79,12 @@ test('a service answers under its names, aliases and tasks. names', () => {
   assert.deepEqual(addresses(voting, container(back.id), 'postgres'), ['10.16.2.5']);
 });
 
-test('names of other networks do not exist for the asker, and are not asked of others', () => {
-  assert.equal(addresses(voting, container(front.id), 'vote_db'), 'unknown-name');
-  assert.equal(addresses(voting, container(front.id), 'db'), 'unknown-name');
-  assert.equal(addresses(voting, container(back.id), 'tasks.web'), 'unknown-name');
-  assert.equal(addresses(voting, container(front.id), 'web.3'), 'unknown-name');
-  assert.equal(addresses(voting, container(ingress.id), 'vote_web'), 'unknown-name');
+test('names of other networks are not answered: they may exist outside the cluster', () => {
+  assert.equal(addresses(voting, container(front.id), 'vote_db'), 'forward');
+  assert.equal(addresses(voting, container(front.id), 'db'), 'forward');
+  assert.equal(addresses(voting, container(back.id), 'tasks.web'), 'forward');
+  assert.equal(addresses(voting, container(front.id), 'web.3'), 'unknown-name', 'no such slot');
+  assert.equal(addresses(voting, container(ingress.id), 'vote_web'), 'forward');
 });
 
 test('a task on several networks sees the names of all, whichever gateway it asks', () => {
@@ -111,6 +116,7 @@ test('a task outside every network answers the address of its node, to all', () 
 test('the host sees all services, and aliases that only one service has', () => {
   assert.deepEqual(addresses(voting, HOST, 'vote_web'), ['10.16.1.5', '10.16.1.6']);
   assert.deepEqual(addresses(voting, HOST, 'db'), ['10.16.2.5']);
+  assert.equal(addresses(voting, HOST, 'tasks.example.com'), 'forward');
   const twice = routing({
     networks: [front],
     services: [service('a_web', { stack: 'a' }), service('b_web', { stack: 'b' })],
@@ -127,8 +133,10 @@ test('the host sees all services, and aliases that only one service has', () => 
 test('a service without tasks exists; names that are not ours are forwarded', () => {
   assert.deepEqual(addresses(voting, container(front.id), 'sleeper'), []);
   assert.deepEqual(addresses(voting, container(front.id), 'tasks.sleeper'), []);
-  assert.equal(addresses(voting, container(front.id), 'tasks.nobody'), 'unknown-name');
   for (const name of [
+    'tasks.nobody',
+    'tasks.example.com',
+    'tasks.web.example.com',
     'example.com',
     'lone.example.com',
     'lone.com',
@@ -154,7 +162,7 @@ test('PTR names the task; an address of ours without a task is unknown; others a
   const pointer = (asker: Asker, name: string): Resolution => ask(voting, asker, name, recordTypes.PTR);
   const found = pointer(container(front.id), '6.1.16.10.in-addr.arpa');
   assert.deepEqual(found.kind === 'answer' && found.records, [
-    { type: 'PTR', name: '6.1.16.10.in-addr.arpa', target: 'vote_web.2' },
+    { type: 'PTR', name: '6.1.16.10.in-addr.arpa', target: 'vote_web.2.task-vote_web-2.front' },
   ]);
   assert.equal(pointer(container(front.id), '99.1.16.10.in-addr.arpa').kind, 'unknown-name');
   assert.equal(pointer(container(front.id), '1.2.0.192.in-addr.arpa').kind, 'forward');
@@ -275,7 +283,7 @@ test('a service with a virtual address answers with it; tasks. names, SRV and PT
   assert.deepEqual(texts('_80._tcp.web', recordTypes.SRV), ['web.1', 'web.2']);
   assert.deepEqual(texts('4.3.16.10.in-addr.arpa', recordTypes.PTR), ['s_web']);
   const nibbles = (last: string): string => `${last}.${'0.'.repeat(23)}1.0.0.0.0.0.d.f.ip6.arpa`;
-  assert.deepEqual(texts(nibbles('9'), recordTypes.PTR), ['s_web.1']);
+  assert.deepEqual(texts(nibbles('9'), recordTypes.PTR), ['s_web.1.task-s_web-1.dual']);
   assert.equal(ask(state, asker, nibbles('8'), recordTypes.PTR).kind, 'unknown-name');
   assert.equal(ask(state, asker, '1.ip6.arpa', recordTypes.PTR).kind, 'forward');
 });

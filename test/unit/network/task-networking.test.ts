@@ -26,7 +26,7 @@ test('a process on networks gets a device for each, the way out by the ingress n
       ['sw4097', '10.16.1.5/24', undefined],
     ],
   );
-  assert.deepEqual(namespace.dnsServers, ['10.16.1.2', '10.16.0.2']);
+  assert.deepEqual(namespace.dnsServers, ['10.16.1.2']);
   const commands = namespaceCommands(task.id, namespace);
   const devices = commands.flatMap((command) => /^link add (\S+) /.exec(command)?.[1] ?? []);
   assert.equal(new Set(devices).size, 2);

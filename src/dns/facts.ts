@@ -1,0 +1,47 @@
+/** What the daemon sends to the DNS server besides the routing state. Plain data: the server runs in another process. */
+
+/** The DNS server's own port on a network's bridge. */
+export interface BridgePortSpec {
+  readonly bridge: string;
+  /** The hardware address to which the node's rules redirect queries. */
+  readonly mac: string;
+  readonly mtu: number;
+}
+
+/** Where the containers of one network send their queries: port 53 of this node's address on it. */
+export interface DnsGateway {
+  readonly networkId: string;
+  /** IPv4, without a prefix length. */
+  readonly address: string;
+  /** Queries from other addresses are dropped. */
+  readonly subnet: string;
+  /** Applies to unknown clients: their queries are not forwarded. */
+  readonly internal: boolean;
+  /** Absent: listen in the host's network namespace. */
+  readonly port?: BridgePortSpec;
+}
+
+/** A task or attached container of this node. */
+export interface DnsClient {
+  readonly addresses: readonly string[];
+  readonly networkIds: readonly string[];
+  /** Lower case; '' for none. */
+  readonly stack: string;
+  /**
+   * Who resolves names outside the cluster: the host's name servers, nobody, or the listed ones. If none of the listed ones
+   * answers, or the list is empty, the response is SERVFAIL, and the client's resolver tries its other servers itself.
+   */
+  readonly upstreams: 'host' | 'none' | readonly string[];
+}
+
+export interface DnsFacts {
+  /** False: service names resolve to task addresses. */
+  readonly hasVirtualIps: boolean;
+  /** No manager is reachable, so records may be stale: task addresses are probed before they are returned. */
+  readonly isCutOff?: boolean;
+  readonly gateways: readonly DnsGateway[];
+  readonly clients: readonly DnsClient[];
+}
+
+/** The facts of a node without task networks. */
+export const NO_DNS_FACTS: DnsFacts = { hasVirtualIps: true, gateways: [], clients: [] };

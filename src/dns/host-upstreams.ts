@@ -1,0 +1,42 @@
+/**
+ * The name servers of the host's resolv.conf.
+ *
+ * The file is read again by its path when a query needs it, at most once a second. Unlike a file watcher, this follows
+ * every kind of change: a rewrite, a rename, and a new target of a symbolic link.
+ */
+import { readFileSync } from 'node:fs';
+import type { Clock } from '../base/clock.ts';
+import { parseResolvConf } from '../model/resolv-conf.ts';
+import { type Upstream, upstreamsAt } from './forwarder.ts';
+
+const REREAD_MS = 1_000;
+
+export class HostUpstreams {
+  readonly #path: string;
+  readonly #clock: Clock;
+  #upstreams: readonly Upstream[] = [];
+  #readMs = Number.NEGATIVE_INFINITY;
+
+  constructor(path: string, clock: Clock) {
+    this.#path = path;
+    this.#clock = clock;
+  }
+
+  /** A missing or empty file is usually being replaced, so the last known servers stay. */
+  current(): readonly Upstream[] {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#readMs < REREAD_MS) return this.#upstreams;
+    this.#readMs = nowMs;
+    const found = this.#read();
+    if (found.length > 0) this.#upstreams = found;
+    return this.#upstreams;
+  }
+
+  #read(): Upstream[] {
+    try {
+      return upstreamsAt(parseResolvConf(readFileSync(this.#path, 'utf8')).nameservers);
+    } catch {
+      return [];
+    }
+  }
+}

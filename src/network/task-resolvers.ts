@@ -1,0 +1,86 @@
+/**
+ * The daemon's side of name resolution: builds the DNS server's facts, and gives each task its resolver settings.
+ *
+ * Invariant: a task is created only after the DNS server knows it and listens on its gateway, so its first lookup works.
+ */
+import { readFileSync } from 'node:fs';
+import type { DnsFacts } from '../dns/facts.ts';
+import type { Task } from '../model/objects.ts';
+import { parseEngineDns, parseResolvConf } from '../model/resolv-conf.ts';
+import { taskStateRank } from '../model/task-state.ts';
+import type { AssignedNetwork } from '../model/wire.ts';
+import { canCreateNetworkNamespace } from '../system/network-namespace.ts';
+import type { LocalTask } from '../worker/core/local-task.ts';
+import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
+import type { OverlayNetworks } from './driver.ts';
+import { dnsClients, dnsGateways, withResolverConfig } from './plan-resolvers.ts';
+import type { NetworkRung } from './rung.ts';
+
+const ENGINE_CONFIG = '/etc/docker/daemon.json';
+
+export interface TaskResolversDependencies {
+  readonly networks: Pick<OverlayNetworks, 'prepare' | 'followed' | 'virtualIps' | 'problems'>;
+  readonly tasks: () => readonly Pick<LocalTask, 'task' | 'status'>[];
+  /** Sends the current state and facts to the data plane; resolves once it has applied them. */
+  readonly publish: () => Promise<void>;
+}
+
+/** Whether the DNS server of this node gets bridge ports of its own, and the rules that redirect queries there. */
+export function redirectsDns({ rung, features }: NetworkRung): boolean {
+  return rung === 'overlay' && features !== null && canCreateNetworkNamespace();
+}
+
+function readOrEmpty(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+export class TaskResolvers implements TaskNetworkProvider {
+  readonly #rung: NetworkRung;
+  readonly #isRedirected: boolean;
+  readonly #deps: TaskResolversDependencies;
+  #engine = parseEngineDns(readOrEmpty(ENGINE_CONFIG));
+
+  constructor(rung: NetworkRung, deps: TaskResolversDependencies) {
+    this.#rung = rung;
+    this.#isRedirected = redirectsDns(rung);
+    this.#deps = deps;
+  }
+
+  facts({ networks }: RoutingState): DnsFacts {
+    const { virtualIps: hasVirtualIps, problems } = this.#deps.networks;
+    if (this.#rung.rung !== 'overlay') return { hasVirtualIps, gateways: [], clients: [] };
+    const onBridge = this.#isRedirected;
+    const hasRulesFailed = !hasVirtualIps && problems.length > 0;
+    const settings = { onBridge, onHost: !onBridge || hasRulesFailed, pathMtu: this.#rung.pathMtu };
+    // The addresses of tasks that have ended may belong to others by now.
+    const live = this.#deps
+      .tasks()
+      .flatMap(({ task, status }) =>
+        task === null || taskStateRank[status.state] > taskStateRank.running ? [] : [task],
+      );
+    const clients = dnsClients(live, networks, this.#engine.nameservers);
+    return { hasVirtualIps, gateways: dnsGateways(networks, settings), clients };
+  }
+
+  async prepare(
+    task: Task,
+    networks: ReadonlyMap<string, AssignedNetwork>,
+    signal: AbortSignal,
+  ): Promise<TaskNetworking> {
+    const networking = await this.#deps.networks.prepare(task, networks, signal);
+    const usesGateway = networking.dnsServers.length > 0 || networking.namespace !== undefined;
+    if (usesGateway) {
+      this.#engine = parseEngineDns(readOrEmpty(ENGINE_CONFIG));
+      // A network counts as ready a moment before its rules are loaded.
+      await this.#deps.networks.followed;
+    }
+    await this.#deps.publish();
+    if (!usesGateway) return networking;
+    const host = parseResolvConf(readOrEmpty('/etc/resolv.conf'));
+    return withResolverConfig(networking, task, { engine: this.#engine, host });
+  }
+}
