@@ -4,8 +4,8 @@
  * Invariants: a task is behind a port exactly while it has an endpoint record; ports in host mode are the runtime's
  * own and never appear; of two services with the same port the one with the smaller id has it.
  */
-import { allPorts, isBound } from '../model/port-addresses.ts';
-import type { EndpointRecord } from '../model/wire.ts';
+import { allPorts, isBound, mappingOf } from '../model/port-addresses.ts';
+import type { EndpointRecord, ServiceRecord } from '../model/wire.ts';
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 import type { RoutingState } from '../worker/types.ts';
 
@@ -67,7 +67,7 @@ export function buildIngressTable(
     for (const config of allPorts(service)) {
       if (config.publishMode !== 'ingress' || config.publishedPort === 0) continue;
       const backends = (endpoints.get(service.id) ?? [])
-        .flatMap((endpoint) => backendOf(endpoint, config, ingressIds, view))
+        .flatMap((endpoint) => backendOf(service, endpoint, config, ingressIds, view))
         .toSorted((a, b) => (a.taskId < b.taskId ? -1 : 1));
       for (const address of config.hostIps ?? [undefined]) {
         const key = portKey(config.protocol, config.publishedPort, address);
@@ -90,6 +90,7 @@ export function buildIngressTable(
 
 /** The way to a task's port: its node's port where there is one, else its address on the ingress network. */
 function backendOf(
+  service: ServiceRecord,
   endpoint: EndpointRecord,
   config: PortConfig,
   ingressIds: ReadonlySet<string>,
@@ -97,9 +98,7 @@ function backendOf(
 ): Backend[] {
   const local = endpoint.nodeId === view.nodeId;
   const base = { taskId: endpoint.taskId, nodeId: endpoint.nodeId, local };
-  const mapped = endpoint.ports.find(
-    (port) => port.targetPort === config.targetPort && port.protocol === config.protocol,
-  );
+  const mapped = mappingOf(service, config, endpoint.ports);
   if (mapped !== undefined) {
     return [{ ...base, host: local ? '127.0.0.1' : endpoint.nodeAddress, port: mapped.hostPort }];
   }

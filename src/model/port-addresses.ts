@@ -1,5 +1,6 @@
 /** Published ports that answer on some addresses of a node only, such as `127.0.0.1:8080:80`. See docs/FIREWALL.md. */
 import { formatIpAddress, parseIpAddress } from './ip-address.ts';
+import type { PortMapping } from './objects.ts';
 import type { PortConfig } from './spec.ts';
 import type { ServiceRecord } from './wire.ts';
 
@@ -32,6 +33,21 @@ export function recordPorts(ports: readonly PortConfig[]): Pick<ServiceRecord, '
 /** Every port of a service's record. */
 export function allPorts({ ports, boundPorts }: ServiceRecord): readonly PortConfig[] {
   return boundPorts === undefined ? ports : [...ports, ...boundPorts];
+}
+
+/** The port on its node, among a task's `mappings`, that leads to the target of `port`. Those bound to an address do not count. */
+export function mappingOf(
+  { boundPorts = [] }: ServiceRecord,
+  { protocol, targetPort }: PortConfig,
+  mappings: readonly PortMapping[],
+): PortMapping | undefined {
+  const hasTarget = (one: PortConfig | PortMapping): boolean =>
+    one.protocol === protocol && one.targetPort === targetPort;
+  const isBoundInHostMode = ({ hostPort }: PortMapping): boolean =>
+    boundPorts.some(
+      (one) => one.publishMode === 'host' && hasTarget(one) && [0, hostPort].includes(one.publishedPort),
+    );
+  return mappings.find((mapping) => hasTarget(mapping) && !isBoundInHostMode(mapping));
 }
 
 /** `127.0.0.1:8080` or `[::1]:8080`. */

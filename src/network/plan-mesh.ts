@@ -7,7 +7,7 @@
  * Invariants: a task on the node itself is preferred; clients that nodes reach by another way (nodes themselves and
  * tasks) are translated, and only those; without routing by mark, all are.
  */
-import { allPorts } from '../model/port-addresses.ts';
+import { allPorts, mappingOf } from '../model/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { type Door, doorChain, type DoorTarget, targetsOn } from './plan-doors.ts';
 import { bridgeName, type FamilyNetwork } from './plan-family.ts';
@@ -159,8 +159,8 @@ function meshDoors(
       if (publishMode !== 'ingress' || publishedPort === 0 || doors.has(id)) continue;
       const all = targetsOn(ingress, tasks, settings.nodeId);
       // A task that is reached at a port of its node, or wants a header, is the proxy's.
-      const isMapped = tasks.some(({ ports }) =>
-        ports.some((port) => port.protocol === protocol && port.targetPort === targetPort),
+      const isMapped = tasks.some(
+        ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
       );
       const proxied = all.length < tasks.length || isMapped;
       const local = all.filter((target) => target.local);
