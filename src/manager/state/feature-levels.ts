@@ -114,7 +114,9 @@ export function rewriteRefusal(view: View, after: Cluster): Refusal | null {
 
 /** Why these actions cannot be proposed at the cluster's level; null if they can. */
 export function proposalRefusal(view: View, actions: readonly Action[], table: FeatureTable): Refusal | null {
-  const current = clusterLevel(view);
+  // A new cluster's first entry creates the cluster object, and may use what its level allows.
+  const [cluster = createdCluster(actions)] = view.all('cluster');
+  const current = levelOf(cluster);
   if (current >= table.supported) return null;
   for (const action of actions) {
     const need = needsOf(action, table).find(({ level }) => level > current);
@@ -129,6 +131,12 @@ export function proposalRefusal(view: View, actions: readonly Action[], table: F
     );
   }
   return null;
+}
+
+function createdCluster(actions: readonly Action[]): Cluster | undefined {
+  for (const action of actions)
+    if (action.kind === 'create' && action.table === 'cluster') return action.object;
+  return undefined;
 }
 
 function needsOf(action: Action, table: FeatureTable): Pick<Feature, 'name' | 'level'>[] {
