@@ -11,6 +11,10 @@ export interface ArchiveFile {
   readonly content: Uint8Array;
 }
 
+export function isExecutable({ mode }: ArchiveFile): boolean {
+  return (mode & 0o111) !== 0;
+}
+
 /** Where a secret goes: `/run/secrets/NAME`, or its own absolute path. */
 export function secretPath(name: string): string {
   return normalize(name.startsWith('/') ? name : `/run/secrets/${name}`);

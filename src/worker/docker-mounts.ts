@@ -17,7 +17,12 @@ export function mountSettings(mount: Mount): Dockerode.MountSettings {
     ...(volume === undefined ? {} : { VolumeOptions: volumeOptions(volume) }),
     ...(tmpfs === undefined
       ? {}
-      : { TmpfsOptions: { SizeBytes: tmpfs.sizeBytes ?? 0, Mode: tmpfs.mode ?? 0o1777 } }),
+      : {
+          TmpfsOptions: {
+            ...(tmpfs.sizeBytes === undefined ? {} : { SizeBytes: tmpfs.sizeBytes }),
+            ...(tmpfs.mode === undefined ? {} : { Mode: tmpfs.mode }),
+          },
+        }),
   } as Dockerode.MountSettings;
 }
 
@@ -101,6 +106,14 @@ export function mountPointSettings(
     return isStored && beneath.ReadOnly === true && Mounts.add(beneath);
   });
   if (covered.length === 0) return null;
-  const writable = [...Mounts].map(({ BindOptions: _bind, ...mount }) => ({ ...mount, ReadOnly: false }));
+  const writable = [...Mounts].map((mount) => {
+    const { BindOptions: options } = mount;
+    const recursion = { ReadOnlyForceRecursive: false, ReadOnlyNonRecursive: false };
+    return {
+      ...mount,
+      ReadOnly: false,
+      ...(options === undefined ? {} : { BindOptions: { ...options, ...recursion } }),
+    };
+  });
   return withFileMounts({ Binds: [...Binds], Mounts: writable }, covered);
 }

@@ -2,19 +2,21 @@
  * Gives containers their secrets and configs as read-only mounts of single files (ADR 33).
  *
  * The files are in memory where the engine sees this process's files under the same owners. Otherwise (a daemon that is not
- * root, remapped users, an engine on another machine) they are in a volume of the task, written through the engine.
+ * root, remapped users, an engine on another machine) they are in a volume of the task, written through the engine. So are
+ * executable files where every tmpfs is mounted `noexec`.
  * Invariant: no content is written to a container's file system, or to anything that is mounted there.
  */
 import { stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type Dockerode from 'dockerode';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
 import { type ContainerPlan, NODE_LABEL, TASK_LABEL } from './docker-container-options.ts';
 import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './docker-engine.ts';
 import { statusOf } from './docker-errors.ts';
-import { FILES_VOLUME_PREFIX, tarArchive } from './docker-files.ts';
+import { type ArchiveFile, FILES_VOLUME_PREFIX, isExecutable, tarArchive } from './docker-files.ts';
 import { mountPointSettings, withFileMounts } from './docker-mounts.ts';
-import { isMemoryPath, SecretFolder } from './docker-secrets.ts';
+import { isMemoryPath, SecretFolder, type WrittenFiles } from './docker-secrets.ts';
 
 /** The container whose files are being prepared. */
 interface Job {
@@ -38,8 +40,8 @@ export class DockerTaskFiles {
   readonly #engine: DockerEngine;
   readonly #nodeId: string;
   readonly #memory: Promise<SecretFolder | null>;
-  /** Whether the engine sees the files in memory; null until the first task with files. */
-  #seesMemory: boolean | null = null;
+  /** Whether the engine sees a directory in memory, found out with its first task. */
+  readonly #isSeen = new Map<string, boolean>();
   /** Tasks whose container this process created, and whether their files are in a volume. */
   readonly #created = new Map<TaskId, { readonly inVolume: boolean }>();
 
@@ -54,8 +56,14 @@ export class DockerTaskFiles {
     const { taskId, plan, signal } = job;
     this.#created.set(taskId, { inVolume: false });
     if (plan.files.length === 0) return plan;
-    const directory = (await this.#writeToMemory(job)) ?? (await this.#writeToVolume(job));
-    const mounts = plan.files.map(({ path }, index) => ({ source: `${directory}/${index}`, target: path }));
+    const memory = await this.#writeToMemory(job);
+    const isOnDisk = (file: ArchiveFile): boolean =>
+      memory === null || (isExecutable(file) && !memory.canExecute);
+    const volume = plan.files.some(isOnDisk) ? await this.#writeToVolume(job, isOnDisk) : '';
+    const mounts = plan.files.map((file, index) => ({
+      source: `${isOnDisk(file) ? volume : memory?.directory}/${index}`,
+      target: file.path,
+    }));
     const hostConfig = plan.body.HostConfig ?? {};
     const writable = mountPointSettings(hostConfig, mounts);
     if (writable !== null) {
@@ -107,13 +115,15 @@ export class DockerTaskFiles {
     }
   }
 
-  /** Returns the files' directory, or null where the engine cannot use them. */
-  async #writeToMemory(job: Job): Promise<string | null> {
+  /** Null where the engine cannot use files in memory. */
+  async #writeToMemory(job: Job): Promise<WrittenFiles | null> {
     const memory = await this.#memory;
-    if (memory === null || this.#engine.remapsUsers || this.#seesMemory === false) return null;
-    const directory = await memory.write(job.taskId, job.plan.files);
-    this.#seesMemory ??= await this.#sees(job, directory);
-    if (this.#seesMemory) return directory;
+    if (memory === null || this.#engine.remapsUsers) return null;
+    const written = await memory.write(job.taskId, job.plan.files);
+    const root = dirname(written.directory);
+    const isSeen = this.#isSeen.get(root) ?? (await this.#sees(job, written.directory));
+    this.#isSeen.set(root, isSeen);
+    if (isSeen) return written;
     await memory.remove(job.taskId);
     return null;
   }
@@ -131,7 +141,7 @@ export class DockerTaskFiles {
   }
 
   /** Returns the files' directory as the engine sees it. */
-  async #writeToVolume(job: Job): Promise<string> {
+  async #writeToVolume(job: Job, isIncluded: (file: ArchiveFile) => boolean): Promise<string> {
     const { taskId, plan, signal } = job;
     this.#created.set(taskId, { inVolume: true });
     const Name = FILES_VOLUME_PREFIX + taskId;
@@ -143,7 +153,7 @@ export class DockerTaskFiles {
       request,
     );
     const archive = tarArchive(
-      plan.files.map((file, index) => ({ ...file, path: `/${index}` })),
+      plan.files.flatMap((file, index) => (isIncluded(file) ? { ...file, path: `/${index}` } : [])),
       '/',
     );
     await this.#withHelper(job, { Binds: [`${Name}:${HELPER_PATH}:nocopy`] }, (helper) =>
