@@ -64,10 +64,15 @@ export function localVolumes(task: Task): readonly LocalVolume[] {
     // In slot 0 the template expands to the node's id.
     if (!expanded.ok || (isOfSlot && task.slot === 0)) continue;
     const name = expanded.value;
-    const id = (isOfSlot ? name : `${name}/${task.serviceAnnotations.name}/${task.slot}`) as VolumeId;
+    const id = isOfSlot ? (name as VolumeId) : locationId(name, task.serviceAnnotations.name, task.slot);
     volumes.set(name, { name, id, isOfSlot });
   }
   return [...volumes.values()];
+}
+
+/** The id of the record for a slot's copy of a volume with a fixed name. */
+export function locationId(name: string, service: string, slot: number): VolumeId {
+  return `${name}/${service}/${slot}` as VolumeId;
 }
 
 /** The name of the volume that a record locates. */

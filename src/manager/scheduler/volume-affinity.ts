@@ -8,6 +8,7 @@ import { constraintsHold } from '../../model/constraint.ts';
 import {
   type LocalVolume,
   localVolumes,
+  locationId,
   sharesLocalVolume,
   VOLUME_WAIT_MS,
 } from '../../model/local-volumes.ts';
@@ -73,10 +74,7 @@ export function placedAt(record: VolumeLocation): number {
 
 /** Whether the placement of the task may differ from that of the other tasks of its service. */
 export function hasKnownVolumes(view: StateView, task: Task): boolean {
-  return localVolumes(task).some(({ name, isOfSlot }) => {
-    const { records, reporters } = view.derived(volumeIndex);
-    return isOfSlot || records.has(name) || reporters.has(name);
-  });
+  return localVolumes(task).some(({ name, isOfSlot }) => isOfSlot || view.derived(volumeIndex).has(name));
 }
 
 /** Where the task must go at this time; null: anywhere. Tasks with a preset node are never bound. */
@@ -142,14 +140,15 @@ function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | 
   const found = localVolumes(task).flatMap(({ name }) =>
     view
       .derived(volumeIndex)
-      .records.get(name)
+      .records(name)
       .flatMap((record) => {
         const { user } = record;
         if (user === undefined || user.service === task.serviceAnnotations.name) return [];
         const info = destinationOf(view, record) ?? holderOf(view, record, name);
         if (info === undefined || !isCandidate(task, info)) return [];
         const mode = view.byName('service', user.service)?.spec.mode.kind;
-        const rank = (mode === 'replicated' ? 0 : 2) + (user.slot === Math.max(1, task.slot) ? 0 : 1);
+        const sameSlot = view.get('volume', locationId(name, user.service, Math.max(1, task.slot)));
+        const rank = (mode === 'replicated' ? 0 : 2) + (sameSlot?.nodeId === record.nodeId ? 0 : 1);
         return [{ name, info, rank }];
       }),
   );

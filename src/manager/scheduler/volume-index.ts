@@ -17,6 +17,10 @@ class ByName<K, V> {
     return [...(this.#groups.get(name)?.values() ?? [])];
   }
 
+  find(name: string, key: K): V | undefined {
+    return this.#groups.get(name)?.get(key);
+  }
+
   has(name: string): boolean {
     return this.#groups.has(name);
   }
@@ -34,7 +38,8 @@ class ByName<K, V> {
 
 /** Get it by `view.derived(volumeIndex)`. */
 export class VolumeIndex implements Follower {
-  readonly records = new ByName<string, VolumeLocation>();
+  /** Records by id, in groups that say the same about where data is. */
+  readonly #groups = new ByName<string, Map<string, VolumeLocation>>();
   /** Nodes that report a local volume of the name. */
   readonly reporters = new ByName<NodeId, ClusterNode>();
 
@@ -43,14 +48,30 @@ export class VolumeIndex implements Follower {
     for (const node of view.all('node')) this.#nodeChanged(null, node);
   }
 
+  /** Whether any record or node knows a volume of this name. */
+  has(name: string): boolean {
+    return this.#groups.has(name) || this.reporters.has(name);
+  }
+
+  /** Records of the name: one for each service and node, however many replicas share it there. */
+  records(name: string): VolumeLocation[] {
+    return this.#groups.get(name).flatMap((group) => group.values().next().value ?? []);
+  }
+
   changed(change: Change): void {
     if (change.table === 'volume') this.#recordChanged(change.before, change.after);
     else if (change.table === 'node') this.#nodeChanged(change.before, change.after);
   }
 
   #recordChanged(before: VolumeLocation | null, after: VolumeLocation | null): void {
-    if (before !== null) this.records.delete(volumeName(before), before.id);
-    if (after !== null) this.records.set(volumeName(after), after.id, after);
+    if (before !== null) {
+      const group = this.#groups.find(volumeName(before), groupOf(before));
+      group?.delete(before.id);
+      if (group?.size === 0) this.#groups.delete(volumeName(before), groupOf(before));
+    }
+    if (after === null) return;
+    const group = this.#groups.find(volumeName(after), groupOf(after)) ?? new Map<string, VolumeLocation>();
+    this.#groups.set(volumeName(after), groupOf(after), group.set(after.id, after));
   }
 
   #nodeChanged(before: ClusterNode | null, after: ClusterNode | null): void {
@@ -61,6 +82,12 @@ export class VolumeIndex implements Follower {
 
 export function volumeIndex(view: StateView): VolumeIndex {
   return new VolumeIndex(view);
+}
+
+/** A record whose task has not started yet stands alone: what it says depends on that task. */
+function groupOf({ id, nodeId, user, unused, displaced }: VolumeLocation): string {
+  const isSettled = unused !== true && (displaced?.nodeId ?? nodeId) === nodeId;
+  return isSettled ? `${nodeId} ${user?.service}` : id;
 }
 
 function localNames(node: ClusterNode): readonly string[] {

@@ -82,11 +82,11 @@ function missingData(
     return isBack ? null : `${lead}; its data is on ${removedFrom}, which was removed from the cluster`;
   }
   if (isHere) return null;
-  const { records, reporters } = view.derived(volumeIndex);
-  const used = records.get(name).filter(({ unused }) => unused !== true);
+  const index = view.derived(volumeIndex);
+  const used = index.records(name).filter(({ unused }) => unused !== true);
   const holders = used.flatMap((record) => holderOf(view, record, name)?.node ?? []);
   if (holders.some((holder) => holder.id === node.id)) return null;
-  const others = own === undefined ? [...holders, ...reporters.get(name)] : holders;
+  const others = own === undefined ? [...holders, ...index.reporters.get(name)] : holders;
   const [other] = others.map(({ description }) => description.hostname).toSorted();
   return other === undefined ? null : `${lead}; node ${other} has another volume of that name`;
 }
