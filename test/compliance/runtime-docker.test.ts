@@ -3,14 +3,18 @@
  * @needs engine
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { ManualClock, systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { ConfigId, SecretId } from '../../src/model/ids.ts';
+import type { Task } from '../../src/model/objects.ts';
+import { warningsOf } from '../../src/model/task-warnings.ts';
 import { DockerRuntime } from '../../src/worker/docker-runtime.ts';
+import { SecretFolder } from '../../src/worker/docker-secrets.ts';
+import type { TaskSetup } from '../../src/worker/types.ts';
 import { Engine } from '../e2e/lib/engine.ts';
 import { makeLocalBed, type TestBed } from '../e2e/lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from '../e2e/lib/images.ts';
@@ -126,18 +130,102 @@ function engineTests(): void {
       for (const name of ['aa', 'bb']) await engine.call({ method: 'DELETE', path: `/networks/${name}` });
     });
 
-    test('files reach a container with a read-only root', async () => {
-      const id = 'c'.repeat(25) as ConfigId;
-      const file = { name: '/etc/app/app.conf', uid: '0', gid: '0', mode: 0o444 };
-      const task = shell('cat /etc/app/app.conf', { readOnly: true, configs: [{ id, name: 'conf', file }] });
-      const configs = new Map([[id as string, Buffer.from('shown\n')]]);
-      await runtime.create(task, { ...plainSetup, configs }, signal());
-      await runtime.start(task.id, signal());
-      const state = await waitFor('the end', async () => {
-        const seen = await runtime.inspect(task.id, signal());
-        return seen?.phase === 'exited' && seen;
+    /** Runs a task to its end and removes it; returns its output. */
+    async function outputOf(on: DockerRuntime, task: Task, setup: TaskSetup): Promise<string[]> {
+      await on.create(task, setup, signal());
+      await on.start(task.id, signal());
+      await waitFor('the end', async () => (await on.inspect(task.id, signal()))?.phase === 'exited');
+      const lines: string[] = [];
+      const request = { taskId: task.id, follow: false, tail: null, sinceMs: null };
+      for await (const record of eachRecord(on.logs(request, signal()))) lines.push(record.line);
+      await on.remove(task.id, signal());
+      return lines;
+    }
+
+    const configId = 'c'.repeat(25) as ConfigId;
+    const shipped = { ...plainSetup, configs: new Map([[configId as string, Buffer.from('shipped')]]) };
+    const configsAt = (...targets: readonly string[]) =>
+      targets.map((name) => ({ id: configId, name: 'c', file: { name, uid: '7', gid: '8', mode: 0o440 } }));
+
+    /** Mounts a config over every kind of mount of a container with a read-only root. */
+    async function checkFilesCover(on: DockerRuntime): Promise<void> {
+      const host = mkdtempSync(join(bed.folder, 'site-'));
+      writeFileSync(join(host, 'old'), 'mine');
+      const volume = { type: 'volume', source: basename(host), target: '/v', readOnly: false } as const;
+      await outputOf(on, shell('echo mine >/v/old', { mounts: [volume] }), plainSetup);
+      const mounts = [
+        { type: 'bind', source: host, target: '/rw', readOnly: false },
+        { type: 'bind', source: host, target: '/ro', readOnly: true },
+        { type: 'bind', source: join(host, 'old'), target: '/same', readOnly: false },
+        { ...volume, readOnly: true },
+        { type: 'tmpfs', target: '/t', readOnly: false },
+      ];
+      const targets = ['/rw/old', '/ro/old', '/ro/new', '/same', '/v/old', '/v/new', '/t/new', '/top'];
+      const script = `for f in ${targets.join(' ')}; do echo $f $(cat $f) $(stat -c %u:%g:%a $f); done`;
+      const task = shell(script, { readOnly: true, mounts, configs: configsAt(...targets) });
+      assert.deepEqual(
+        await outputOf(on, task, shipped),
+        targets.map((target) => `${target} shipped 7:8:440`),
+      );
+      assert.deepEqual(
+        ['old', 'new'].map((name) => readFileSync(join(host, name), 'utf8')),
+        ['mine', ''],
+      );
+      assert.deepEqual(await outputOf(on, shell('cat /v/old /v/new', { mounts: [volume] }), plainSetup), [
+        'mine',
+      ]);
+      assert.doesNotMatch(await engine.call({ method: 'GET', path: '/volumes' }), /swarmd-files-/);
+    }
+
+    test('configs cover whatever lies beneath them, and change none of it', () => checkFilesCover(runtime));
+
+    test('so they do where the engine does not see the files of the daemon', async (t) => {
+      const node = `unseen${process.pid}`;
+      const hidden = ['/run', '/dev/shm'].find((path) => statfsSync(path).type === 0x01021994) ?? '';
+      const directory = join(hidden, 'swarmd-secrets', node);
+      // The entry keeps the directory, and with it the mount, from being removed.
+      mkdirSync(join(directory, 'kept'), { recursive: true, mode: 0o700 });
+      await engine.host.run(['mount', '-t', 'tmpfs', 'tmpfs', directory]);
+      const apart = openRuntime(node);
+      t.after(async () => {
+        await apart.close();
+        rmSync(directory, { recursive: true });
       });
-      assert.equal(state.container.exitCode, 0);
+      await checkFilesCover(apart);
+    });
+
+    test('an executable config runs', async () => {
+      const file = { name: '/run.sh', uid: '0', gid: '0', mode: 0o555 };
+      const task = shell('/run.sh', { configs: [{ id: configId, name: 'c', file }] });
+      const configs = new Map([[configId as string, Buffer.from('#!/bin/sh\necho ran')]]);
+      assert.deepEqual(await outputOf(runtime, task, { ...plainSetup, configs }), ['ran']);
+    });
+
+    test('a container starts after a restart of the daemon, but not after its files were lost', async (t) => {
+      const [kept, lost] = [0, 1].map(() => shell('true', { configs: configsAt('/conf') })) as [Task, Task];
+      for (const task of [kept, lost]) await runtime.create(task, shipped, signal());
+      await (await SecretFolder.open(nodeId))?.remove(lost.id);
+      const restarted = openRuntime();
+      t.after(() => restarted.close());
+      await restarted.start(kept.id, signal());
+      await assert.rejects(restarted.start(lost.id, signal()), /were lost before it started/);
+    });
+
+    test('a volume that has other options gives a warning, and volumes are reported', async () => {
+      await runtime.describe(signal());
+      const warningsWith = async (o: string): Promise<string[]> => {
+        const volume = { driverOptions: { type: 'tmpfs', device: 'tmpfs', o } };
+        const task = shell('true', {
+          mounts: [{ type: 'volume', source: 'opts', target: '/v', readOnly: false, volume }],
+        });
+        await runtime.create(task, plainSetup, signal());
+        return warningsOf({ message: `(${(await runtime.inspect(task.id, signal()))?.note})` });
+      };
+      assert.deepEqual([await warningsWith('size=1m'), await warningsWith('size=1m')], [[], []]);
+      assert.match((await warningsWith('size=2m')).join(), /^volume opts keeps its old options/);
+      await waitFor('the report', async () =>
+        (await runtime.describe(signal()))?.volumes?.other.includes('opts'),
+      );
     });
 
     test('secrets are in memory and go with their task', async () => {
@@ -196,7 +284,7 @@ function engineTests(): void {
       assert.ok((ports[0]?.hostPort ?? 0) > 0);
     });
 
-    test('images: missing, forbidden and unreachable are told apart; what is there is not pulled again', async (t) => {
+    test('images: missing, forbidden and unreachable are told apart; a digest that is there is not pulled again', async (t) => {
       const [registry, guarded] = [await Registry.start(), await Registry.start()];
       t.after(() => Promise.all([registry.stop(), guarded.stop()]));
       const open = registry.add('open', '1');
@@ -217,7 +305,6 @@ function engineTests(): void {
       const pinned = registry.add('pinned', '1');
       await pull(`${pinned.image}@${pinned.digest}`);
       const asked = registry.requests.length;
-      await pull(open.image);
       await pull(`${registry.address}/open@${open.digest}`);
       await pull(`${pinned.image}@${pinned.digest}`);
       assert.equal(registry.requests.length, asked);
