@@ -35,6 +35,7 @@ import { stuckWarning } from '../worker/core/local-task.ts';
 import { engineAddress } from '../worker/docker-engine.ts';
 import { defaultKeepTimes } from '../worker/docker-garbage.ts';
 import { dockerEngineNetworks } from '../worker/docker-networks.ts';
+import { eventLogPath, needsRecorder, startRecorder } from '../worker/docker-recorder.ts';
 import { DockerRuntime } from '../worker/docker-runtime.ts';
 import { PodRuntime } from '../worker/pod-runtime.ts';
 import { ProcessRuntime } from '../worker/process-runtime.ts';
@@ -44,6 +45,7 @@ import { readListeners, TaskSockets } from '../worker/task-sockets.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { nodeDescriber } from './describe.ts';
 import type { Identity } from './identity.ts';
+import { Predecessors } from './predecessors.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
 
 export interface WorkerSideDependencies {
@@ -75,6 +77,8 @@ export class WorkerSide {
   readonly #dataPlane: DataPlane;
   readonly #resolvers: TaskResolvers;
   readonly #agent: Agent;
+  readonly #predecessors: Predecessors;
+  readonly #startRecorder: () => Promise<void>;
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   /** Whether the agent has started: until then, its routing state is the one that it read from the disk. */
   #isStarted = false;
@@ -121,6 +125,8 @@ export class WorkerSide {
     this.#identity = identity;
     this.#dependencies = dependencies;
     const engineHost = options.runtimes.includes('docker') ? options.engineHost : null;
+    this.#predecessors = new Predecessors(options, identity, dependencies);
+    this.#startRecorder = () => startRecorder(engineHost ?? '', nodeId, eventLogPath(options.dataDir));
     this.#runtimes = [
       ...(engineHost === null
         ? []
@@ -131,6 +137,7 @@ export class WorkerSide {
                   nodeId,
                   clusterId: identity.clusterId,
                   engineHost,
+                  dataDir: options.dataDir,
                   garbage: {
                     path: join(options.dataDir, 'leftovers.json'),
                     keep: { ...defaultKeepTimes, ...options.keep },
@@ -170,7 +177,7 @@ export class WorkerSide {
         redirectsDns: redirectsDns(rung),
       },
       {
-        engine: engine ?? (overlay ? kernelNetworks(commands) : null),
+        engine: this.#predecessors.claiming(engine ?? (overlay ? kernelNetworks(commands) : null)),
         commands,
         view: kernelView(commands),
         nft: kernel,
@@ -230,7 +237,10 @@ export class WorkerSide {
       },
       {
         runtimes: this.#runtimes,
-        networks: this.#resolvers,
+        networks: this.#predecessors.before({
+          reconcile: () => this.#networks.reconcile(),
+          prepare: (task, networks, signal) => this.#resolvers.prepare(task, networks, signal),
+        }),
         sockets: new TaskSockets(readListeners, clock),
         connect: (address, handlers, signal) => dependencies.connect(address, handlers, signal),
         openWatch: (address, token, signal) => dependencies.openWatch(address, token, signal),
@@ -268,6 +278,7 @@ export class WorkerSide {
     }
     await this.#agent.start();
     this.#isStarted = true;
+    this.#predecessors.start();
   }
 
   /** What `swarmd doctor` needs to know. `networks` are the overlay networks that are built here. */
@@ -292,6 +303,11 @@ export class WorkerSide {
 
   /** Ends the worker; tasks keep running unless `stopTasks`. */
   async stop({ stopTasks = false, restarts = false }: StopOptions): Promise<void> {
+    if (!stopTasks && needsRecorder(this.#agent.tasks())) {
+      await this.#startRecorder().catch((error: unknown) => {
+        this.#dependencies.log.debug('exits of containers are not recorded', { error: errorMessage(error) });
+      });
+    }
     if (stopTasks) await this.#stopTasks();
     else await this.#agent.stop(restarts);
     await (stopTasks ? this.#dataPlane.stop() : this.#dataPlane.detach());
@@ -367,6 +383,7 @@ export class WorkerSide {
   }
 
   async #close(): Promise<void> {
+    await this.#predecessors.close();
     await this.#monitor.close();
     if (this.#rung.rung === 'overlay') await this.vxlanProbe.clear();
     await this.#networks.close();
