@@ -134,7 +134,7 @@ export class DockerRuntime implements Runtime {
     for (const name of [image, ...sources]) {
       const { isNew, note } = await this.#images.ensure(name, signal, registryAuth, onProgress);
       if (isNew) await this.#note(task, 'image', [name]);
-      if (note !== undefined) this.#addNotes(task.id, [note]);
+      if (note !== undefined) this.#addNotes(task.id, [warningNote(note)]);
     }
   }
 

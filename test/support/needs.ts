@@ -49,6 +49,12 @@ const DNS: readonly Command[] = [
   { command: 'dnsmasq', from: 'dnsmasq-base' },
 ];
 
+const IMAGES: readonly Command[] = [
+  ...HOSTS,
+  { command: 'docker', from: 'docker.io' },
+  { command: 'docker-registry', from: 'docker-registry' },
+];
+
 const SHELLS: readonly Command[] = [
   { command: 'bash', from: 'bash' },
   { command: 'zsh', from: 'zsh' },
@@ -158,6 +164,7 @@ const checks = {
   hosts: [root, commands(HOSTS), namespaces],
   tunnel: [root, commands(TUNNEL), namespaces],
   dns: [root, commands(DNS), namespaces],
+  images: [root, commands(IMAGES), namespaces],
   ssh: [root, commands(SSH), namespaces],
   arm64: [commands([{ command: 'qemu-aarch64-static', from: 'qemu-user-static' }]), arm64Libraries],
   release: [

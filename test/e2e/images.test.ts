@@ -1,0 +1,100 @@
+/**
+ * Tags, local builds and platforms with a real registry, on both image stores of the engine.
+ * @needs images
+ */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { busyboxEntries, importImage, rootEntries } from '../../examples/voting/lib/node-image.ts';
+import type { DistributionInfo } from '../../src/model/image-origin.ts';
+import { waitFor } from '../support/wait.ts';
+import { Daemon } from './lib/daemon.ts';
+import { Engine } from './lib/engine.ts';
+import { type Host, makeTestBed } from './lib/hosts.ts';
+
+const IMAGE = '127.0.0.1:5000/app:latest';
+const bed = await makeTestBed({ hosts: 2 });
+after(() => bed.remove());
+
+async function startRegistry(host: Host) {
+  const config = join(host.folder, 'registry.yml');
+  const storage = { filesystem: { rootdirectory: join(host.folder, 'registry') } };
+  writeFileSync(config, JSON.stringify({ version: '0.1', storage, http: { addr: '127.0.0.1:5000' } }));
+  const registry = host.spawn(['docker-registry', 'serve', config], 'registry');
+  await waitFor('the registry', () => host.fetch('http://127.0.0.1:5000/v2/'));
+  return registry;
+}
+
+for (const [index, store] of ['classic', 'containerd'].entries()) {
+  test(`${store} image store`, async (t) => {
+    const host = bed.hosts[index] as Host;
+    const config = join(host.folder, 'daemon.json');
+    writeFileSync(config, JSON.stringify({ features: { 'containerd-snapshotter': store === 'containerd' } }));
+    const engine = new Engine(host, ['--config-file', config]);
+    const [registry] = await Promise.all([startRegistry(host), engine.start()]);
+    const docker = (...args: string[]) => host.run(['docker', '-H', `unix://${engine.socketPath}`, ...args]);
+    const usesContainerd = (await docker('info', '-f', '{{.DriverStatus}}')).includes('snapshotter');
+    if (store === 'containerd' && !usesContainerd) return t.skip('this engine has no containerd image store');
+    const daemon = new Daemon(host, 'node');
+    await daemon.start(
+      'init',
+      '--advertise-addr',
+      host.address,
+      '--engine-host',
+      `unix://${engine.socketPath}`,
+    );
+
+    const build = (version: string) =>
+      importImage(engine.socketPath, IMAGE, [...rootEntries(), ...busyboxEntries()], {
+        command: ['/bin/sh', '-c', `echo version-${version}; exec sleep 3600`],
+        environment: { PATH: '/bin' },
+      });
+    const run = async (name: string, ...flags: string[]) => {
+      await daemon.run('service', 'create', '-d', '--name', name, '--stop-signal', 'KILL', ...flags, IMAGE);
+      const [task] = await daemon.waitForRunning(name, 1);
+      const version = await waitFor(
+        'its output',
+        async () => /version-(\w+)/.exec(await daemon.run('service', 'logs', name))?.[1],
+      );
+      return { version, task: task ?? assert.fail() };
+    };
+
+    await build('old');
+    await docker('push', IMAGE);
+    await docker('tag', IMAGE, '127.0.0.1:5000/app:old');
+    await build('new');
+    await docker('push', IMAGE);
+    await docker('tag', '127.0.0.1:5000/app:old', IMAGE);
+
+    await t.test('a pinned service gets the new image and its platform', async () => {
+      const { version, task } = await run('pinned');
+      assert.equal(version, 'new');
+      const listed = await engine.callJson<DistributionInfo>({
+        method: 'GET',
+        path: `/distribution/${IMAGE}/json`,
+      });
+      assert.equal(task.spec.container.image, `${IMAGE}@${listed.Descriptor?.digest}`);
+      // The engine reports no platform for the single OCI manifest that the containerd store pushes.
+      assert.deepEqual(task.spec.placement.platforms, listed.Platforms ?? []);
+      assert.ok(usesContainerd || task.spec.placement.platforms.length === 1);
+    });
+
+    await t.test('so does an unpinned one', async () => {
+      assert.equal((await run('unpinned', '--no-resolve-image')).version, 'new');
+    });
+
+    await t.test("a local build is not replaced by the registry's image", async () => {
+      await docker('tag', IMAGE, '127.0.0.1:5000/app:new');
+      await build('local');
+      assert.equal((await run('local')).version, 'local');
+    });
+
+    await t.test("without the registry, the node's copy runs and the task says so", async () => {
+      await docker('tag', '127.0.0.1:5000/app:new', IMAGE);
+      await registry.stop(5_000);
+      assert.equal((await run('offline', '--no-resolve-image')).version, 'new');
+      assert.match(await daemon.run('service', 'ps', '--no-trunc', 'offline'), /uses this node's copy/);
+    });
+  });
+}
