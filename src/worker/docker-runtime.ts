@@ -155,6 +155,21 @@ export class DockerRuntime implements Runtime {
   }
 
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#create(task, setup, signal);
+    } catch (error) {
+      await this.#dropUnusedFiles(task.id, AbortSignal.timeout(5_000)).catch(() => {});
+      throw error;
+    }
+  }
+
+  /** `remove` is never called for a task without a container. */
+  async #dropUnusedFiles(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    if (this.#files.has(taskId) && (await this.#find(taskId, signal)) === null)
+      await this.#files.remove(taskId, signal);
+  }
+
+  async #create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     this.#requireVersion(task);
     const found = await this.#find(task.id, signal);
     if (found !== null && !found.partial) return;
@@ -179,7 +194,7 @@ export class DockerRuntime implements Runtime {
       id = await this.#make(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
     } catch (error) {
       if (this.#apiMounts?.giveUpAfter(error) !== true) throw error;
-      return await this.create(task, setup, signal);
+      return await this.#create(task, setup, signal);
     }
     this.#addNotes(task.id, warnings.map(warningNote));
     try {

@@ -77,6 +77,11 @@ export class DockerTaskFiles {
     return { ...plan, body: { ...plan.body, HostConfig: withFileMounts(hostConfig, mounts) } };
   }
 
+  /** Whether this process began to create the task's container. */
+  has(taskId: TaskId): boolean {
+    return this.#created.has(taskId);
+  }
+
   /** Throws where the files of a container that has not started are gone: the engine would mount empty directories. */
   async require(taskId: TaskId, containerId: string, signal: AbortSignal): Promise<void> {
     if (this.#created.get(taskId)?.inVolume === false) return;

@@ -194,6 +194,13 @@ function engineTests(): void {
       await checkFilesCover(apart);
     });
 
+    test('a container that cannot be created leaves no files', async () => {
+      const mounts = [{ type: 'bind', source: join(bed.folder, 'missing'), target: '/m', readOnly: false }];
+      const task = shell('true', { mounts, configs: configsAt('/conf') });
+      await assert.rejects(runtime.create(task, shipped, signal()), /does not exist/);
+      assert.equal((await (await SecretFolder.open(nodeId))?.tasks())?.includes(task.id), false);
+    });
+
     test('an executable config runs', async () => {
       const file = { name: '/run.sh', uid: '0', gid: '0', mode: 0o555 };
       const task = shell('/run.sh', { configs: [{ id: configId, name: 'c', file }] });
