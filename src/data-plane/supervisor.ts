@@ -186,9 +186,9 @@ export class DataPlane {
   }
 
   async #send(attached: Attached): Promise<void> {
-    const dns = attached.isOutdated ? null : this.#dns;
     // What an adopted process serves is newer than what the disk had.
     const isHeld = attached.isAdopted && !this.#isCurrent;
+    const dns = isHeld || attached.isOutdated ? null : this.#dns;
     const hasRouting = !isHeld && attached.routing !== this.#routing;
     const update: PlaneUpdate = {
       ...(hasRouting ? { routing: diffRouting(attached.routing, this.#routing) } : {}),

@@ -38,6 +38,8 @@ restarted_since() { systemctl is-active swarmd && [ "$(main_pid)" != "$1" ]; }
 runs_version() { equal "$(swarmd info --format '{{.Version}}')" "$1"; }
 serves() { equal "$(curl --silent --max-time 10 "http://$ADDRESS:8080/")" hello; }
 sleeper() { pgrep --exact --full '/usr/bin/sleep 86400'; }
+data_plane() { pgrep --full ' data-plane /var/lib/swarmd$'; }
+has_no_data_plane() { ! data_plane; }
 sleeper_cgroup() { echo "/sys/fs/cgroup$(cut -d: -f3 "/proc/$(sleeper)/cgroup")"; }
 is_delegated() { [[ $(sleeper_cgroup) == "$UNIT"/* ]]; }
 is_limited() { is_delegated && equal "$(cat "$(sleeper_cgroup)/memory.max")" $LIMIT; }
@@ -122,12 +124,16 @@ first_boot() {
   check 'it is removed' swarmd service rm hog
   check 'the daemon is unaffected' equal "$(main_pid)" "$pid"
 
+  local plane
+  check 'a data plane runs' data_plane
+  plane=$(data_plane)
   check 'the service restarts' systemctl restart swarmd
   check 'the restart moved no task' undisturbed
   pid=$(main_pid)
   check 'the daemon is killed by its pid file' kill -KILL "$(cat /var/lib/swarmd/swarmd.pid)"
   check 'systemd starts it again' eventually restarted_since "$pid"
   check 'the crash moved no task' undisturbed
+  check 'the data plane is the same' equal "$(data_plane)" "$plane"
 
   check 'the unit is set up as for systemd 252' imitate_systemd_252
   check 'a newer .deb installs' dpkg --install new.deb
@@ -149,6 +155,7 @@ second_boot() {
   TASKS=$(tasks)
   check 'the .deb is removed' dpkg --remove swarmd
   check 'the service is stopped' fails systemctl is-active swarmd
+  check 'the data plane exits' eventually has_no_data_plane
 
   hash -r
   check 'install takes over' ./new install
