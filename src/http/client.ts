@@ -288,9 +288,13 @@ function connectionError(host: string, error: unknown): SwarmdError {
       },
     );
   }
+  // Over TLS 1.3, a refused client certificate looks like any other closed connection.
+  const certificate = host.startsWith('tcp://')
+    ? '. If the cluster\'s root was rotated or this client\'s certificate has expired, create a new one with "swarmd api-cert"'
+    : '';
   return new SwarmdError(
     'UNAVAILABLE',
-    `the daemon at ${host} broke off (${errorMessage(error)}); it may have stopped, its log says why`,
+    `the daemon at ${host} broke off (${errorMessage(error)}); it may have stopped, its log says why${certificate}`,
     { cause: error },
   );
 }
