@@ -20,6 +20,7 @@ import { pathBelow } from './process-files.ts';
 import type { ProcessUser } from './process-user.ts';
 import { atIntervals, downloadText } from './pull-progress.ts';
 import type { OnProgress, SharedFetches } from './shared-fetches.ts';
+import { requireInside } from './task-directory.ts';
 import type { TaskSetup } from './types.ts';
 
 const isAddress = ({ source }: Artifact): boolean => /^https?:\/\//.test(source);
@@ -199,6 +200,8 @@ async function placeFile(
   const name = target === '' || target.endsWith('/') ? join(target, fileName(source)) : target;
   const place = join(work, pathBelow(name));
   await folderIn(work, join(pathBelow(name), '..'), user);
+  // A link of that name is replaced, not written through.
+  await rm(place, { force: true });
   await copyFile(path, place);
   // What is fetched has no mode of its own, and may be what the task runs.
   await chmod(
@@ -220,6 +223,7 @@ async function folderIn(work: string, target: string, user: ProcessUser | null):
   for (const part of parts) {
     folder = join(folder, part);
     await mkdir(folder, { recursive: true, mode: 0o755 });
+    await requireInside(work, folder);
     if (user !== null) await chown(folder, user.uid, user.gid);
   }
   return folder;

@@ -22,6 +22,7 @@ import { dirname, isAbsolute, join, normalize } from 'node:path';
 import { SwarmdError } from '../base/errors.ts';
 import type { ContainerSpec } from '../model/spec.ts';
 import type { ProcessUser } from './process-user.ts';
+import { requireInside } from './task-directory.ts';
 import type { TaskSetup } from './types.ts';
 
 /** Kind of a file system that is in memory, as statfs tells it. */
@@ -71,6 +72,7 @@ async function makeFolders(base: string, path: string, user: ProcessUser | null)
       () => true,
       () => false,
     );
+    if (!made) await requireInside(base, folder);
     if (made && user !== null) await chown(folder, user.uid, user.gid);
   }
 }
@@ -91,6 +93,8 @@ async function writeOne(
 ): Promise<void> {
   await makeFolders(base, dirname(path), user);
   const file = join(base, path);
+  // A link of that name is replaced, not written through.
+  await rm(file, { force: true });
   // For the owner alone, whatever the spec grants to others: there is no container around the file.
   await writeFile(file, content ?? new Uint8Array(), { mode: 0o600 | (mode & 0o100) });
   if (user !== null) await chown(file, user.uid, user.gid);
