@@ -245,7 +245,8 @@ async function namesOf(task: Task, setup: TaskSetup): Promise<readonly (readonly
       hostname === undefined ? hosts : [...hosts, `${setup.nodeAddress || '127.0.0.1'} ${hostname}`];
     files.push(['hosts', `${own.trimEnd()}\n${lines.join('\n')}\n`]);
   }
-  if (dns !== undefined) {
+  // On a network of the cluster, these settings are in the resolv.conf of the task's network namespace.
+  if (dns !== undefined && setup.networking.namespace === undefined) {
     const lines = [
       ...dns.nameservers.map((address) => `nameserver ${address}`),
       ...(dns.search.length === 0 ? [] : [`search ${dns.search.join(' ')}`]),
