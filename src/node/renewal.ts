@@ -16,6 +16,7 @@ import {
   verifyNodeCertificate,
 } from '../pki/node-certificate.ts';
 import { createSigningRequest } from '../pki/signing-request.ts';
+import { useFirstReachable } from '../rpc/first-reachable.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 import type { Credentials } from './identity.ts';
 
@@ -26,7 +27,7 @@ export interface RenewalDependencies {
   current(): Credentials;
   /** Writes the new certificate and puts it to use. */
   replace(credentials: Credentials): Promise<void>;
-  /** host:port of managers to ask, in turn. */
+  /** host:port of managers to ask. */
   managers(): readonly string[];
   connect(address: string, signal: AbortSignal): Promise<RpcConnection>;
 }
@@ -133,32 +134,21 @@ export class CertificateRenewal {
     const { managers, connect, current, replace, clock } = this.#dependencies;
     const credentials = current();
     const csrPem = await createSigningRequest(credentials.keyPem);
-    let failure: unknown = new SwarmdError('UNAVAILABLE', 'no manager is known');
-    for (const address of managers()) {
-      const signal = AbortSignal.any([this.#abort.signal, AbortSignal.timeout(ANSWER_MS)]);
-      try {
-        const connection = await connect(address, signal);
-        try {
-          const certificatePem = String(await connection.call('node.renew', { csrPem }, { signal }));
-          const renewed = verifyNodeCertificate(certificatePem, credentials.rootPem, clock.nowMs());
-          if (!renewed.ok)
-            throw new SwarmdError('CORRUPT', `${address} answered with an unusable certificate`);
-          const { role, authority } = wanted;
-          if (role !== undefined && renewed.value.role !== role) {
-            throw new SwarmdError('UNAVAILABLE', `${address} does not know yet that this node is a ${role}`);
-          }
-          if (authority !== undefined && authorityOf({ ...credentials, certificatePem }) !== authority) {
-            throw new SwarmdError('UNAVAILABLE', `${address} does not sign with the new root yet`);
-          }
-          await replace({ ...credentials, certificatePem });
-          return;
-        } finally {
-          connection.close('renewed');
-        }
-      } catch (error) {
-        failure = error;
+    const request = async (connection: RpcConnection, address: string): Promise<string> => {
+      const options = { signal: this.#abort.signal, timeoutMs: ANSWER_MS };
+      const certificatePem = String(await connection.call('node.renew', { csrPem }, options));
+      const renewed = verifyNodeCertificate(certificatePem, credentials.rootPem, clock.nowMs());
+      if (!renewed.ok) throw new SwarmdError('CORRUPT', `${address} answered with an unusable certificate`);
+      const { role, authority } = wanted;
+      if (role !== undefined && renewed.value.role !== role) {
+        throw new SwarmdError('UNAVAILABLE', `${address} does not know yet that this node is a ${role}`);
       }
-    }
-    throw failure;
+      if (authority !== undefined && authorityOf({ ...credentials, certificatePem }) !== authority) {
+        throw new SwarmdError('UNAVAILABLE', `${address} does not sign with the new root yet`);
+      }
+      return certificatePem;
+    };
+    const certificatePem = await useFirstReachable(managers(), connect, this.#abort.signal, request);
+    await replace({ ...credentials, certificatePem });
   }
 }
