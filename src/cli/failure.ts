@@ -27,7 +27,8 @@ export function reportFailure(outside: Outside, error: unknown): number {
     if (hint !== undefined) printError(outside, hint);
     if (error.code === 'INTERNAL' && outside.env['SWARMD_DEBUG'] !== undefined)
       printError(outside, error.stack ?? '');
-    return 1;
+    // systemd does not restart a daemon that exits with 125.
+    return error.details['isDuplicate'] === true ? 125 : 1;
   }
   // A plain Error is a defect: its stack is what a report needs.
   printError(outside, error instanceof Error ? (error.stack ?? '') : '');

@@ -65,6 +65,8 @@ export interface ProcessRun extends ProcessIdentity {
 export interface ProcessExit {
   readonly code: number;
   readonly atMs: number;
+  /** The supervisor itself received SIGTERM; absent: it does not say. */
+  readonly wasSignalled?: boolean;
 }
 
 /** Where a task's folder is, and the one while it is made. */
@@ -113,7 +115,9 @@ export async function readExit(folder: string): Promise<ProcessExit | null> {
   const path = join(folder, 'exit');
   const text = await readText(path);
   if (text === null || !/^\d+\n/.test(text)) return null;
-  return { code: Number.parseInt(text, 10), atMs: (await stat(path)).mtimeMs };
+  const [, how = ''] = text.split('\n');
+  const exit = { code: Number.parseInt(text, 10), atMs: (await stat(path)).mtimeMs };
+  return how === '' ? exit : { ...exit, wasSignalled: how === 'signalled' };
 }
 
 export async function removeFolder(root: string, taskId: string): Promise<void> {

@@ -32,6 +32,7 @@ import {
   writeRecord,
 } from './process-folder.ts';
 import { HealthMonitor } from './process-health.ts';
+import { wasInterrupted } from './process-interruption.ts';
 import { prepareLaunch, setupFailure } from './process-launch.ts';
 import { endOfLogs, readLogs } from './process-log-reader.ts';
 import { LogRecorder } from './process-logs.ts';
@@ -90,6 +91,7 @@ export class ProcessRuntime implements Runtime {
   readonly #dependencies: ProcessRuntimeDependencies;
   readonly #root: string;
   readonly #socketPath: string;
+  readonly #startedAtMs: number;
   readonly #cgroups: TaskCgroups;
   readonly #watches = new Map<TaskId, Watch>();
   readonly #ports: PortBook;
@@ -104,6 +106,7 @@ export class ProcessRuntime implements Runtime {
   constructor(options: ProcessRuntimeOptions, dependencies: ProcessRuntimeDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
+    this.#startedAtMs = dependencies.clock.nowMs();
     this.#root = join(options.dataDir, 'tasks');
     this.#socketPath = options.socketPath ?? join(options.dataDir, 'swarmd.sock');
     this.#cgroups = new TaskCgroups(hostCgroupLayout(options.hasDelegatedCgroup === true));
@@ -233,11 +236,16 @@ export class ProcessRuntime implements Runtime {
     // Read again: it may have ended between the two looks.
     const exit = await readExit(folder);
     const exitCode = exit?.code ?? 137;
+    const isInterrupted =
+      exit?.code === 0 &&
+      (await wasInterrupted(run, exit, this.#startedAtMs, this.#dependencies.clock, signal));
     return {
       ...base,
       phase: 'exited',
       container: { containerId: taskId, pid: 0, exitCode },
-      error: await this.#exitReason(taskId, record, exit === null, exitCode),
+      error: isInterrupted
+        ? 'it was stopped by a shutdown or by another program'
+        : await this.#exitReason(taskId, record, exit === null, exitCode),
       ...(exit === null ? {} : { finishedAtMs: exit.atMs }),
     };
   }

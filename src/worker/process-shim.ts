@@ -29,10 +29,12 @@ const SUPERVISE = `
 exec 4>&2 2>/dev/null
 (exec "$@" </dev/null 2>&4 3>&- 4>&- 5>&-)
 code=$?
-echo "$code" >&3
+printf '%s\\n%s\\n' "$code" "$swarmd_end" >&3
 exit "$code"
 `;
-const TRAPS = 'trap : HUP INT QUIT TERM USR1 USR2 ALRM VTALRM PROF\n';
+/** swarmd never sends SIGTERM to a supervisor; a shutdown of the machine does. */
+const TRAPS =
+  'trap : HUP INT QUIT USR1 USR2 ALRM VTALRM PROF; swarmd_end=exited; trap swarmd_end=signalled TERM\n';
 
 /** What a supervisor runs: `argv[0]` is an absolute path, so that the shell takes it for no builtin. */
 export function supervised(

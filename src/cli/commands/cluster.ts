@@ -131,13 +131,19 @@ export function registerLeave(program: SwarmdCommand, run: Run): void {
   const { outside } = run;
   const command = program
     .sub('leave', 'leave the cluster and stop the daemon')
-    .flag('-f, --force', 'also as a manager, and also as the last one')
+    .flag('-f, --force', 'also as a manager, as the last one, and when the daemon does not run')
     .helpGroup(helpGroups.cluster);
   withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
     withApi(self, outside, async (api) => {
       const force = self.opts<{ force?: boolean }>().force === true;
       const options = { signal: outside.interrupt };
-      const { nodeId } = await api.call('info', {}, options);
+      let nodeId: string;
+      try {
+        ({ nodeId } = await api.call('info', {}, options));
+      } catch (error) {
+        if (!force) throw error;
+        return await (await import('../leave-offline.ts')).leaveOffline(self, outside, error);
+      }
       await api.call('node.leave', { force }, options);
       await untilGone(api, nodeId, outside);
       printLine(outside, 'This node left the cluster.');
