@@ -70,7 +70,7 @@ export class Session {
   #beatMs = 0;
   /** Heartbeats that may go over the watch until the leader hears a whole one again. */
   #shortBeats = 0;
-  /** The watch was lost, and no heartbeat was answered since. */
+  /** The watch was lost or a heartbeat was missed, and no heartbeat was answered since. */
   #isDoubted = false;
   /** Why the session was ended from this side, if it was. */
   #failure: Error | null = null;
@@ -241,12 +241,12 @@ export class Session {
 
   async #sendBeat(): Promise<void> {
     if (await this.#beatShortly()) return;
+    const timeoutMs = heartbeatTimeoutMs(this.#heartbeatMs, this.#isDoubted);
+    const askedMs = this.#dependencies.clock.monotonicMs();
     try {
-      const timeoutMs = heartbeatTimeoutMs(this.#heartbeatMs, this.#isDoubted);
       const options = { signal: this.#signal, timeoutMs };
       const withdrawal = this.#withdrawal;
       const request: HeartbeatRequest = { sessionId: this.id ?? '', withdrawal };
-      const askedMs = this.#dependencies.clock.monotonicMs();
       this.#sentMs = askedMs;
       const answer = await this.#connection.call('dispatcher.heartbeat', request, options);
       // A late response must not move the cut-off time that the next session has set.
@@ -269,7 +269,13 @@ export class Session {
       this.#scheduleBeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);
       if (watch !== undefined) this.#watch.ask(watch);
     } catch (error) {
-      this.#fail(error);
+      // After a stall of this process, timers fire before responses are read: the timeout says nothing about the leader.
+      const wasStalled = this.#dependencies.clock.monotonicMs() - askedMs > timeoutMs + SILENCE_MS;
+      const isTimeout = error instanceof SwarmdError && error.code === 'TIMEOUT';
+      if (wasStalled && isTimeout && !this.#isDoubted) {
+        this.#isDoubted = true;
+        this.#scheduleBeat(0);
+      } else this.#fail(error);
     }
   }
 

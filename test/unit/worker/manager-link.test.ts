@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
+import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { RECONNECT_CAP_MS, type RelayRequest } from '../../../src/model/reconnect.ts';
@@ -103,4 +104,29 @@ test('a follower is asked again over the same connection, and to relay once its 
     [undefined, 'm1'],
   );
   assert.equal(dials, 1);
+});
+
+test('a heartbeat that times out while this process is stalled is repeated once before the session is given up', async (t) => {
+  const leader = new FakeManager('m1');
+  let heartbeats = 0;
+  const { link, clock } = startLink(t, ['m1'], async (_address, handlers, signal) => ({
+    ...(await leader.connect(handlers, signal)),
+    call: (_method, _params, { timeoutMs = 0 }) =>
+      new Promise((_resolve, reject) => {
+        heartbeats++;
+        clock.setTimer(timeoutMs, () => reject(new SwarmdError('TIMEOUT', 'no response')));
+      }),
+  }));
+  const pass = async (stallMs: number, runMs: number): Promise<void> => {
+    clock.stall(stallMs);
+    clock.advance(runMs);
+    await settle();
+  };
+  await settle();
+  await pass(0, leader.heartbeatMs);
+  await pass(60_000, 0);
+  await pass(0, 0);
+  assert.deepEqual([link.connected, heartbeats], [true, 2]);
+  await pass(60_000, 0);
+  assert.equal(link.connected, false);
 });
