@@ -23,6 +23,8 @@ export class FailoverBed {
 
   private constructor(bed: TestBed) {
     const machines = bed.hosts.map((host) => ({ host, daemon: new Daemon(host, 'node') }));
+    // Three daemons start at once.
+    for (const { daemon } of machines) daemon.readyTimeoutMs = 120_000;
     this.#bed = bed;
     this.managers = machines.slice(0, 3);
     this.worker = machines[3] as Machine;
