@@ -81,7 +81,8 @@ export const bytes: Decoder<string> = {
   read(value, at) {
     if (typeof value !== 'string') throw mismatch(kindOf(value), this.type, at);
     const data = value.replaceAll(/[\r\n]/g, '');
-    const valid = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(data);
+    // A repeated group would overflow the stack on megabytes of data.
+    const valid = data.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(data);
     if (valid) return data;
     const wrong = data.search(/[^A-Za-z0-9+/]/);
     throw new DockerError(
