@@ -116,6 +116,7 @@ async function runTask(node: Node, record: EndpointRecord): Promise<string> {
     id: record.taskId,
     serviceAnnotations: { name: 'shop_web', labels: {} },
     spec: defaultTaskSpec,
+    status: { state: 'preparing' },
     networks: record.networks,
   };
   const plan = await callEngineJson<TaskNetworking>(node.agent, {
