@@ -55,7 +55,10 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
  * anything else stays exactly as it is (also an update under way). A job with a schedule runs now only when it is forced
  * to. Mode and name are the caller's to check.
  */
-export function startUpdate(service: Service, spec: ServiceSpec, nowMs: number): Service {
+export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number): Service {
+  // The same settings, written differently by a Docker client, are no update.
+  const isRewritten = sameData({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
+  const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
   if (!sameData(service.spec, spec)) {
     const changed = withSpec(service, spec, nowMs);
     const isScaled = sameData(service.spec, keepFoundNumber(spec, service.spec));
