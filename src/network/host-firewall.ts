@@ -87,10 +87,11 @@ export class HostFirewall {
       work.catch((error: unknown) => void errors.push(errorMessage(error)));
     const tables = (await this.#list(signal, 'nft', 'list', 'tables').catch(() => null)) ?? [];
     const { bridges } = needs;
-    // The engine restores its rules itself after a reload of firewalld, and has none with its nftables backend.
-    const restores = !tables.some(
-      (line) => line.includes(` ${ENGINE_TABLE}`) || line.includes(` ${FIREWALLD_TABLE}`),
-    );
+    const zones = tables.includes(`table inet ${FIREWALLD_TABLE}`)
+      ? await this.#firewalldRules(signal)
+      : null;
+    // An engine that has bound its bridge to a zone follows firewalld's reloads, and restores its rules itself.
+    const restores = !tables.includes(`table ip ${ENGINE_TABLE}`) && zones?.includes('"docker0"') !== true;
     await Promise.all(
       FAMILIES.map(async (one) => {
         const own = bridges.filter(({ ipv6 }) => ipv6 || one.family === 'ip');
@@ -101,7 +102,7 @@ export class HostFirewall {
           await attempt(this.#admitMesh(one, own, signal));
       }),
     );
-    if (tables.includes(`table inet ${FIREWALLD_TABLE}`)) await attempt(this.#bindToZone(bridges, signal));
+    if (zones !== null) await attempt(this.#bindToZone(bridges, zones, signal));
     if (!signal.aborted) this.#report(errors);
   }
 
@@ -183,11 +184,7 @@ export class HostFirewall {
    * firewalld rejects what a bridge without a zone forwards. The engine binds its bridges only if firewalld ran when it started.
    * Ours are bound as `sw4097+`: a pattern does not conflict with a later binding of `sw4097` by the engine.
    */
-  async #bindToZone(bridges: readonly FirewallBridge[], signal: AbortSignal): Promise<void> {
-    const rules = (
-      await this.#list(signal, 'nft', '-s', '-t', 'list', 'table', 'inet', FIREWALLD_TABLE)
-    )?.join('\n');
-    if (rules === undefined) return;
+  async #bindToZone(bridges: readonly FirewallBridge[], rules: string, signal: AbortSignal): Promise<void> {
     const names = bridges.map(({ name }) => name);
     const bound = new Set([...rules.matchAll(/"(sw\d+)\*"/g)].map(([, name = '']) => name));
     const changes = [
@@ -198,6 +195,13 @@ export class HostFirewall {
       const flags = some.map((name) => `--${verb}-interface=${name}+`);
       if (flags.length > 0) await this.#command(['firewall-cmd', '--zone=trusted', ...flags], '', signal);
     }
+  }
+
+  async #firewalldRules(signal: AbortSignal): Promise<string | null> {
+    const lines = await this.#list(signal, 'nft', '-s', '-t', 'list', 'table', 'inet', FIREWALLD_TABLE).catch(
+      () => null,
+    );
+    return lines?.join('\n') ?? null;
   }
 
   #iptables(tool: string, table: string, signal: AbortSignal): Promise<readonly string[] | null> {

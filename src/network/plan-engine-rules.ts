@@ -17,6 +17,8 @@ const ENGINE_LINES = [
   new RegExp(`^-A FORWARD -o ${BRIDGE} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT$`),
   new RegExp(String.raw`^-A FORWARD -i ${BRIDGE} (! )?-o \1 -j (ACCEPT|DROP)$`),
   new RegExp(String.raw`^-A POSTROUTING -s \S+ ! -o ${BRIDGE} -j (MASQUERADE|SNAT )`),
+  // For a container that connects to its own published port.
+  /^-A POSTROUTING -s (\S+) -d \1 .* -j MASQUERADE$/,
 ];
 
 /** The chains that engines from 20.10 to 29 expect to exist, as table and name. */

@@ -112,6 +112,12 @@ function ingressFilter(
   };
 }
 
+/** For the IPv6 table, where the ingress network has no IPv6: tasks could still reach one another at link-local addresses. */
+export function linkLocalFilter(ingress: FamilyNetwork): TablePart {
+  const rules = [`oifname "${bridgeName(ingress)}" drop`];
+  return { sets: [], chains: [['link_local', { hook: 'type filter hook forward priority -10', rules }]] };
+}
+
 /** The part of the bridge table. `ingress` has the ingress network once for each of its families. */
 export function bridgeFilter(ingress: readonly FamilyNetwork[], settings: RuleSettings): TablePart {
   const [first] = ingress;

@@ -12,7 +12,13 @@ import type { RoutingState } from '../worker/types.ts';
 import { withDnsChains } from './plan-dns.ts';
 import { type Door, doorChain, doorChains, type DoorTarget, targetsOn } from './plan-doors.ts';
 import { bridgeName, type FamilyNetwork, familyNetworks, solicitedAddress } from './plan-family.ts';
-import { bridgeFilter, forwardFilter, loopbackGuard, type TablePart } from './plan-filter.ts';
+import {
+  bridgeFilter,
+  forwardFilter,
+  linkLocalFilter,
+  loopbackGuard,
+  type TablePart,
+} from './plan-filter.ts';
 import { type MeshPlan, planMesh } from './plan-mesh.ts';
 import { type NftChain, type NftSet, type NftTable, plainSet as set } from './plan-nft.ts';
 import { localRoute, proxiedNeighbour, type RouteEntry } from './plan-routes.ts';
@@ -76,6 +82,11 @@ export function planRules(
     }
     for (const entry of mesh.routes) routes.set(entry.key, entry);
     for (const door of [...doors, ...mesh.doors]) targets.add(door.targets);
+  }
+  const [first, second] = ingress;
+  if (first !== undefined && second === undefined) {
+    const empty: NftTable = { family: 'ip6', name: TABLE, sets: new Map(), chains: new Map() };
+    tables[1] = withParts(tables[1] ?? empty, linkLocalFilter(first));
   }
   if (tables.length > 0) {
     tables.push(withParts(bridgeTable(silent, silent6), bridgeFilter(ingress, settings)));

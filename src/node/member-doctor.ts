@@ -22,6 +22,7 @@ import {
 import { formatIpAddress, parseIpAddress } from '../model/ip-address.ts';
 import { unansweredPaths } from '../network/overlay-monitor.ts';
 import { overlayPaths } from '../network/plan-probes.ts';
+import { redirectsDns } from '../network/task-resolvers.ts';
 import { type HostPort, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
 import type { RpcHandlers } from '../rpc/types.ts';
@@ -122,6 +123,7 @@ function memberFacts({ identity, manager }: DoctorParts, worker: WorkerSide): Me
     lackedAtStart: address.startsWith('127.')
       ? ''
       : [rung.reason, ...rung.missing].filter(Boolean).join('; '),
+    servesDnsOnHost: rung.rung === 'overlay' && !redirectsDns(rung),
     usesWireguard: networks.some(({ encrypted, peers }) => encrypted === true && peers.length > 0),
     hadEngine,
     // The name of a secondary address has a label after the device.

@@ -212,10 +212,9 @@ test('a default-deny firewall is found, and the suggested rules repair it', asyn
     'fault cluster.overlay h2 < h1,h3',
     'fault cluster.port.cluster h2 < h1,h3',
     'fault cluster.port.vxlan h2 < h1,h3',
-    ...Array<string>(3).fill('fault host.firewall h2'),
+    ...Array<string>(2).fill('fault host.firewall h2'),
     'warning host.firewall h2',
   ]);
-  assert.ok(result.findings.some(({ message }) => message.includes('drops DNS queries of tasks')));
   await follow(h2, result.remedy('host.firewall'), 'iptables');
   const repaired = await doctor(first);
   assert.deepEqual([repaired.code, repaired.problems], [0, []]);

@@ -11,6 +11,7 @@ export function healthyMember(changes: Partial<MemberFacts> = {}): MemberFacts {
     hasPeers: true,
     networkMode: 'overlay',
     lackedAtStart: '',
+    servesDnsOnHost: false,
     usesWireguard: false,
     hadEngine: true,
     device: 'eth0',

@@ -11,6 +11,8 @@ export interface MemberFacts {
   readonly networkMode: 'overlay' | 'host-ports';
   /** What the daemon lacked at its start, in words; empty if nothing. */
   readonly lackedAtStart: string;
+  /** Whether DNS queries of tasks go to a listener of the host, as on a node without nftables, and so pass its INPUT chain. */
+  readonly servesDnsOnHost: boolean;
   readonly usesWireguard: boolean;
   /** Whether the engine has responded since the daemon started. */
   readonly hadEngine: boolean;

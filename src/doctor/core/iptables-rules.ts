@@ -1,7 +1,7 @@
 /**
  * PURE: reads the output of `iptables -S`, which also holds the rules of ufw.
  *
- * Only INPUT is read: swarmd puts its own chain first in FORWARD, so the policy there does not affect tasks.
+ * Only INPUT is read: swarmd has its own chains in FORWARD, so the policy there does not affect tasks.
  */
 import type { Firewall } from '../../model/doctor.ts';
 import {

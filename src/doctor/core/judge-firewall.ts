@@ -49,16 +49,12 @@ export function allowTunnelCommand({ tool, chain }: Firewall): string {
     case 'ufw':
       return `ufw allow in on ${WIREGUARD_DEVICE} to any port ${DATA_PATH_PORT} proto udp`;
     case 'firewalld':
-      return trustCommand(WIREGUARD_DEVICE);
+      return `firewall-cmd --permanent --zone=trusted --add-interface=${WIREGUARD_DEVICE} && firewall-cmd --reload`;
     case 'nftables':
       return `${nftInsert(chain)} iifname ${WIREGUARD_DEVICE} udp dport ${DATA_PATH_PORT} accept`;
     default:
       return `${tool.replace('ip', 'ip6')} -I INPUT -i ${WIREGUARD_DEVICE} -p udp --dport ${DATA_PATH_PORT} -j ACCEPT`;
   }
-}
-
-function trustCommand(device: string): string {
-  return `firewall-cmd --permanent --zone=trusted --add-interface=${device} && firewall-cmd --reload`;
 }
 
 function nftInsert(chain: readonly string[]): string {
@@ -141,15 +137,14 @@ function blockedPorts(facts: HostFacts, ruleSets: readonly RuleSet[]): Check[] {
   );
 }
 
-/** Tasks query DNS on the address of their bridge, and bridged packets pass the forward hook. */
-function blockedTasks({ member, engine }: HostFacts, ruleSets: readonly RuleSet[]): Check[] {
+/** Bridged packets pass the forward hook. */
+function blockedTasks({ member }: HostFacts, ruleSets: readonly RuleSet[]): Check[] {
   if (member?.networkMode === 'host-ports') return [];
-  // An engine moves each bridge that it creates into a zone of firewalld that accepts everything.
-  const relevant = ruleSets.filter(
-    ({ firewall }) => firewall.tool !== 'firewalld' || engine.kind !== 'running',
-  );
+  // The engine or the daemon binds each bridge to a zone of firewalld that accepts everything.
+  const relevant = ruleSets.filter(({ firewall }) => firewall.tool !== 'firewalld');
   const device = { kind: 'bridge' } as const;
-  const dns = blocking(relevant, { hook: 'input', device, protocol: 'udp', port: 53 });
+  const query = { hook: 'input', device, protocol: 'udp', port: 53 } as const;
+  const dns = member?.servesDnsOnHost === true ? blocking(relevant, query) : [];
   const forward = blocking(relevant, { hook: 'forward', device, protocol: 'tcp', port: null });
   const fault = (what: string, firewall: Firewall, commands: readonly string[]): Check =>
     check(
@@ -168,7 +163,6 @@ function blockedTasks({ member, engine }: HostFacts, ruleSets: readonly RuleSet[
 
 function allowDns({ tool, chain }: Firewall): string[] {
   if (tool === 'ufw') return ['ufw allow in on sw+ to any port 53'];
-  if (tool === 'firewalld') return [trustCommand('sw+')];
   return ['udp', 'tcp'].map((protocol) =>
     tool === 'nftables'
       ? `${nftInsert(chain)} iifname '"sw*"' ${protocol} dport 53 accept`
@@ -176,8 +170,7 @@ function allowDns({ tool, chain }: Firewall): string[] {
   );
 }
 
-function allowForwarding({ tool, chain }: Firewall): string[] {
-  if (tool === 'firewalld') return [trustCommand('sw+')];
+function allowForwarding({ chain }: Firewall): string[] {
   // From outside, only published ports and replies may enter a bridge.
   const matches = [
     `iifname '"sw*"'`,

@@ -145,12 +145,19 @@ describe('nftables rules', () => {
 });
 
 describe('the firewall check', () => {
-  it("reports every port and DNS behind ufw's defaults, and opens VXLAN to the nodes only", () => {
+  it("reports every port behind ufw's defaults, and opens VXLAN to the nodes only", () => {
     assert.deepEqual(judged([ufw()], { member: healthyMember({ usesWireguard: true }) }), [
       'fault: ufw drops incoming 2377/tcp (cluster port) => ufw prepend allow to any port 2377 proto tcp',
       'warning: ufw drops incoming 7946/tcp (consensus) => ufw prepend allow to any port 7946 proto tcp',
       'fault: ufw drops incoming 4790/udp (overlay networks) => ufw prepend allow from 10.0.0.0/24 to any port 4790 proto udp',
       'fault: ufw drops incoming 51820/udp (encrypted networks) => ufw prepend allow to any port 51820 proto udp\nufw allow in on swwg to any port 4790 proto udp',
+    ]);
+  });
+
+  it('reports DNS only on a node whose server listens on the host', () => {
+    const rules = [ufw('-p tcp -j ACCEPT', '-p udp -m udp --dport 4790 -j ACCEPT')];
+    assert.match(judged(rules).join(), /^ok: /);
+    assert.deepEqual(judged(rules, { member: healthyMember({ servesDnsOnHost: true }) }), [
       'fault: ufw drops DNS queries of tasks, so they cannot resolve names => ufw allow in on sw+ to any port 53',
     ]);
   });
@@ -191,7 +198,7 @@ describe('the firewall check', () => {
     );
   });
 
-  it("follows firewalld's zones, and leaves the bridges of an engine to that engine", () => {
+  it("follows firewalld's zones, and leaves the bridges to the engine or the daemon", () => {
     const rules = nftables(
       { table: 'firewalld', policy: 'accept' },
       ['main', { jump: { target: 'zones' } }],
@@ -202,10 +209,7 @@ describe('the firewall check', () => {
     assert.deepEqual(judged(rules), [
       "fault: firewalld drops incoming 4790/udp (overlay networks) => firewall-cmd --permanent --add-rich-rule='rule family=ipv4 source address=10.0.0.0/24 port port=4790 protocol=udp accept' && firewall-cmd --reload",
     ]);
-    assert.match(
-      judged(rules, { engine: { kind: 'disabled' } }).join(),
-      /drops DNS .* --zone=trusted --add-interface=sw\+/,
-    );
+    assert.deepEqual(judged(rules, { engine: { kind: 'disabled' } }), judged(rules));
   });
 
   it('is skipped where the rules cannot be read', () => {
