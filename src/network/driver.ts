@@ -23,7 +23,7 @@ import { Losses } from './losses.ts';
 import { applySteps } from './network-steps.ts';
 import { observeNetworks } from './observe.ts';
 import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan.ts';
-import { bareAddress, tunnelAddress } from './plan-family.ts';
+import { tunnelAddress } from './plan-family.ts';
 import { firewallNeeds } from './plan-iptables.ts';
 import { forwardingRemoval } from './plan-kernel.ts';
 import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan-state.ts';
@@ -86,9 +86,6 @@ const CHECK_MS = 10_000;
 /** After so many looks that nothing new came before, they are made a third as often: most losses are told by the kernel. */
 const CHECKS_SOON = 6;
 
-/** Task addresses remembered for scoping DNS questions; the oldest go first. */
-const ASKERS_MAX = 4_096;
-
 /** The node's task networks. Start it with the first `update`; end it with `close` (or `removeAll` and `close`). */
 export class OverlayNetworks implements TaskNetworkProvider {
   readonly #settings: OverlaySettings;
@@ -108,8 +105,6 @@ export class OverlayNetworks implements TaskNetworkProvider {
   #calmChecks = 0;
   /** Networks that tasks asked for, by network id. */
   readonly #prepared = new Map<string, { readonly network: AssignedNetwork; keepUntilMs: number }>();
-  /** Network ids by task address, for DNS. */
-  readonly #askers = new Map<string, readonly string[]>();
   /** Outcome of the last pass by network id; null: it is as wanted. */
   #outcomes: ReadonlyMap<string, SwarmdError | null> = new Map();
   /** Networks that should go and could not, by id. */
@@ -214,7 +209,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       mtuOf: (network) => networkMtu(network, this.#settings),
     });
     if (answer.attachments.length === 0 && answer.namespace === undefined) return answer;
-    this.#remember(task, assigned);
+    this.#remember(assigned);
     const isReady =
       this.#failure === null && assigned.every((network) => this.#outcomes.get(network.id) === null);
     if (!isReady) await abortable(this.#request(), signal);
@@ -223,11 +218,6 @@ export class OverlayNetworks implements TaskNetworkProvider {
       if (failed !== null) throw failed;
     }
     return answer;
-  }
-
-  /** Ids of the networks of the task with `address`; null when no task here has it. */
-  networksOf(address: string): readonly string[] | null {
-    return this.#askers.get(address) ?? null;
   }
 
   /** Takes up what the dependencies say now. */
@@ -296,20 +286,10 @@ export class OverlayNetworks implements TaskNetworkProvider {
     await this.#deps.nft?.close();
   }
 
-  #remember(task: Task, networks: readonly AssignedNetwork[]): void {
+  #remember(networks: readonly AssignedNetwork[]): void {
     const keepMs = this.#options.preparedKeepMs ?? 60_000;
     const keepUntilMs = this.#deps.clock.monotonicMs() + keepMs;
     for (const network of networks) this.#prepared.set(network.id, { network, keepUntilMs });
-    const ids = networks.map((network) => network.id);
-    for (const attachment of task.networks) {
-      const address = bareAddress(attachment.address);
-      this.#askers.delete(address);
-      this.#askers.set(address, ids);
-    }
-    for (const address of this.#askers.keys()) {
-      if (this.#askers.size <= ASKERS_MAX) break;
-      this.#askers.delete(address);
-    }
   }
 
   /** Networks of the routing state, and those that tasks being made need. The former describe them best. */

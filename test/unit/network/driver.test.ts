@@ -170,15 +170,13 @@ test('prepare makes the networks of a task once and says how to attach it', asyn
       { engineNetwork: '0sw-ingress-net-ingr', address: '10.16.0.5', mac: '02:42:0a:10:00:05', aliases: [] },
       { engineNetwork: 'sw-app-net-app', address: '10.16.1.5', mac: '02:42:0a:10:01:05', aliases: [] },
     ],
-    dnsServers: ['10.16.1.2', '10.16.0.2'],
+    dnsServers: ['10.16.1.2'],
     publishOnNode: false,
   });
   assert.equal(engine.calls.create, 2);
   const lists = engine.calls.list;
   await networks.prepare(task, both, signal);
   assert.equal(engine.calls.list, lists, 'nothing is asked again while all is well');
-  assert.deepEqual(networks.networksOf('10.16.1.5'), [app.id, ingress.id]);
-  assert.equal(networks.networksOf('10.16.1.6'), null);
 });
 
 test('host-ports rung: ports on the node, names by the engine', async (t) => {
