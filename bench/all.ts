@@ -25,6 +25,7 @@ const benchmarks: readonly string[] = [
   'ingress',
   'network',
   'dns',
+  'data-plane',
   'api',
   'logs',
   'raft/run',

@@ -11,6 +11,7 @@ import { version } from '../../src/system/program.ts';
 import { projectFolder } from '../support/imports.ts';
 import { otherVersion, type PrivateHost, privateHost } from '../support/install/private-host.ts';
 import { builtBinary } from '../support/swarmd-command.ts';
+import { waitFor } from '../support/wait.ts';
 
 function newHost(t: TestContext): Promise<PrivateHost> {
   const RELEASED_UNIT = join(projectFolder, 'test/support/install/swarmd-0.1.0.service');
@@ -52,7 +53,11 @@ test('a node is installed, uninstalled with its data kept, installed again and p
   assert.deepEqual([await host.mainPid(), await host.files()], [pid, files]);
 
   await assertFailsUnchanged(host, 'swarmd uninstall --purge', /member of a cluster.*"swarmd leave"/);
+  await host.sh('swarmd service create -d --name web --runtime process --replicas 0 -p 8080:80 true');
+  const listeners = (): Promise<string> => host.sh('ss -Hltn sport = 8080');
+  await waitFor('the published port', async () => (await listeners()) !== '', { timeoutMs: 30_000 });
   assert.match(await host.sh('swarmd uninstall 2>&1'), /still a member of its cluster/);
+  assert.equal(await listeners(), '');
   assert.equal(await host.mainPid(), '0');
   assert.equal(await host.sh('find /usr/local /etc/systemd -name "*swarmd*"'), '');
 

@@ -18,11 +18,11 @@ test('every import of src keeps the table', () => {
   assert.deepEqual(sources.flatMap(importViolations), []);
 });
 
-test('the shim in bin imports nothing but the command line', () => {
+test('the shim in bin imports nothing but the data plane and the command line', () => {
   const imported = readSources('bin/*.ts').flatMap((file) => importsOf(file.text));
   assert.deepEqual(
     imported.map((one) => one.specifier),
-    ['../src/cli/main.ts'],
+    ['../src/data-plane/main.ts', '../src/cli/main.ts'],
   );
 });
 
