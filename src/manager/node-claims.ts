@@ -13,7 +13,7 @@ import type { StateView } from './state/view.ts';
 
 /** Served by the leader: where the caller's own node is running, or null. */
 export const HOLDER_METHOD = 'node.holder';
-/** Served by the leader: the {@link NodeFate} of each of `nodeIds`, for the caller at `rpcAddress`. */
+/** Served by every manager: the {@link NodeFate} of each of `nodeIds`, for the caller at `rpcAddress`. */
 export const FATES_METHOD = 'node.fates';
 /** Served by every daemon: an id that differs between any two processes. */
 export const INSTANCE_METHOD = 'node.instance';

@@ -16,6 +16,8 @@ import { rejectNewerData } from './newer-data.ts';
 import type { NodeOptions } from './types.ts';
 import { WorkerSide } from './worker-side.ts';
 
+const ALONE = 'the node leaves its cluster';
+
 /** Stops and removes every task and network of the node, and what the directory says of it. */
 export async function abandonMembership(options: NodeOptions, log: Logger): Promise<void> {
   await rejectNewerData(options.dataDir);
@@ -32,9 +34,13 @@ export async function leaveWithoutDaemon(options: NodeOptions, write: (line: str
   const lock = await lockFolder(options.dataDir);
   try {
     const nowMs = (): number => systemClock().nowMs();
+    // It dials no manager, so warnings of that would mislead.
+    const warn = (line: string): void => {
+      if (!line.includes(ALONE)) write(line);
+    };
     await abandonMembership(
       options,
-      createLogger({ level: 'warn', format: options.logFormat, write, nowMs }),
+      createLogger({ level: 'warn', format: options.logFormat, write: warn, nowMs }),
     );
     await rm(join(options.dataDir, 'daemon.json'), { force: true });
   } finally {
@@ -43,7 +49,7 @@ export async function leaveWithoutDaemon(options: NodeOptions, write: (line: str
 }
 
 async function removeTasks(options: NodeOptions, identity: Identity, log: Logger): Promise<void> {
-  const alone = new SwarmdError('UNAVAILABLE', 'the node leaves its cluster');
+  const alone = new SwarmdError('UNAVAILABLE', ALONE);
   const worker = await WorkerSide.create(
     options,
     { ...identity, managers: [] },

@@ -16,6 +16,7 @@ import { taskTemplateData } from '../model/task-template.ts';
 import type { AssignmentTables } from './core/assignments.ts';
 import type { Observation, Operation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { splitPod } from './core/pod.ts';
+import { failureCode } from './core/rebuild.ts';
 import { expandTask, taskFiles } from './core/task-expansion.ts';
 import { awaitsUnrouting } from '../model/wire.ts';
 import type { TaskSockets } from './task-sockets.ts';
@@ -118,7 +119,8 @@ export class OperationRunner {
       );
       return { kind: 'done', taskId, operation, observed };
     } catch (error) {
-      const { code, message, details } = toSwarmdError(error, 'RUNTIME');
+      const { code: reported, message, details } = toSwarmdError(error, 'RUNTIME');
+      const code = failureCode(operation, reported, message);
       // What is missing may be a network that was pruned; the retry must find it.
       if (code === 'NOT_FOUND' && (operation === 'create' || operation === 'start'))
         void this.#dependencies.networks.reconcile?.();

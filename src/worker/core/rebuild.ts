@@ -5,10 +5,21 @@
  * Invariants: only a task whose command certainly never ran is rebuilt, at most {@link REBUILDS_MAX} times; a task that
  * waits for its start is rebuilt only when it is due; an init container that runs is not interrupted.
  */
+import type { ErrorCode } from '../../base/errors.ts';
 import { backoffMs, type LocalTask, type Observation, type Operation, RETRY_CAP_MS } from './local-task.ts';
 
 /** Rebuilds of one task before it fails. */
 export const REBUILDS_MAX = 5;
+
+/** What the engine and the kernel say of a container or a bridge that is removed while it is being set up. */
+const REMOVED_MEANWHILE =
+  /marked for removal|Device does not exist|Link not found|network \S+ (not found|does not exist)|RWLayer of container/;
+
+/** The code of a failure. The engine reports some races with a prune as internal errors, which would be final. */
+export function failureCode(operation: Operation, code: ErrorCode, message: string): ErrorCode {
+  if (code !== 'RUNTIME' || !REMOVED_MEANWHILE.test(message)) return code;
+  return operation === 'prepare' ? 'CONFLICT' : 'NOT_FOUND';
+}
 
 /** Whether the runtime lacks the task's container, or some of a pod's. */
 export function isIncomplete(seen: Observation | null): boolean {

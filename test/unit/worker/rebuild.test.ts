@@ -1,0 +1,165 @@
+/** Tasks that lose their container, image or network to a prune. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ErrorCode } from '../../../src/base/errors.ts';
+import type { Task, TaskStatus } from '../../../src/model/objects.ts';
+import type { Observation, Operation, WorkerEvent } from '../../../src/worker/core/local-task.ts';
+import { failureCode, REBUILDS_MAX } from '../../../src/worker/core/rebuild.ts';
+import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
+import { makeTask } from '../../support/worker-fixtures.ts';
+
+/** One task in the reconcile machine; waits pass at once. */
+class Worker {
+  readonly task = makeTask();
+  #state = initialWorkerState();
+  #nowMs = 0;
+
+  get pending(): Operation | null {
+    return this.#state.tasks.get(this.task.id)?.busy ?? null;
+  }
+
+  get status(): TaskStatus | undefined {
+    return this.#state.tasks.get(this.task.id)?.status;
+  }
+
+  feed(event: WorkerEvent): void {
+    const { state, wakeAt } = reconcile(this.#state, event, this.#nowMs);
+    this.#state = state;
+    if (wakeAt === null) return;
+    this.#nowMs = wakeAt;
+    this.feed({ kind: 'wake' });
+  }
+
+  want(desiredState: Task['desiredState']): void {
+    this.feed({ kind: 'assignments', complete: true, put: [{ ...this.task, desiredState }], remove: [] });
+  }
+
+  done(operation: Operation, seen: Partial<Observation> | null = null): void {
+    assert.equal(this.pending, operation);
+    const base = { taskId: this.task.id, container: { containerId: 'c', pid: 0 }, ports: [], error: '' };
+    const observed = seen && { ...base, phase: 'created' as const, ...seen };
+    this.feed({ kind: 'done', taskId: this.task.id, operation, observed });
+  }
+
+  fails(operation: Operation, code: ErrorCode): void {
+    assert.equal(this.pending, operation);
+    this.feed({
+      kind: 'failed',
+      taskId: this.task.id,
+      operation,
+      failure: { code, message: code, waits: false },
+    });
+  }
+
+  sees(seen: Partial<Observation> | null): void {
+    this.feed({ kind: 'changed', taskId: this.task.id });
+    this.done('inspect', seen);
+  }
+
+  builds(): void {
+    this.done('prepare');
+    this.done('create', {});
+  }
+
+  rebuildsAndRuns(): void {
+    this.done('remove');
+    this.builds();
+    this.done('start', { phase: 'running' });
+    assert.equal(this.status?.state, 'running');
+  }
+}
+
+function built(desiredState: Task['desiredState']): Worker {
+  const worker = new Worker();
+  worker.want(desiredState);
+  worker.builds();
+  return worker;
+}
+
+test('a waiting task that was pruned is created again when it is due, image and networks included', () => {
+  const worker = built('ready');
+  worker.sees(null);
+  assert.deepEqual([worker.status?.state, worker.pending], ['ready', null]);
+  worker.want('running');
+  worker.rebuildsAndRuns();
+});
+
+test('a start that finds its container or network gone is retried on a new container', () => {
+  for (const seen of [null, {}]) {
+    const worker = built('running');
+    worker.fails('start', 'NOT_FOUND');
+    worker.done('inspect', seen);
+    worker.rebuildsAndRuns();
+  }
+});
+
+test('an image that is pruned after its pull is pulled again', () => {
+  const worker = new Worker();
+  worker.want('running');
+  worker.done('prepare');
+  worker.fails('create', 'NOT_FOUND');
+  worker.done('inspect');
+  worker.rebuildsAndRuns();
+});
+
+test('a container from before a reboot that does not start is created again, once', () => {
+  const worker = new Worker();
+  const status = { ...worker.task.status, state: 'ready' } as const;
+  worker.feed({ kind: 'restored', tasks: [{ task: worker.task, status }] });
+  worker.done('inspect', {});
+  worker.fails('start', 'FAILED_PRECONDITION');
+  worker.done('inspect', {});
+  worker.done('remove');
+  worker.builds();
+  worker.fails('start', 'FAILED_PRECONDITION');
+  assert.equal(worker.status?.state, 'failed');
+});
+
+test('a task that may have run is never created again', () => {
+  const worker = built('running');
+  worker.done('start', null);
+  assert.deepEqual([worker.status?.state, worker.pending], ['failed', null]);
+});
+
+test('a pod whose main container has started is not rebuilt for a missing sidecar', () => {
+  const worker = built('running');
+  worker.fails('start', 'NOT_FOUND');
+  worker.done('inspect', { phase: 'running', health: 'unhealthy', reason: 'sidecar s was removed' });
+  worker.done('stop', { phase: 'exited' });
+  assert.deepEqual([worker.status?.state, worker.pending], ['failed', null]);
+});
+
+test('a pod that is pruned while an init container runs lets it finish, then begins again', () => {
+  const worker = built('running');
+  worker.done('start', { phase: 'running', main: 'created', waitsFor: 'init container migrate' });
+  worker.sees({ phase: 'running', main: 'missing', waitsFor: 'init container migrate' });
+  assert.equal(worker.pending, null);
+  worker.sees({ phase: 'exited', main: 'missing' });
+  worker.rebuildsAndRuns();
+});
+
+test('what stays missing fails the task in the end', () => {
+  const worker = built('running');
+  for (let i = 0; i < REBUILDS_MAX; i++) {
+    worker.fails('start', 'NOT_FOUND');
+    worker.done('inspect', {});
+    worker.done('remove');
+    worker.builds();
+  }
+  worker.fails('start', 'NOT_FOUND');
+  assert.partialDeepStrictEqual(worker.status, { state: 'failed', error: 'NOT_FOUND' });
+});
+
+test('races with a prune that the engine reports as internal errors are not final', () => {
+  const marked =
+    'Container a9f5 is marked for removal and cannot be connected or disconnected to the network';
+  assert.equal(failureCode('create', 'RUNTIME', marked), 'NOT_FOUND');
+  assert.equal(
+    failureCode('prepare', 'RUNTIME', 'argument "sw4096" is wrong: Device does not exist'),
+    'CONFLICT',
+  );
+  assert.equal(
+    failureCode('start', 'RUNTIME', 'exec: "nope": executable file not found in $PATH'),
+    'RUNTIME',
+  );
+});
