@@ -45,6 +45,10 @@ function fakeEngine(): Server {
         to.writeHead(404).end('{"message":"network shared not found"}');
         return;
       }
+      if (from.url?.endsWith('/networks/host') === true) {
+        to.writeHead(200).end('{"Name":"host","Id":"f00d","Scope":"local"}');
+        return;
+      }
       if (from.url?.endsWith('/containers/mine/json') === true) {
         to.writeHead(200).end('{"Id":"c0ffee"}');
         return;
@@ -102,6 +106,11 @@ afterEach(async () => {
 });
 
 describe('Docker API: the door to the engine', () => {
+  it("finds the host's network in the swarm's scope, as `docker service create --network host` asks", async () => {
+    const { body } = await node.send('GET', '/v1.41/networks/host?scope=swarm');
+    assert.deepEqual(body, { Name: 'host', Id: 'f00d', Scope: 'swarm' });
+  });
+
   it('passes requests on and answers back, in a version the engine knows', async () => {
     const body = Buffer.from([1, 0, 2, 255]);
     const answer = await node.send(

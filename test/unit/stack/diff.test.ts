@@ -70,6 +70,13 @@ describe('planning a deploy', () => {
     assert.equal(kinds(api, TEXT)['stack_web'], 'unchanged');
   });
 
+  it("takes no echo of a Docker client's settings for a change", () => {
+    const api = deployed(TEXT);
+    const web = api.service('stack_web');
+    api.put({ ...web, spec: { ...web.spec, dockerEcho: '{"UpdateConfig":{}}' } });
+    assert.equal(kinds(api, TEXT)['stack_web'], 'unchanged');
+  });
+
   it('prunes services of the stack that the file no longer has', () => {
     const api = deployed(TEXT);
     const gone = servicesToPrune(load('services: {web: {image: nginx}}'), api.services);
