@@ -198,7 +198,8 @@ export class OperationRunner {
     const missing = await sockets.listening(task, state, signal);
     const after = await runtime.inspect(task.id, signal);
     if (missing.length === 0 || after === null) return after;
-    return { ...after, note: `nothing listens on port ${missing.join(', ')}` };
+    const note = `nothing listens on port ${missing.join(', ')}`;
+    return { ...after, note: after.note === undefined ? note : `${note}; ${after.note}` };
   }
 
   /** A program that ends with connections it has not accepted loses them: it gets a moment to accept them. */
