@@ -57,7 +57,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/update/**',
       'manager/scheduler/**',
       'manager/allocator/**',
-      'manager/dispatcher/{core*,items}.ts',
+      'manager/dispatcher/{core*,default-user,items}.ts',
     ],
     mayImport: [...LEAVES, 'manager/state/**'],
     pure: true,
