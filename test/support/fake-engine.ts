@@ -182,6 +182,10 @@ export class FakeEngine {
           200,
           { ServerVersion: '28.0.0', OSType: 'linux', Architecture: 'x86_64', NCPU: 8, MemTotal: 1e10 },
         ];
+      case what === 'GET /networks':
+        return [200, []];
+      case what === 'GET /volumes':
+        return [200, { Volumes: [] }];
       case what === 'GET /containers/json':
         return [200, this.#list(query)];
       case what === 'POST /containers/create':
