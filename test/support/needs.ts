@@ -55,6 +55,13 @@ const IMAGES: readonly Command[] = [
   { command: 'docker-registry', from: 'docker-registry' },
 ];
 
+const FIREWALLS: readonly Command[] = [
+  ...HOSTS,
+  { command: 'ufw', from: 'ufw' },
+  { command: 'firewalld', from: 'firewalld' },
+  { command: 'dbus-daemon', from: 'dbus-daemon' },
+];
+
 const SHELLS: readonly Command[] = [
   { command: 'bash', from: 'bash' },
   { command: 'zsh', from: 'zsh' },
@@ -165,6 +172,7 @@ const checks = {
   tunnel: [root, commands(TUNNEL), namespaces],
   dns: [root, commands(DNS), namespaces],
   images: [root, commands(IMAGES), namespaces],
+  firewalls: [root, commands(FIREWALLS), namespaces],
   ssh: [root, commands(SSH), namespaces],
   arm64: [commands([{ command: 'qemu-aarch64-static', from: 'qemu-user-static' }]), arm64Libraries],
   release: [
