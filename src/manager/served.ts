@@ -107,9 +107,13 @@ export function servedToNodes(own: Serving): RpcHandlers {
         await findHolder(dispatcherFor(context), own.api().view, context),
       [FATES_METHOD]: async (params, context) => {
         requirePeer(context);
+        own.blocked.refuse(context.connection.peer);
         // Only the leader's state is certain to have every node.
-        dispatcherFor(context);
-        return nodeFates(own.api().view, params);
+        const { signal } = context;
+        return await own.calls.atLeader<unknown>(signal, {
+          here: () => Promise.resolve(nodeFates(own.api().view, params)),
+          there: (connection) => connection.call(FATES_METHOD, params, { signal }),
+        });
       },
       [OWN_CONTAINERS_METHOD]: (params, context) => {
         const { method, params: inner } = ownContainersCall(context.connection.peer, params);
