@@ -40,6 +40,8 @@ export class HostFirewall {
   /** The engine's rules as last seen, by tool and table. */
   readonly #saved = new Map<string, readonly string[]>();
   readonly #translated = { ip: [] as readonly string[], ip6: [] as readonly string[] };
+  /** Such an engine restores its rules itself after a reload of firewalld; only the periodic check helps it. */
+  #engineFollowsReloads = false;
   #failures = 0;
   #error = '';
 
@@ -61,12 +63,12 @@ export class HostFirewall {
   follow(needs: FirewallNeeds, check: boolean, signal: AbortSignal): Promise<void> {
     if (!check && JSON.stringify(needs) === JSON.stringify(this.#needs)) return Promise.resolve();
     this.#needs = needs;
-    return this.#enqueue(signal);
+    return this.#enqueue(check, signal);
   }
 
   /** Repairs the firewall after the kernel reported a change by another program. */
   repair(signal: AbortSignal): Promise<void> {
-    return this.#enqueue(signal);
+    return this.#enqueue(false, signal);
   }
 
   /** Resolves when no run is in progress. */
@@ -74,12 +76,12 @@ export class HostFirewall {
     return this.#queue;
   }
 
-  #enqueue(signal: AbortSignal): Promise<void> {
-    this.#queue = this.#queue.then(() => this.#run(signal));
+  #enqueue(check: boolean, signal: AbortSignal): Promise<void> {
+    this.#queue = this.#queue.then(() => this.#run(check, signal));
     return this.#queue;
   }
 
-  async #run(signal: AbortSignal): Promise<void> {
+  async #run(check: boolean, signal: AbortSignal): Promise<void> {
     const needs = this.#needs;
     if (needs === null || signal.aborted) return;
     const errors: string[] = [];
@@ -90,8 +92,12 @@ export class HostFirewall {
     const zones = tables.includes(`table inet ${FIREWALLD_TABLE}`)
       ? await this.#firewalldRules(signal)
       : null;
-    // An engine that has bound its bridge to a zone follows firewalld's reloads, and restores its rules itself.
-    const restores = !tables.includes(`table ip ${ENGINE_TABLE}`) && zones?.includes('"docker0"') !== true;
+    // During a reload firewalld has only a temporary table, or one without the engine's bridge.
+    const hasFirewalld = tables.some((line) => line.startsWith(`table inet ${FIREWALLD_TABLE}`));
+    this.#engineFollowsReloads =
+      hasFirewalld && (this.#engineFollowsReloads || zones?.includes('"docker0"') === true);
+    if (tables.includes(`table ip ${ENGINE_TABLE}`)) this.#saved.clear();
+    const restores = check || !this.#engineFollowsReloads;
     await Promise.all(
       FAMILIES.map(async (one) => {
         const own = bridges.filter(({ ipv6 }) => ipv6 || one.family === 'ip');
@@ -130,10 +136,9 @@ export class HostFirewall {
     const key = `${tool} ${table}`;
     const saved = this.#saved.get(key);
     let listing = (await this.#iptables(tool, table, signal)) ?? [];
-    if (saved !== undefined && engineRules(listing) === null) {
-      if (!restores) this.#saved.delete(key);
-      else if (await this.#engineAnswers(signal))
-        listing = await this.#restoreEngine(tool, table, saved, signal);
+    const isLost = saved !== undefined && engineRules(listing) === null;
+    if (isLost && restores && (await this.#engineAnswers(signal))) {
+      listing = await this.#restoreEngine(tool, table, saved, signal);
     }
     const current = engineRules(listing);
     if (current !== null) this.#saved.set(key, current);
@@ -151,7 +156,7 @@ export class HostFirewall {
     const listing = (await this.#iptables(tool, table, signal)) ?? [];
     const tables = (await this.#list(signal, 'nft', 'list', 'tables')) ?? [];
     if (engineRules(listing) !== null || tables.includes(`table ip ${ENGINE_TABLE}`)) return listing;
-    const isCurrent = await this.#deps.view.reportsRuleChanges();
+    const isCurrent = !this.#engineFollowsReloads && (await this.#deps.view.reportsRuleChanges());
     await this.#restore(tool, table, restoreEngineRules(saved, listing, isCurrent), signal);
     this.#deps.logger.warn("the engine's firewall rules were flushed; restored them", { tool, table });
     return (await this.#iptables(tool, table, signal)) ?? [];
