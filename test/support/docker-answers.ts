@@ -21,19 +21,19 @@ export const meantDifferences: readonly (readonly [reason: string, found: RegExp
     'Nodes give a sign of life every second (Docker: every five), and traffic between tasks uses port 4790 (Docker: 4789).',
     /Cluster\.(Spec\.Dispatcher\.HeartbeatPeriod|DataPathPort): /,
   ],
-  ['The address pool is told only where it is not the whole default one.', /Cluster\.DefaultAddrPool: /],
   [
-    'Refusals say what is in the way and what to do about it, in words of their own.',
+    'The address pool is returned only where it was set, or is not the whole default one.',
+    /Cluster\.DefaultAddrPool: /,
+  ],
+  [
+    'Refusals name objects where Docker gives their ids, and add what to do.',
     /stderr: "Error response from daemon: .*(in use|already exists|last manager)/,
   ],
   [
     'Messages, statuses and checks are those of API 1.50, whatever version the client speaks.',
     /EnableIPv4: absent/,
   ],
-  [
-    'Settings that say nothing (empty privileges) are left out of a spec; the restart policy is always told.',
-    /(ContainerSpec\.Privileges: \{"CredentialSpec":null,.* \| absent|PreviousSpec\.TaskTemplate\.RestartPolicy: absent)/,
-  ],
+  ['The restart policy is always returned.', /PreviousSpec\.TaskTemplate\.RestartPolicy: absent/],
 ];
 
 /** What answers of swarmd differ in from Docker's without that being meant, by command line. */

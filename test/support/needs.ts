@@ -174,6 +174,19 @@ const checks = {
   images: [root, commands(IMAGES), namespaces],
   firewalls: [root, commands(FIREWALLS), namespaces],
   ssh: [root, commands(SSH), namespaces],
+  ansible: [
+    commands([{ command: 'ansible-playbook', from: 'ansible' }]),
+    condition(
+      (machine) => machine.hasFile('/usr/lib/python3/dist-packages/docker'),
+      "Docker's Python library: apt-get install python3-docker",
+    ),
+  ],
+  traefik: [
+    condition(
+      (machine) => machine.hasCommand('traefik'),
+      'traefik: export PATH="$(.ci/fetch-traefik):$PATH"',
+    ),
+  ],
   arm64: [commands([{ command: 'qemu-aarch64-static', from: 'qemu-user-static' }]), arm64Libraries],
   release: [
     commands([{ command: 'git', from: 'git' }]),
