@@ -13,13 +13,11 @@ export async function useFirstReachable<T>(
   use: (connection: RpcConnection, address: string) => Promise<T>,
   isRetryable: (error: unknown) => boolean = () => true,
 ): Promise<T> {
-  const done = new AbortController();
-  const dialing = AbortSignal.any([signal, done.signal]);
   let dialError: unknown = new SwarmdError('UNAVAILABLE', 'no manager is known');
   let useError: unknown = null;
   const dial = async (address: string): Promise<readonly [string, RpcConnection | null]> => {
     try {
-      return [address, await connect(address, dialing)];
+      return [address, await connect(address, signal)];
     } catch (error) {
       dialError = error;
       return [address, null];
@@ -42,7 +40,7 @@ export async function useFirstReachable<T>(
     }
     throw useError ?? dialError;
   } finally {
-    done.abort();
+    // Dials are left to finish: a manager counts an abandoned handshake as a refused client.
     for (const unused of pending.values())
       void unused.then(([, connection]) => connection?.close('not needed'));
   }

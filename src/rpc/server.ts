@@ -164,7 +164,12 @@ export class RpcServer {
       socket.destroy();
       return;
     }
-    const timer = this.#options.clock.setTimer(handshakeTimeoutMs, () => socket.destroy());
+    let isLate = false;
+    const timer = this.#options.clock.setTimer(handshakeTimeoutMs, () => {
+      isLate = true;
+      socket.destroy();
+    });
+    let hasSent = false;
     const arrival: Arrival = { timer, isOpen: false };
     this.#arrivals.set(key, arrival);
     this.#sockets.add(socket);
@@ -172,10 +177,14 @@ export class RpcServer {
       this.#sockets.delete(socket);
       this.#arrivals.delete(key);
       timer.cancel();
-      if (!arrival.isOpen && this.#closing === null) this.#counters.clientsRefused++;
+      // A peer that connects and leaves without a byte has only probed the port.
+      if (!arrival.isOpen && (hasSent || isLate) && this.#closing === null) this.#counters.clientsRefused++;
     });
     socket.on('error', () => {});
-    socket.once('readable', () => this.#onFirstBytes(socket, key));
+    socket.once('readable', () => {
+      hasSent = socket.readableLength > 0;
+      this.#onFirstBytes(socket, key);
+    });
   }
 
   /** Everything but a watch speaks TLS. */

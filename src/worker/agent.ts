@@ -35,7 +35,7 @@ export interface AgentOptions {
   /** host:port of the node's own RPC server; left out, the managers cannot make it one of theirs. */
   readonly rpcAddress?: string;
   readonly hostname: string;
-  /** host:port of managers to try when none is remembered. */
+  /** host:port of managers to try besides those that are remembered; a manager's own address is among them. */
   readonly initialManagers: readonly string[];
 }
 
@@ -305,9 +305,7 @@ export class Agent {
    * not know it yet, and an address that was joined at may outlive every manager of then.
    */
   #addressesWith(managers: readonly ManagerPeer[]): string[] {
-    const { rpcAddress, initialManagers } = this.#options;
-    const own = rpcAddress === undefined ? [] : [rpcAddress];
-    return [...new Set([...managers.map((peer) => peer.address), ...own, ...initialManagers])];
+    return [...new Set([...managers.map((peer) => peer.address), ...this.#options.initialManagers])];
   }
 
   #learnManagers(managers: readonly ManagerPeer[]): void {

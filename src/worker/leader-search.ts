@@ -13,8 +13,8 @@ import { RECONNECT_CAP_MS } from '../model/reconnect.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 
 export interface LeaderSearchDependencies<Opened> {
-  /** Rejects after its own timeout. */
-  dial(address: string, signal: AbortSignal): Promise<RpcConnection>;
+  /** Rejects after its own timeout. It is left to finish: a manager counts an abandoned handshake as a refused client. */
+  dial(address: string): Promise<RpcConnection>;
   /**
    * Requests a session, and resolves once it is accepted. It must reject when the connection is closed. `relayTo` is the
    * address of a leader that this node cannot reach: a manager that follows it is asked to relay the session.
@@ -129,7 +129,7 @@ export class LeaderSearch<Opened> {
 
   async #dial(address: string): Promise<RpcConnection> {
     try {
-      const connection = await this.#dependencies.dial(address, this.#done.signal);
+      const connection = await this.#dependencies.dial(address);
       this.#connections.add(connection);
       this.#unreachable.delete(address);
       return connection;

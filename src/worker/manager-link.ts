@@ -134,7 +134,7 @@ export class ManagerLink {
     let silentLeader: string | null = null;
     while (!signal.aborted) {
       const search = new LeaderSearch<OpenedSession>({
-        dial: (address, abort) => this.#dial(address, abort),
+        dial: (address) => this.#dial(address, signal),
         open: (connection, relayTo) => this.#open(connection, relayTo),
         discard: ({ session }) => session.destroy(),
         clock,

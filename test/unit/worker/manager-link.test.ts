@@ -4,7 +4,7 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { RECONNECT_CAP_MS, type RelayRequest } from '../../../src/model/reconnect.ts';
+import { CONNECT_TIMEOUT_MS, RECONNECT_CAP_MS, type RelayRequest } from '../../../src/model/reconnect.ts';
 import { ManagerLink, type ManagerLinkDependencies } from '../../../src/worker/manager-link.ts';
 import { FakeManager } from '../../support/fake-manager.ts';
 import { plainDescription } from '../../support/worker-fixtures.ts';
@@ -64,7 +64,7 @@ test('managers that are silent delay nothing, and a redirect leads to a leader t
   follower.notLeader = { leaderAddress: 'm4' };
   const leader = new FakeManager('m4');
   const abandoned: string[] = [];
-  const { link } = startLink(t, ['m1', 'm2', 'm3'], (address, handlers, signal) => {
+  const { link, clock } = startLink(t, ['m1', 'm2', 'm3'], (address, handlers, signal) => {
     const manager = [follower, leader].find((one) => one.address === address);
     if (manager !== undefined) return manager.connect(handlers, signal);
     return new Promise((_resolve, reject) => {
@@ -76,6 +76,7 @@ test('managers that are silent delay nothing, and a redirect leads to a leader t
   });
   await settle();
   assert.ok(link.connected && leader.hasSession, 'no time has passed');
+  clock.advance(CONNECT_TIMEOUT_MS);
   assert.deepEqual(abandoned, ['m1', 'm2']);
   assert.equal(leader.requests[0]?.description.dialsConcurrently, true);
 });
