@@ -9,6 +9,16 @@ export function containersOn(id: string, containers: readonly AttachedContainer[
   );
 }
 
+/**
+ * `nodes` without those whose address now belongs to another node, as after a machine left and joined again. Frames for such a
+ * node would loop back into its successor, or enter the wrong tunnel.
+ */
+function withoutReplaced(nodes: readonly PeerRecord[], ownNode: string): PeerRecord[] {
+  const ownAddress = nodes.find(({ nodeId }) => nodeId === ownNode)?.address;
+  const live = new Set(nodes.filter(({ down }) => down !== true).map(({ address }) => address));
+  return nodes.filter(({ address, down }) => down !== true || (address !== ownAddress && !live.has(address)));
+}
+
 /** The network with those of `nodes` that are on it, but for `ownNode`, by id. */
 export function withPeers(
   network: NetworkRecord,
@@ -16,7 +26,10 @@ export function withPeers(
   ownNode: string,
 ): AssignedNetwork {
   const peers: AssignedNetwork['peers'][number][] = [];
-  for (const { nodeId, address, attachments, wireguardKey, down, containers: all } of nodes) {
+  for (const { nodeId, address, attachments, wireguardKey, down, containers: all } of withoutReplaced(
+    [...nodes],
+    ownNode,
+  )) {
     const theirs = attachments.find(({ networkId }) => networkId === network.id);
     if (theirs === undefined || nodeId === ownNode) continue;
     const containers = containersOn(network.id, all);
