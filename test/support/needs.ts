@@ -45,6 +45,7 @@ const TUNNEL: readonly Command[] = [
 
 const DNS: readonly Command[] = [
   ...HOSTS,
+  { command: 'docker', from: 'docker.io' },
   { command: 'dig', from: 'bind9-dnsutils' },
   { command: 'dnsmasq', from: 'dnsmasq-base' },
 ];
