@@ -32,6 +32,8 @@ export interface DnsClient {
    * answers, or the list is empty, the response is SERVFAIL, and the client's resolver tries its other servers itself.
    */
   readonly upstreams: 'host' | 'none' | readonly string[];
+  /** While this link to the client's network namespace exists, the engine's resolver in there replaces `upstreams`. */
+  readonly namespaceLink?: string;
 }
 
 export interface DnsFacts {

@@ -7,15 +7,18 @@
  */
 import { createSocket } from 'node:dgram';
 import { setMaxListeners } from 'node:events';
-import { connect, isIPv6 } from 'node:net';
+import { BoundSocket, isIPv6, Socket } from 'node:net';
 import type { Clock, Timer } from '../base/clock.ts';
 import { type Random, randomBelow } from '../base/random.ts';
+import { NetworkNamespace } from '../system/network-namespace.ts';
 import { AnswerCache } from './answer-cache.ts';
 import { frame, type Transport } from './listener.ts';
 
 export interface Upstream {
   readonly host: string;
   readonly port: number;
+  /** Path of the network namespace to query from. Such responses are not cached: the engine's have a TTL of minutes. */
+  readonly namespace?: string;
 }
 
 /** Options of {@link DnsForwarder}. */
@@ -88,7 +91,8 @@ export class DnsForwarder {
     if (this.#asking.size >= this.#inFlightMax) return Promise.resolve(null);
     const asked = this.#askAll(query, transport, upstreams).then((answer) => {
       this.#asking.delete(key);
-      if (answer !== null) this.#cache.keep(key, answer, this.#clock.monotonicMs());
+      const isCacheable = upstreams.every(({ namespace }) => namespace === undefined);
+      if (answer !== null && isCacheable) this.#cache.keep(key, answer, this.#clock.monotonicMs());
       return answer;
     });
     this.#asking.set(key, asked);
@@ -122,7 +126,7 @@ export class DnsForwarder {
         return;
       }
       nextTimer = this.#clock.setTimer(this.#timeoutMs, tryNext);
-      const cancel = (transport === 'udp' ? askUdp : askTcp)(message, upstream, (answer) => {
+      const cancel = ask(transport, message, upstream, (answer) => {
         if (!pending.delete(cancel)) return;
         cancel();
         if (answer === null || FAILURE_RCODES.has(answer.readUInt8(3) & 15)) tryNext();
@@ -144,7 +148,7 @@ export class DnsForwarder {
 
 /** Everything but the id: an answer depends on the servers, flags and extensions, and repeats the name's case. */
 function keyOf(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): string {
-  return `${transport} ${upstreams.map(({ host }) => host).join()} ${query.toString('latin1', 2)}`;
+  return `${transport} ${upstreams.map(({ host, namespace }) => namespace ?? host).join()} ${query.toString('latin1', 2)}`;
 }
 
 function answers(query: Buffer, answer: Buffer): boolean {
@@ -152,14 +156,35 @@ function answers(query: Buffer, answer: Buffer): boolean {
   return answer.readUInt16BE(0) === query.readUInt16BE(0);
 }
 
-/** Asks once; calls `finish` with the answer or null. Returns how to end it. */
-function askUdp(
-  message: Buffer,
-  { host, port }: Upstream,
-  finish: (answer: Buffer | null) => void,
-): () => void {
+type Finish = (answer: Buffer | null) => void;
+
+/** Asks once; calls `finish` later with the answer or null. Returns how to end it. */
+function ask(transport: Transport, message: Buffer, upstream: Upstream, finish: Finish): () => void {
+  if (upstream.namespace === undefined)
+    return transport === 'udp'
+      ? askUdp(message, upstream, finish)
+      : askTcp(message, upstream, finish, new Socket());
+  let namespace: NetworkNamespace | null = null;
+  try {
+    namespace = new NetworkNamespace(upstream.namespace);
+    if (transport === 'udp') return namespace.run(() => askUdp(message, upstream, finish));
+    return askTcp(message, upstream, finish, new Socket({ handle: namespace.run(() => new BoundSocket()) }));
+  } catch {
+    queueMicrotask(() => finish(null));
+    return () => {};
+  } finally {
+    namespace?.close();
+  }
+}
+
+function askUdp(message: Buffer, { host, port }: Upstream, finish: Finish): () => void {
   let ended = false;
-  const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
+  const family = isIPv6(host) ? 6 : 4;
+  // With a synchronous lookup, the socket is created before this returns, in the caller's network namespace.
+  const socket = createSocket({
+    type: `udp${family}`,
+    lookup: (address, _, done) => done(null, address, family),
+  });
   socket.on('error', () => finish(null));
   socket.on('message', (answer) => {
     if (answers(message, answer)) finish(answer);
@@ -174,12 +199,8 @@ function askUdp(
   };
 }
 
-function askTcp(
-  message: Buffer,
-  { host, port }: Upstream,
-  finish: (answer: Buffer | null) => void,
-): () => void {
-  const socket = connect({ host, port, noDelay: true }, () => socket.write(frame(message)));
+function askTcp(message: Buffer, { host, port }: Upstream, finish: Finish, socket: Socket): () => void {
+  socket.setNoDelay().connect({ host, port }, () => socket.write(frame(message)));
   let received: Buffer = Buffer.alloc(0);
   socket.on('error', () => finish(null));
   socket.on('close', () => finish(null));

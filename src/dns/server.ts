@@ -6,10 +6,12 @@
  * answers only its own subnet; answers follow the last `update`; while no manager is reachable, a task is in an answer
  * only if its address responds now.
  */
+import { lstatSync } from 'node:fs';
 import { BlockList } from 'node:net';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
+import { ENGINE_RESOLVER } from '../model/resolv-conf.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { AddressChecks, type Probe } from './address-checks.ts';
 import { Binding, type DnsListenerStatus } from './binding.ts';
@@ -62,6 +64,7 @@ interface Request {
   readonly origin: MessageOrigin;
   readonly asker: Asker;
   readonly upstreams: DnsClient['upstreams'];
+  readonly namespaceLink?: string | undefined;
 }
 
 /** The DNS server. `start` it, give it every routing state, `close` it. */
@@ -178,7 +181,7 @@ export class DnsServer {
     return answer;
   }
 
-  #identify({ address }: MessageOrigin, site: Site): Pick<Request, 'asker' | 'upstreams'> {
+  #identify({ address }: MessageOrigin, site: Site): Pick<Request, 'asker' | 'upstreams' | 'namespaceLink'> {
     if (site === null) return { asker: { kind: 'host' }, upstreams: 'host' };
     const { networkId, internal } = site.gateway;
     const known = this.#clients.get(address);
@@ -187,6 +190,7 @@ export class DnsServer {
     return {
       asker: { kind: 'container', networkId, address, client },
       upstreams: client?.upstreams ?? (internal ? 'none' : 'host'),
+      namespaceLink: client?.namespaceLink,
     };
   }
 
@@ -233,7 +237,11 @@ export class DnsServer {
   }
 
   /** What other servers respond; synchronously if that is cached. */
-  #forward({ message, query, origin: { transport }, upstreams: policy }: Request): Answer | Promise<Answer> {
+  #forward(request: Request): Answer | Promise<Answer> {
+    const { message, query, upstreams: policy, namespaceLink: namespace } = request;
+    const { transport } = request.origin;
+    if (namespace !== undefined && isLink(namespace))
+      return this.#ask(request, [{ host: ENGINE_RESOLVER, port: 53, namespace }]);
     // Not SERVFAIL: that would make some resolvers give up their search list before they reach the bare name.
     if (policy === 'none') return encodeAnswer(query, 'NXDOMAIN', [], [], transport);
     const listed =
@@ -242,6 +250,13 @@ export class DnsServer {
     // A single label can only have been meant for the cluster if the host has no name server.
     if (upstreams.length === 0 && policy === 'host' && !query.question.name.includes('.'))
       return bareAnswer(message, 'NXDOMAIN');
+    return this.#ask(request, upstreams);
+  }
+
+  #ask(
+    { message, origin: { transport } }: Request,
+    upstreams: readonly Upstream[],
+  ): Answer | Promise<Answer> {
     return (
       this.#forwarder.kept(message, transport, upstreams) ??
       this.#forwarder
@@ -269,6 +284,14 @@ function siteOf(gateway: DnsGateway): Site {
 /** A task at one of its addresses. */
 function placeOf({ endpoint, addresses }: NameTarget): string {
   return `${endpoint?.taskId ?? ''} ${addresses[0] ?? ''}`;
+}
+
+function isLink(path: string): boolean {
+  try {
+    return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+  } catch {
+    return false;
+  }
 }
 
 function isLoopback(host: string): boolean {

@@ -1,6 +1,9 @@
 /** PURE: the settings of a stub resolver, as resolv.conf(5) holds them. */
 import { isIP } from 'node:net';
 
+/** The engine's embedded resolver, which applications such as nginx are configured with. */
+export const ENGINE_RESOLVER = '127.0.0.11';
+
 export interface ResolverConfig {
   readonly nameservers: readonly string[];
   readonly search: readonly string[];
@@ -63,4 +66,27 @@ export function engineDnsOptions(options: readonly string[]): string[] {
     .flatMap((one) => one.split(/\s+/))
     .filter((one) => one !== '' && !one.includes('ndots'));
   return kept.length > 0 ? kept : ['attempts:2'];
+}
+
+const ENGINE_LINE = /^nameserver 127\.0\.0\.11\n/m;
+const EDITED_LINES = /^# begin swarmd\n(?:nameserver .*\n)*# end swarmd\n/m;
+
+/**
+ * A resolv.conf that the engine wrote, with `nameservers` in place of its resolver (none: that resolver again) and with
+ * `ndots` in place of its `ndots:0`. Any other file is returned as it is.
+ */
+export function editEngineResolvConf(
+  text: string,
+  nameservers: readonly string[],
+  ndots: number | null,
+): string {
+  const original = text.replace(EDITED_LINES, `nameserver ${ENGINE_RESOLVER}\n`);
+  if (!ENGINE_LINE.test(original)) return text;
+  const withNdots = original.replace(
+    /^(options\b.*\bndots:)0\b/m,
+    (_, start: string) => `${start}${ndots ?? 0}`,
+  );
+  if (nameservers.length === 0) return withNdots;
+  const lines = formatResolvConf({ nameservers, search: [], options: [] });
+  return withNdots.replace(ENGINE_LINE, `# begin swarmd\n${lines}# end swarmd\n`);
 }

@@ -7,6 +7,7 @@
 import { toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { AssignedNetwork } from '../model/wire.ts';
+import { ContainerResolver } from './container-resolver.ts';
 import type { EngineNetworks } from './engine-networks.ts';
 import { engineNetworkName } from './plan.ts';
 import { bareAddress, taskMac } from './plan-family.ts';
@@ -15,6 +16,7 @@ interface Attached {
   readonly network: string;
   readonly container: string;
   readonly address: string;
+  readonly gateway: string;
 }
 
 /** Of one node. Calls must not overlap. */
@@ -27,8 +29,12 @@ export class AttachedContainers {
   readonly #gone = new Map<string, string>();
   /** Why some are not on their network yet, by the same key. */
   readonly #failures = new Map<string, string>();
+  /** By container. */
+  readonly #resolvers = new Map<string, ContainerResolver>();
+  readonly #redirectsDns: boolean;
 
-  constructor(engine: EngineNetworks, logger: Logger) {
+  constructor(engine: EngineNetworks, logger: Logger, redirectsDns: boolean) {
+    this.#redirectsDns = redirectsDns;
     this.#engine = engine;
     this.#logger = logger;
   }
@@ -53,11 +59,13 @@ export class AttachedContainers {
           network: name,
           container,
           address: bareAddress(address),
+          gateway: bareAddress(network.gateway),
         });
       }
     }
     for (const [key, { network, container }] of this.#attached) {
       if (wanted.has(key)) continue;
+      this.#followGateways(container, wanted);
       await this.#try(key, () => this.#engine.disconnect(network, container, signal));
       if (!this.#failures.has(key)) this.#attached.delete(key);
     }
@@ -68,13 +76,58 @@ export class AttachedContainers {
       if (this.#gone.has(key) || (this.#attached.has(key) && !check)) continue;
       const { network, container, address } = one;
       await this.#try(key, async () => {
+        // Before the engine shows the connection, because a client may start the container right then.
+        const failure = await this.#openResolver(container, signal);
         const endpoint = { container, address, mac: taskMac(address) };
         if ((await this.#engine.connect(network, endpoint, signal)) === 'gone')
           this.#gone.set(key, container);
+        else if (failure !== null && !this.#attached.has(key)) this.#warnOfDns(container, failure);
       });
       if (this.#gone.has(key)) this.#attached.delete(key);
       else if (!this.#failures.has(key)) this.#attached.set(key, one);
+      this.#followGateways(container, wanted);
     }
+    const containers = new Set([...wanted.values()].map(({ container }) => container));
+    for (const [container, resolver] of this.#resolvers) {
+      if (containers.has(container)) continue;
+      resolver.follow([]);
+      resolver.close();
+      this.#resolvers.delete(container);
+    }
+  }
+
+  /** The containers keep their networks and name servers. */
+  close(): void {
+    for (const resolver of this.#resolvers.values()) resolver.close();
+  }
+
+  /** Returns the error, if any: a container is connected even if its name servers cannot be changed. */
+  async #openResolver(container: string, signal: AbortSignal): Promise<unknown> {
+    if (this.#resolvers.has(container)) return null;
+    const inspect = async () => (await this.#engine.containerDns?.(container, signal)) ?? null;
+    const onError = (error: unknown): void => this.#warnOfDns(container, error);
+    try {
+      const dns = await inspect();
+      const deps = { inspect, onError, canEnter: this.#redirectsDns };
+      if (dns !== null) this.#resolvers.set(container, new ContainerResolver(container, dns, deps));
+      return null;
+    } catch (error) {
+      return error;
+    }
+  }
+
+  #followGateways(container: string, wanted: ReadonlyMap<string, Attached>): void {
+    const usable = [...wanted].filter(
+      ([key, one]) => one.container === container && (this.#attached.has(key) || !this.#failures.has(key)),
+    );
+    this.#resolvers.get(container)?.follow(usable.map(([, { gateway }]) => gateway));
+  }
+
+  #warnOfDns(container: string, error: unknown): void {
+    this.#logger.warn("a container's resolv.conf cannot be updated, so it may not resolve services", {
+      container,
+      error,
+    });
   }
 
   async #try(key: string, work: () => Promise<void>): Promise<void> {

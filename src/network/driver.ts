@@ -146,8 +146,9 @@ export class OverlayNetworks implements TaskNetworkProvider {
         void this.reconcile();
       },
     });
-    this.containers = deps.engine === null ? null : new AttachedContainers(deps.engine, deps.logger);
     const { nodeId, address, redirectsDns = false } = options;
+    this.containers =
+      deps.engine === null ? null : new AttachedContainers(deps.engine, deps.logger, redirectsDns);
     const features = options.rung.features;
     this.#services =
       features === null || deps.nft === null
@@ -277,6 +278,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#running;
+    this.containers?.close();
     await this.#services?.close();
     this.#timer?.cancel();
     await this.#watch?.close();
@@ -397,16 +399,16 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const { signal } = this.#closing;
     if (signal.aborted) return;
     const ready = [...this.#wanted()].filter(({ id }) => this.#outcomes.get(id) === null);
-    await this.containers?.follow(ready, check, signal);
-    if (this.#services === null) return;
     const networks = new Map(ready.map((network) => [network.id as string, network]));
     const before = this.virtualIps;
     const host = {
       foreignPorts: this.#deps.foreignPorts?.() ?? new Set<string>(),
       translated: this.#firewall?.translated ?? { ip: [], ip6: [] },
     };
-    await this.#services.follow({ ...this.#routing, networks }, host, check, signal);
+    await this.#services?.follow({ ...this.#routing, networks }, host, check, signal);
     if (this.virtualIps !== before) this.#deps.onChange?.();
+    // Last, so that a container that has joined can use names and virtual IPs at once.
+    await this.containers?.follow(ready, check, signal);
   }
 
   #onKernelEvent(event: KernelEvent): void {

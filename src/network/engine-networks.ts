@@ -37,6 +37,18 @@ export interface EngineNetwork extends EngineNetworkSpec {
   readonly engineId: string;
 }
 
+/** How a container resolves names. */
+export interface ContainerDns {
+  /** The engine's file on the host. */
+  readonly resolvConfPath: string;
+  /** Those that it was created with. */
+  readonly nameservers: readonly string[];
+  /** The option that swarmd withheld from the engine. */
+  readonly ndots: number | null;
+  /** 0 while it is not running. */
+  readonly pid: number;
+}
+
 /** Networks of one container engine. Errors are SwarmdErrors: UNAVAILABLE when it cannot be reached, else RUNTIME. */
 export interface EngineNetworks {
   /** Makes the network. Rejects with RUNTIME when its name, subnet or bridge is taken. */
@@ -49,6 +61,8 @@ export interface EngineNetworks {
     endpoint: { readonly container: string; readonly address: string; readonly mac: string },
     signal: AbortSignal,
   ): Promise<'connected' | 'gone'>;
+  /** Null: there is no such container. Absent without an engine. */
+  containerDns?(container: string, signal: AbortSignal): Promise<ContainerDns | null>;
   /** Takes a container off; one that is gone or not on it counts as taken off. */
   disconnect(network: string, container: string, signal: AbortSignal): Promise<void>;
   /** Removes the network by the engine's id; one that is gone counts as removed. */

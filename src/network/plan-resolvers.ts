@@ -3,7 +3,13 @@ import type { DnsClient, DnsGateway } from '../dns/facts.ts';
 import { MTU_OPTION } from '../model/defaults.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../model/ip-address.ts';
 import { STACK_LABEL, type Task } from '../model/objects.ts';
-import { engineDnsOptions, formatResolvConf, ndotsOf, type ResolverConfig } from '../model/resolv-conf.ts';
+import {
+  ENGINE_RESOLVER,
+  engineDnsOptions,
+  formatResolvConf,
+  ndotsOf,
+  type ResolverConfig,
+} from '../model/resolv-conf.ts';
 import type { AssignedNetwork, ContainerRecord } from '../model/wire.ts';
 import type { TaskNetworking } from '../worker/types.ts';
 import { resolverMac } from './plan-dns.ts';
@@ -12,9 +18,7 @@ import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from './plan-state.ts'
 
 type Networks = ReadonlyMap<string, AssignedNetwork>;
 
-/** The engine's embedded resolver, which applications such as nginx are configured with. */
-const ENGINE_RESOLVER = '127.0.0.11';
-/** It forwards to three servers, and the gateway is the first. */
+/** The engine's resolver forwards to three servers, and the gateway is the first. */
 const ENGINE_FALLBACKS_MAX = 2;
 
 /** Where the DNS server listens. */
@@ -63,11 +67,16 @@ export function dnsClients(
   return [...ofTasks, ...attachedClients(networks, engineServers)];
 }
 
+/** A symbolic link to the network namespace of a container that queries the gateway directly. It outlives the daemon. */
+export function namespaceLink(container: string): string {
+  return `/run/swarmd-containers/${container}`;
+}
+
 function attachedClients(networks: Networks, engineServers: readonly string[]): DnsClient[] {
   const places = [...networks.values()].flatMap((network) =>
     (network.containers ?? []).map((record): [ContainerRecord, AssignedNetwork] => [record, network]),
   );
-  return [...Map.groupBy(places, ([{ container }]) => container).values()].map((own) => {
+  return [...Map.groupBy(places, ([{ container }]) => container)].map(([container, own]) => {
     const joined = own.map(([, network]) => network);
     const servers = own.find(([{ nameservers }]) => nameservers !== undefined)?.[0].nameservers ?? [];
     return {
@@ -75,6 +84,7 @@ function attachedClients(networks: Networks, engineServers: readonly string[]): 
       networkIds: joined.map(({ id }) => id),
       stack: '',
       upstreams: upstreamsOf(servers, joined, engineServers),
+      namespaceLink: namespaceLink(container),
     };
   });
 }

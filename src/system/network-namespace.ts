@@ -20,20 +20,23 @@ const SYSCALLS = process.arch === 'arm64' ? { unshare: 97n, setns: 268n } : { un
 const CURRENT = '/proc/thread-self/ns/net';
 const SOCKADDR_IN_BYTES = 16;
 
-/** One namespace; it starts with only a loopback device, which is down. */
+/** One namespace; a new one starts with only a loopback device, which is down. */
 export class NetworkNamespace {
   readonly #library: SystemLibrary;
   readonly #fd: number;
 
-  /** Throws an error with the system's `code` without the C library or CAP_SYS_ADMIN. */
-  constructor() {
+  /** A new one, or the one at `path`. Throws an error with the system's `code` without the C library or CAP_SYS_ADMIN. */
+  constructor(path?: string) {
     const library = systemLibrary();
     if (library === null) throw Object.assign(new Error('unshare ENOSYS'), { code: 'ENOSYS' });
     this.#library = library;
-    this.#fd = this.#visit(
-      () => this.#syscall('unshare', CLONE_NEWNET, 0n),
-      () => openSync(CURRENT, 'r'),
-    );
+    this.#fd =
+      path !== undefined
+        ? openSync(path, 'r')
+        : this.#visit(
+            () => this.#syscall('unshare', CLONE_NEWNET, 0n),
+            () => openSync(CURRENT, 'r'),
+          );
   }
 
   /** How other programs refer to it, as in `ip link set DEVICE netns PATH`. */

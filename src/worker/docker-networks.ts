@@ -6,6 +6,7 @@
  */
 import type Docker from 'dockerode';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
+import { NDOTS_LABEL } from '../model/attached-container.ts';
 import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../network/engine-networks.ts';
 import { engineText } from './docker-errors.ts';
 import { engineClient } from './docker-library.ts';
@@ -26,6 +27,7 @@ const REQUEST_TIMEOUT_MS = 30_000;
 /** The networks of the engine that `options` lead to (`{ socketPath }` or `{ host, port }`). */
 export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetworks {
   const docker = engineClient({ timeout: REQUEST_TIMEOUT_MS, ...options }, 'changes');
+  let rootDirectory: string | undefined;
   return {
     async create(spec, signal) {
       try {
@@ -69,6 +71,25 @@ export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetwo
           error,
           signal,
         );
+      }
+    },
+    async containerDns(container, signal) {
+      try {
+        rootDirectory ??= ((await docker.info()) as { DockerRootDir: string }).DockerRootDir;
+        const { Id, Config, HostConfig, State } = await docker
+          .getContainer(container)
+          .inspect({ abortSignal: signal });
+        const ndots = Config.Labels?.[NDOTS_LABEL] ?? '';
+        return {
+          // Not `ResolvConfPath`: that is empty before the first start, and may be a file that the user mounted.
+          resolvConfPath: `${rootDirectory}/containers/${Id}/resolv.conf`,
+          nameservers: HostConfig.Dns ?? [],
+          ndots: /^\d+$/.test(ndots) ? Number(ndots) : null,
+          pid: State.Pid,
+        };
+      } catch (error) {
+        if (statusOf(error) === 404) return null;
+        throw engineError(`container ${container} could not be inspected`, error, signal);
       }
     },
     async disconnect(network, container, signal) {

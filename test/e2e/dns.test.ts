@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { callEngine } from '../../examples/voting/lib/engine-api.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
 import { Engine } from './lib/engine.ts';
@@ -28,7 +29,7 @@ services:
   plain: { ${common}, networks: [app], command: [sh, -c, "nslookup -type=a web. >/first; exec sleep 600"] }
   own: { ${common}, networks: [app], dns: [${COMPANY}], dns_opt: ["ndots:3"] }
   inner: { ${common}, networks: [closed] }
-networks: { app: { name: app }, closed: { internal: true } }
+networks: { app: { name: app, attachable: true }, closed: { internal: true } }
 `;
 
 let bed: TestBed;
@@ -138,8 +139,9 @@ async function lookUp(service: string, name: string, engine = engines[0]): Promi
 async function dig(service: string, ...args: string[]): Promise<string> {
   const path = `/containers/${(await containerOf(service)).Id}/json`;
   const { State } = await engines[0].callJson<{ State: { Pid: number } }>({ method: 'GET', path });
+  const server = args.some((one) => one.startsWith('@')) ? [] : ['@127.0.0.11'];
   return (
-    await hosts[0].run(['nsenter', '-t', String(State.Pid), '-n', 'dig', '+short', '@127.0.0.11', ...args])
+    await hosts[0].run(['nsenter', '-t', String(State.Pid), '-n', 'dig', '+short', ...server, ...args])
   ).trim();
 }
 
@@ -182,6 +184,93 @@ test('no query leaves an internal network, and other machines get no response', 
   await bed.router.run(['ip', 'route', 'add', gateway, 'via', hosts[0].address]);
   const { code } = await bed.client.exec(['dig', '+time=1', '+tries=1', `@${gateway}`, 'web']);
   assert.equal(code, 9, 'dig reports no response');
+});
+
+/** Docker's client, talking to swarmd on the first host. */
+async function docker(...args: string[]): Promise<string> {
+  const argv = ['docker', '-H', `unix://${manager.socketPath}`, ...args];
+  return (await hosts[0].run(argv, SLOW)).trim();
+}
+
+test('a container that is connected later resolves services and keeps its other names', async () => {
+  await docker('network', 'create', 'local');
+  const start = ['--stop-signal', 'KILL', '--network', 'local', BUSYBOX_IMAGE];
+  await docker('run', '-d', '--name', 'neighbor', ...start);
+  await docker('create', '--name', 'late.1', ...start);
+  await docker('network', 'connect', 'app', 'late.1');
+  const virtualIp = await lookUp('s_plain', 'web');
+  const assertOtherNames = async (): Promise<void> => {
+    assert.match(await lookUp('late', 'neighbor'), /^172\./);
+    assert.equal(await lookUp('late', 'www.example.test'), FROM_SITE);
+  };
+  for (const verb of ['start', 'restart']) {
+    await docker(verb, 'late.1');
+    assert.equal(await lookUp('late', 'web'), virtualIp);
+    assert.match(await lookUp('late', 'web-h2'), /^10\./);
+    await assertOtherNames();
+  }
+  const [, gateway] = /^nameserver (.*)/m.exec(await inContainer('late', ['cat', '/etc/resolv.conf'])) ?? [];
+  assert.match(await dig('late', '+tcp', 'neighbor', `@${gateway}`), /^172\./);
+  await manager.kill();
+  assert.equal(await lookUp('late', 'web'), virtualIp);
+  await assertOtherNames();
+  await manager.start('daemon');
+  await manager.waitForRunning('s_plain', 1, SLOW.timeoutMs);
+  await docker('restart', 'late.1');
+  await waitFor('the restarted daemon', async () => (await lookUp('late', 'web')) === virtualIp, SLOW);
+  await docker('network', 'disconnect', 'app', 'late.1');
+  assert.equal(await lookUp('late', 'web'), '');
+  await assertOtherNames();
+  assert.match(await inContainer('late', ['cat', '/etc/resolv.conf']), /^nameserver 127\.0\.0\.11$/m);
+});
+
+test('a container that is created with several networks, as by Compose, resolves the names of all', async () => {
+  for (const mode of ['local', 'app']) {
+    const json = {
+      Image: BUSYBOX_IMAGE,
+      HostConfig: { NetworkMode: mode },
+      NetworkingConfig: { EndpointsConfig: { local: {}, app: { Aliases: [`from-${mode}`] } } },
+    };
+    await callEngine(manager.socketPath, {
+      method: 'POST',
+      path: `/containers/create?name=${mode}.1`,
+      json,
+      ...SLOW,
+    });
+    await docker('start', `${mode}.1`);
+    assert.equal(await lookUp(mode, 'web'), await lookUp('s_plain', 'web'));
+    assert.match(await lookUp(mode, 'neighbor'), /^172\./);
+    await waitFor('its alias', async () => (await lookUp('s_plain', `from-${mode}`)) !== '');
+  }
+});
+
+test('swarmd network connect serves a running container of the default bridge, and registers its name', async () => {
+  await docker('run', '-d', '--name', 'tool.1', BUSYBOX_IMAGE);
+  await manager.run('network', 'connect', 'app', 'tool.1');
+  assert.equal(await lookUp('tool', 'web'), await lookUp('s_plain', 'web'));
+  assert.equal(await lookUp('tool', 'www.example.test'), FROM_SITE);
+  await waitFor(
+    'its name on the other node',
+    async () => (await lookUp('s_web', 'tool.1', engines[1])) !== '',
+  );
+  await manager.run('network', 'disconnect', 'app', 'tool.1');
+  assert.equal(await lookUp('tool', 'www.example.test'), FROM_SITE);
+});
+
+test("docker run honors its own ndots or the host's, and resolves services", async () => {
+  for (const [ndots, flags] of [
+    [2, []],
+    [4, ['--dns-opt', 'ndots:4']],
+  ] as const) {
+    const name = `ndots${ndots}`;
+    await docker('run', '-d', '--name', `${name}.1`, '--network', 'app', ...flags, BUSYBOX_IMAGE);
+    assert.match(
+      await inContainer(name, ['cat', '/etc/resolv.conf']),
+      new RegExp(`^options.* ndots:${ndots}$`, 'm'),
+    );
+    assert.equal(await lookUp(name, 'web'), await lookUp('s_plain', 'web'));
+    assert.equal(await lookUp(name, 'www.example.test'), FROM_SITE);
+  }
 });
 
 test("running containers and processes follow a replaced resolv.conf, and keep the cluster's names", async () => {

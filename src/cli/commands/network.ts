@@ -1,5 +1,7 @@
 /** The `network` commands. */
 import { SwarmdError } from '../../base/errors.ts';
+import { connectWithNames, networksChanged } from '../../http/client-attach.ts';
+import { containerNames, type InspectedContainer } from '../../model/attached-container.ts';
 import type { Network } from '../../model/objects.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
 import { FlagReader, keyValues, unwrap } from '../flag-values.ts';
@@ -320,23 +322,34 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
       withApi(self, run.outside, async (api) => {
         const options = { signal: run.outside.interrupt };
         const { nodeId } = await api.call('info', {}, options);
-        const id = await containerId(run.outside, endpointOf(self, run.outside), container);
-        const place = { ref, node: nodeId, container: id };
-        const address = self.opts<{ ip?: string }>().ip ?? null;
-        if (verb === 'connect') await api.call('network.connect', { ...place, address }, options);
-        else await api.call('network.disconnect', place, options);
+        const inspect = () => inspectContainer(run.outside, endpointOf(self, run.outside), container);
+        const found = await inspect();
+        const place = { ref, node: nodeId, container: found.Id };
+        if (verb === 'connect') {
+          const params = {
+            ...place,
+            address: self.opts<{ ip?: string }>().ip ?? null,
+            names: containerNames(found, []),
+          };
+          await connectWithNames((one) => api.call('network.connect', one, options), params);
+        } else await api.call('network.disconnect', place, options);
+        await networksChanged(found, inspect, run.outside.clock, options.signal);
         return 0;
       }),
     );
   }
 }
 
-/** The id of a container of the daemon's engine, by name or the beginning of its id. */
-async function containerId(outside: Outside, endpoint: Endpoint, ref: string): Promise<string> {
+/** A container of the daemon's engine, by name or the beginning of its id. */
+async function inspectContainer(
+  outside: Outside,
+  endpoint: Endpoint,
+  ref: string,
+): Promise<InspectedContainer> {
   const path = `/containers/${encodeURIComponent(ref)}/json`;
   const { status, body } = await outside.askEngine(endpoint, path, {}, outside.interrupt);
   const { Id: id, message } = (body ?? {}) as { Id?: string; message?: string };
-  if (status === 200 && id !== undefined) return id;
+  if (status === 200 && id !== undefined) return body as InspectedContainer;
   if (status === 404) throw new SwarmdError('NOT_FOUND', `No such container: ${ref} on this node`);
   throw new SwarmdError('UNAVAILABLE', message ?? `the node's container engine does not answer (${status})`);
 }

@@ -5,14 +5,17 @@
  * made without its network, and put on it before anybody hears that it is there.
  * Invariant: what could not join is removed again.
  */
+import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { SwarmdError } from '../../base/errors.ts';
 import {
-  attachedDnsOptions,
-  connectWithNames,
   containerNames,
   type InspectedContainer,
-} from './attached-names.ts';
+  NDOTS_LABEL,
+  networksOf,
+} from '../../model/attached-container.ts';
+import { engineDnsOptions, ndotsOf, parseEngineDns, parseResolvConf } from '../../model/resolv-conf.ts';
+import { connectWithNames } from '../client-attach.ts';
 import type { EngineDoor } from './engine.ts';
 import { DockerError } from './errors.ts';
 import type { Answer, DockerRequest, SwarmCalls } from './request.ts';
@@ -30,7 +33,8 @@ interface Endpoint {
 }
 
 /** What is changed of a request to make a container; the rest goes to the engine as it is. */
-interface CreateBody {
+export interface CreateBody {
+  readonly Labels?: Readonly<Record<string, string>> | null;
   readonly HostConfig?: {
     readonly NetworkMode?: string;
     readonly Dns?: readonly string[] | null;
@@ -63,7 +67,7 @@ export async function createAttached(wish: Wish): Promise<Answer> {
   const known = await gatewaysOf(engine, wish.ref, request);
   const first = await attach(wish, nodeId, body, known);
   if (first.status !== 201 || known.length > 0) return first.answer;
-  await remove(engine, first.id, request.version);
+  await removeContainer(engine, first.id, request.version);
   const second = await attach(wish, nodeId, body, first.gateways);
   await leave(wish, nodeId, first.id);
   return second.answer;
@@ -87,14 +91,14 @@ async function attach(
   const { NetworkMode: mode = '' } = body.HostConfig ?? {};
   const { [mode]: endpoint, ...others } = body.NetworkingConfig?.EndpointsConfig ?? {};
   const nameservers = body.HostConfig?.Dns ?? [];
-  const dns = {
-    Dns: [...gateways, ...nameservers],
-    DnsOptions: await attachedDnsOptions(body.HostConfig?.DnsOptions ?? []),
-  };
+  const options = await dnsOptions(body.HostConfig?.DnsOptions ?? []);
+  const ndots = ndotsOf(options) ?? 0;
+  const dns = { Dns: [...gateways, ...nameservers], DnsOptions: engineDnsOptions(options) };
   const answer = await engine.post(
     url,
     {
       ...body,
+      ...(ndots === 0 ? {} : { Labels: { ...body.Labels, [NDOTS_LABEL]: String(ndots) } }),
       HostConfig: { ...body.HostConfig, NetworkMode: 'default', ...dns },
       NetworkingConfig: { ...body.NetworkingConfig, EndpointsConfig: others },
     },
@@ -112,19 +116,31 @@ async function attach(
       signal,
     )) as InspectedContainer | null;
     const names = containerNames(created ?? { Id: id }, endpoint?.Aliases ?? []);
-    await connectWithNames(swarm, { ...place, names, nameservers }, signal);
+    await connectWithNames((one) => swarm.call('network.connect', one, signal), {
+      ...place,
+      names,
+      nameservers,
+    });
     const name = await joined(engine, id, mode, request);
     const off = { Container: id, Force: true };
     await engine.post(`/networks/${DEFAULT_NETWORK}/disconnect`, off, version, signal);
     const network = (await engine.json(`/networks/${name}`, version, signal)) as EngineNetwork | null;
     return { status: 201, answer, id, gateways: gatewaysIn(network) };
   } catch (error) {
-    await remove(engine, id, version);
+    await removeContainer(engine, id, version);
     await leave(wish, nodeId, id);
     // Told that something is not found, docker's client would fetch the image.
     const isUnknown = error instanceof SwarmdError && error.code === 'NOT_FOUND';
     throw isUnknown ? new DockerError(400, `network ${mode} not found`) : error;
   }
+}
+
+/** The container's own resolver options, else the engine's, else the host's. */
+async function dnsOptions(own: readonly string[]): Promise<readonly string[]> {
+  if (own.length > 0) return own;
+  const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
+  const { options } = parseEngineDns(await read('/etc/docker/daemon.json'));
+  return options.length > 0 ? options : parseResolvConf(await read('/etc/resolv.conf')).options;
 }
 
 /** Waits until the container is on a network that it was not made with; gives the engine's name of it. */
@@ -136,11 +152,8 @@ async function joined(
 ): Promise<string> {
   const untilMs = performance.now() + JOIN_WAIT_MS;
   while (performance.now() < untilMs) {
-    const found = (await engine.json(`/containers/${id}/json`, version, signal)) as {
-      readonly NetworkSettings?: { readonly Networks?: object | null };
-    } | null;
-    const names = Object.keys(found?.NetworkSettings?.Networks ?? {});
-    const name = names.find((one) => one !== DEFAULT_NETWORK);
+    const found = (await engine.json(`/containers/${id}/json`, version, signal)) as InspectedContainer | null;
+    const name = networksOf(found).find((one) => one !== DEFAULT_NETWORK);
     if (name !== undefined) return name;
     await delay(JOIN_POLL_MS, undefined, { signal });
   }
@@ -168,7 +181,7 @@ function gatewaysIn(network: EngineNetwork | null): readonly string[] {
 }
 
 /** Removes a container, whether or not the caller is still there. */
-async function remove(engine: EngineDoor, id: string, version: number): Promise<void> {
+export async function removeContainer(engine: EngineDoor, id: string, version: number): Promise<void> {
   await engine.remove(`/containers/${id}?force=1&v=1`, version, AbortSignal.timeout(CLEAN_UP_MS));
 }
 

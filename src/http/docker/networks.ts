@@ -1,16 +1,18 @@
 /** `/networks`: those of the cluster beside those of the node's own engine. */
+import { systemClock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
+import { containerNames, type InspectedContainer } from '../../model/attached-container.ts';
 import { nodeNetwork } from '../../model/node-networks.ts';
 import type { Network } from '../../model/objects.ts';
 import { type NetworkDriver, type NetworkSpec } from '../../model/spec.ts';
-import { connectWithNames, containerNames, type InspectedContainer } from './attached-names.ts';
+import { connectWithNames, networksChanged } from '../client-attach.ts';
 import { withEcho } from './echo.ts';
 import { DockerError, managerError, NOT_A_MANAGER } from './errors.ts';
 import type { EngineDoor } from './engine.ts';
 import { type Filters, matchesLabels, matchesOne, parseFilters } from './filters.ts';
 import { networkToDocker } from './objects.ts';
 import { type Answer, type DockerRequest, param, readBody, type SwarmCalls } from './request.ts';
-import { containerCreate, type DockerNetworkCreate, networkConnect, networkCreate } from './schema.ts';
+import { type DockerNetworkCreate, networkConnect, networkCreate } from './schema.ts';
 import { nameProblem } from './service-checks.ts';
 import { compact, filled, given } from './values.ts';
 
@@ -184,17 +186,19 @@ export async function connectContainer(
   const { version, signal } = request;
   const asked = readBody(request, networkConnect);
   const path = `/containers/${encodeURIComponent(asked.Container ?? '')}/json`;
-  const found = (await engine.json(path, version, signal)) as InspectedContainer | null;
+  const inspect = async () => (await engine.json(path, version, signal)) as InspectedContainer | null;
+  const found = await inspect();
   if (found === null) throw new DockerError(404, `No such container: ${asked.Container ?? ''}`);
   const { nodeId } = await swarm.info(signal);
   const place = { ref, node: nodeId, container: found.Id };
   if (isOn) {
     const address = given(asked.EndpointConfig?.IPAMConfig?.IPv4Address) ?? null;
     const names = containerNames(found, asked.EndpointConfig?.Aliases ?? []);
-    await connectWithNames(swarm, { ...place, address, names }, signal);
+    await connectWithNames((one) => swarm.call('network.connect', one, signal), { ...place, address, names });
   } else {
     await swarm.call('network.disconnect', place, signal);
   }
+  await networksChanged(found, inspect, systemClock(), signal);
   return { status: 200 };
 }
 
@@ -205,10 +209,9 @@ export async function connectContainer(
 export async function startNetworkRef(
   swarm: SwarmCalls,
   engine: EngineDoor,
-  request: DockerRequest,
+  { version, signal }: DockerRequest,
+  mode: string,
 ): Promise<string | null> {
-  const { version, signal } = request;
-  const mode = readBody(request, containerCreate).HostConfig?.NetworkMode ?? '';
   if (['', 'default', ...predefined].includes(mode) || mode.startsWith('container:')) return null;
   // The engine's own need no leader.
   if ((await engine.json(`/networks/${encodeURIComponent(mode)}`, version, signal)) !== null) return null;

@@ -10,7 +10,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
-import { createAttached } from './attached-run.ts';
+import { createOnClusterNetworks } from './attached-create.ts';
 import { type EngineDoor, NO_ENGINE } from './engine.ts';
 import { DockerError, toDockerError } from './errors.ts';
 import type { EventFeed } from './event-feed.ts';
@@ -28,7 +28,6 @@ import {
   listNetworks,
   networkNotFound,
   removeNetwork,
-  startNetworkRef,
 } from './networks.ts';
 import { inspectNode, listNodes, removeNode, updateNode } from './nodes.ts';
 import { networkToDocker } from './objects.ts';
@@ -212,10 +211,8 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     });
   }
   app.post('/containers/create', async (request, reply) => {
-    const asked = read(request, reply);
-    const ref = await startNetworkRef(swarm, engine, asked);
-    if (ref === null) return await passOn(engine, request, reply);
-    return send(reply, await createAttached({ swarm, engine, request: asked, url: request.url, ref }));
+    const answer = await createOnClusterNetworks(swarm, engine, read(request, reply), request.url);
+    return answer === null ? await passOn(engine, request, reply) : send(reply, answer);
   });
 }
 

@@ -258,6 +258,9 @@ export const networkConnect = struct('network.ConnectOptions', {
 /** Of a new container, what may name a network of the cluster. */
 export const containerCreate = struct('container.CreateRequest', {
   HostConfig: struct('container.HostConfig', { NetworkMode: text }),
+  NetworkingConfig: struct('network.NetworkingConfig', {
+    EndpointsConfig: map(struct('network.EndpointSettings', {})),
+  }),
 });
 
 const externalCa = struct('swarm.ExternalCA', { Protocol: text, URL: text, Options: labels, CACert: text });

@@ -212,6 +212,7 @@ describe('Docker API: the door to the engine', () => {
     assert.deepEqual(calls(), [
       'POST /v1.41/containers/create?name=new',
       'POST /v1.41/networks/bridge/disconnect',
+      'POST /v1.41/networks/other/connect',
     ]);
     const [creation] = asked.filter(({ method }) => method === 'POST');
     assert.deepEqual(JSON.parse(String(creation?.body)), {
@@ -222,7 +223,8 @@ describe('Docker API: the door to the engine', () => {
         Dns: ['10.9.0.254', '192.0.2.53'],
         DnsOptions: ['rotate'],
       },
-      NetworkingConfig: { EndpointsConfig: { other: {} } },
+      Labels: { 'swarmd.dns.ndots': '2' },
+      NetworkingConfig: { EndpointsConfig: {} },
     });
     assert.deepEqual(
       attached().map(({ container, names, nameservers }) => [container, names, nameservers]),

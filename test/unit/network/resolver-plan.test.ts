@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
 import { endpointNames } from '../../../src/model/endpoint-names.ts';
-import { parseEngineDns, parseResolvConf, type ResolverConfig } from '../../../src/model/resolv-conf.ts';
+import {
+  editEngineResolvConf,
+  parseEngineDns,
+  parseResolvConf,
+  type ResolverConfig,
+} from '../../../src/model/resolv-conf.ts';
 import type { AssignedNetwork } from '../../../src/model/wire.ts';
 import { dnsClients, dnsGateways, withResolverConfig } from '../../../src/network/plan-resolvers.ts';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
@@ -126,7 +131,13 @@ test('an attached container is one client with all its networks', () => {
     containers: [{ container: 'c1', address: `10.16.${index + 1}.9/24` }],
   }));
   assert.deepEqual(dnsClients([], routing({ networks: attached }).networks, []), [
-    { addresses: ['10.16.1.9', '10.16.2.9'], networkIds: [open.id, closed.id], stack: '', upstreams: 'host' },
+    {
+      addresses: ['10.16.1.9', '10.16.2.9'],
+      networkIds: [open.id, closed.id],
+      stack: '',
+      upstreams: 'host',
+      namespaceLink: '/run/swarmd-containers/c1',
+    },
   ]);
 });
 
@@ -158,4 +169,24 @@ test("an endpoint carries its task's expanded host name and short container id",
   });
   assert.deepEqual(endpointNames(task, node), { names: ['h2-1', '0123456789ab'] });
   assert.deepEqual(endpointNames({ ...task, networks: [] }, node), {});
+});
+
+test("an edit of the engine's resolv.conf can be repeated, changed and undone", () => {
+  const original = '# Generated\nsearch lan\nnameserver 127.0.0.11\noptions edns0 ndots:0\n';
+  const edited = editEngineResolvConf(original, ['10.0.1.1', '127.0.0.11'], null);
+  assert.deepEqual(parseResolvConf(edited), {
+    ...parseResolvConf(original),
+    nameservers: ['10.0.1.1', '127.0.0.11'],
+  });
+  assert.equal(editEngineResolvConf(edited, ['10.0.1.1', '127.0.0.11'], null), edited);
+  assert.deepEqual(parseResolvConf(editEngineResolvConf(edited, ['10.0.2.1'], null)).nameservers, [
+    '10.0.2.1',
+  ]);
+  assert.equal(editEngineResolvConf(edited, [], null), original);
+  assert.equal(editEngineResolvConf(original, [], 5), original.replace('ndots:0', 'ndots:5'));
+});
+
+test("a resolv.conf that does not name the engine's resolver is not edited", () => {
+  for (const text of ['', 'nameserver 192.0.2.1\noptions ndots:0\n', 'nameserver 127.0.0.110\n'])
+    assert.equal(editEngineResolvConf(text, ['10.0.1.1'], 5), text);
 });

@@ -1,0 +1,40 @@
+/** Connects a container to a network of the cluster, or disconnects it, for the CLI and for Docker's API alike. */
+import { type Clock, sleep } from '../base/clock.ts';
+import { SwarmdError } from '../base/errors.ts';
+import type { ApiParams } from '../model/api.ts';
+import { type InspectedContainer, networksOf } from '../model/attached-container.ts';
+
+/** Longest wait for a node to connect or disconnect a container, milliseconds. The node keeps trying afterwards. */
+export const CHANGE_WAIT_MS = 10_000;
+const POLL_MS = 50;
+
+type ConnectParams = ApiParams<'network.connect'>;
+
+/** Managers of version 0.1.0 know no names, and connect the container without them. */
+export async function connectWithNames(
+  connect: (params: ConnectParams) => Promise<unknown>,
+  params: ConnectParams,
+): Promise<void> {
+  try {
+    await connect(params);
+  } catch (error) {
+    if (!(error instanceof SwarmdError && error.message.includes('has no parameter'))) throw error;
+    const { ref, node, container, address } = params;
+    await connect({ ref, node, container, address });
+  }
+}
+
+/** Waits until the node has acted on the managers' decision, so that the caller's next command sees the result. */
+export async function networksChanged(
+  before: InspectedContainer,
+  inspect: () => Promise<InspectedContainer | null>,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  if (before.NetworkSettings === undefined) return;
+  const untilMs = clock.monotonicMs() + CHANGE_WAIT_MS;
+  while (clock.monotonicMs() < untilMs) {
+    if (networksOf(await inspect()).join() !== networksOf(before).join()) return;
+    await sleep(clock, POLL_MS, signal);
+  }
+}

@@ -1,0 +1,22 @@
+/** PURE: what swarmd reads from the engine's description of a container that joins an attachable network. */
+
+/** Holds the `ndots` option of a container, which the engine must not see (`engineDnsOptions`). */
+export const NDOTS_LABEL = 'swarmd.dns.ndots';
+
+export interface InspectedContainer {
+  readonly Id: string;
+  readonly Name?: string;
+  readonly Config?: { readonly Hostname?: string } | null;
+  readonly NetworkSettings?: { readonly Networks?: object | null };
+}
+
+/** Its name first, then its host name and aliases. The engine allows host names that DNS does not. */
+export function containerNames(container: InspectedContainer, aliases: readonly string[]): string[] {
+  const names = [container.Name?.replace(/^\//, '') ?? '', container.Config?.Hostname ?? '', ...aliases];
+  return [...new Set(names)].filter((name) => /^[!-~]{1,253}$/.test(name));
+}
+
+/** The engine's names of the container's networks. */
+export function networksOf(container: InspectedContainer | null): string[] {
+  return Object.keys(container?.NetworkSettings?.Networks ?? {});
+}
