@@ -12,13 +12,11 @@
  *    A new leader, and one that stalled, waits for the slowest possible reconnect (model/reconnect.ts).
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
-import { sameData } from '../../base/same-data.ts';
 import { withoutWatch } from '../../model/contact.ts';
-import type { NetworkId, NodeId, ServiceId } from '../../model/ids.ts';
-import type { ClusterNode, Service, Task } from '../../model/objects.ts';
+import type { NodeId } from '../../model/ids.ts';
+import type { ClusterNode, Task } from '../../model/objects.ts';
 import { reconnectBoundMs, WELCOME_TIMEOUT_MS } from '../../model/reconnect.ts';
-import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
-import { type AssignmentItem, awaitsUnrouting, type SessionMessage } from '../../model/wire.ts';
+import type { AssignmentItem, SessionMessage } from '../../model/wire.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import {
@@ -32,6 +30,7 @@ import {
   WatchOffers,
 } from './core-beats.ts';
 import { Broadcasts, messages, partsOf } from './core-broadcasts.ts';
+import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './core-changes.ts';
 import { hasOwnNews, type OwnKind, type Session, takePending } from './core-session.ts';
 import {
   afterPause,
@@ -41,20 +40,7 @@ import {
   unreachableManagerMs,
 } from './core-silence.ts';
 import { type LeavingTask, Withdrawals } from './core-withdrawals.ts';
-import {
-  assignedNetworkOf,
-  commonSet,
-  endpointOf,
-  isDispatchable,
-  ownSet,
-  peerOf,
-  sameAssignment,
-  sentFiles,
-  serviceItem,
-  servicesOf,
-  withPeersInside,
-} from './items.ts';
-import { withDefaultUser } from './default-user.ts';
+import { commonSet, ownSet, sentFiles, servicesOf, withPeersInside } from './items.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -85,6 +71,12 @@ export class DispatcherCore {
   /** Number of the latest news that cannot wait. */
   #urgent = 0;
   readonly #offers = new WatchOffers();
+  readonly #sink: ChangeSink = {
+    mark: (nodeId, kind, id, item) => this.#mark(nodeId, kind, id, item),
+    broadcast: (key, item, isUrgent) => this.#broadcast(key, item, isUrgent),
+    withdraw: (task) => this.#withdraw(task),
+    memberChanged: (id, before, after) => this.#memberChanged(id, before, after),
+  };
 
   /** Whether something that nodes are told alike waits for a flush that tells all. */
   isBehind = false;
@@ -307,37 +299,10 @@ export class DispatcherCore {
 
   /** Takes note of one applied batch. `view` is the state after it. */
   changed(view: StateView, changes: readonly Change[]): void {
-    /** Networks whose peers changed. */
-    const networks = new Set<NetworkId>();
-    for (const change of changes) {
-      switch (change.table) {
-        case 'task':
-          this.#taskChanged(view, change.before, change.after);
-          break;
-        case 'service':
-          this.#serviceChanged(change.id, change.before, change.after);
-          break;
-        case 'node':
-          this.#nodeChanged(view, change.before, change.after, networks);
-          break;
-        case 'network':
-          if (change.after !== null) this.#networkChanged(view, change.after.id);
-          break;
-        case 'credential':
-          // It goes along with tasks; those that still try to pull need it now.
-          for (const task of view.tasksOfService(change.id as ServiceId))
-            if (compareTaskStates(task.status.state, 'ready') < 0) this.#taskChanged(view, null, task);
-          break;
-        case 'cluster':
-        case 'secret':
-        case 'config':
-        case 'volume':
-          break;
-      }
-    }
+    const networks = routeChanges(view, changes, this.#sink);
     if (networks.size === 0) return;
     for (const { nodeId, takesPeers } of this.#sessions.values())
-      if (!takesPeers) for (const id of networks) this.#markNetwork(view, nodeId, id);
+      if (!takesPeers) for (const id of networks) markNetwork(this.#sink, view, nodeId, id);
   }
 
   /**
@@ -407,95 +372,19 @@ export class DispatcherCore {
     return messages('incremental', session.sequence, parts, notes);
   }
 
-  #serviceChanged(id: string, before: Service | null, after: Service | null): void {
-    const item = after && serviceItem(after);
-    // Nodes know little of a service: not its number of tasks, nor how far its update is.
-    if (sameData(before && serviceItem(before), item)) return;
-    this.#broadcasts.put(`service/${id}`, item);
+  #broadcast(key: string, item: AssignmentItem | null, isUrgent: boolean): void {
+    this.#broadcasts.put(key, item);
     this.isBehind = true;
-    if (before !== null) this.#urge();
-  }
-
-  #taskChanged(view: StateView, before: Task | null, after: Task | null): void {
-    const id = (after ?? before)?.id;
-    if (id === undefined) return;
-    const oldNode = before?.nodeId ?? '';
-    const newNode = after?.nodeId ?? '';
-    if (oldNode !== '' && oldNode !== newNode) this.#mark(oldNode, 'task', id, null);
-    if (newNode !== '' && after !== null && isDispatchable(view, after)) {
-      const known = before !== null && oldNode === newNode && sameAssignment(before, after);
-      // A status below ASSIGNED was never sent, so the step to ASSIGNED is news even when nothing else changed.
-      const wasSent = known && before.status.state !== 'new' && before.status.state !== 'pending';
-      if (!wasSent)
-        this.#mark(newNode, 'task', id, { kind: 'task', id: after.id, value: withDefaultUser(view, after) });
-    }
-    if (after !== null && !(before !== null && isLeaving(before))) this.#withdraw(after);
-    const was = before === null ? null : endpointOf(view, before);
-    const is = after === null ? null : endpointOf(view, after);
-    // A deleted task is always withdrawn: its node may be gone from the view too.
-    if (after !== null && sameData(was, is)) return;
-    if (after === null && before?.status.state !== 'running') return;
-    this.#endpointChanged(view, id, after);
-  }
-
-  /** The latest news cannot wait. */
-  #urge(): void {
+    if (!isUrgent) return;
     this.#urgent = this.#broadcasts.version;
-    this.isBehind = this.isUrgent = true;
+    this.isUrgent = true;
   }
 
-  #endpointChanged(view: StateView, id: string, task: Task | null): void {
-    const endpoint = task === null ? null : endpointOf(view, task);
-    const item = endpoint && { kind: 'endpoint' as const, id: endpoint.taskId, value: endpoint };
-    this.#broadcasts.put(`endpoint/${id}`, item);
-    this.#urge();
-  }
-
-  #nodeChanged(
-    view: StateView,
-    before: ClusterNode | null,
-    after: ClusterNode | null,
-    networks: Set<NetworkId>,
-  ): void {
-    const id = (after ?? before)?.id;
-    if (id === undefined) return;
+  #memberChanged(id: NodeId, before: ClusterNode | null, after: ClusterNode | null): void {
     const session = this.#sessions.get(id);
     this.#managers += Number(after?.manager !== undefined) - Number(before?.manager !== undefined);
     if (after === null) this.#forget(id);
     else if (session !== undefined) session.isManager = after.spec.role === 'manager';
-    const attachmentsChanged = !sameData(before?.attachments, after?.attachments);
-    const own = [...(before?.attachments ?? []), ...(after?.attachments ?? [])];
-    if (attachmentsChanged || !sameData(before?.containers, after?.containers))
-      for (const { networkId } of own) this.#markNetwork(view, id, networkId);
-    const peer = peerOf(after);
-    if (!sameData(peerOf(before), peer)) {
-      this.#broadcasts.put(`peer/${id}`, peer && { kind: 'peer', id, value: peer });
-      this.#urge();
-      for (const { networkId } of own) networks.add(networkId);
-    }
-    const endpointsChanged =
-      before?.status.address !== after?.status.address ||
-      before?.description.networkRung !== after?.description.networkRung ||
-      (before?.status.state === 'down') !== (after?.status.state === 'down');
-    if (!attachmentsChanged && !endpointsChanged) return;
-    for (const task of view.tasksOfNode(id)) {
-      if (endpointsChanged) this.#endpointChanged(view, task.id, task);
-      // A task waits for its node's addresses; it may be complete now.
-      if (attachmentsChanged && isDispatchable(view, task)) {
-        this.#mark(id, 'task', task.id, { kind: 'task', id: task.id, value: withDefaultUser(view, task) });
-      }
-    }
-  }
-
-  #networkChanged(view: StateView, id: NetworkId): void {
-    for (const node of view.all('node'))
-      if (node.attachments.some(({ networkId }) => networkId === id)) this.#markNetwork(view, node.id, id);
-  }
-
-  #markNetwork(view: StateView, nodeId: NodeId, id: NetworkId): void {
-    const node = view.get('node', nodeId);
-    const network = node === undefined ? null : assignedNetworkOf(view, id, node);
-    this.#mark(nodeId, 'network', id, network && { kind: 'network', id, value: network });
   }
 
   #forget(nodeId: NodeId): void {
@@ -524,8 +413,4 @@ export class DispatcherCore {
     this.#sessions.get(nodeId)?.pending[kind].set(id, item);
     this.#due.add(nodeId);
   }
-}
-
-function isLeaving(task: Task): boolean {
-  return awaitsUnrouting(task) && !isTerminalState(task.status.state);
 }
