@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
+import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { systemRandom } from '../../../src/base/random.ts';
@@ -153,7 +154,15 @@ async function askToJoin(
   });
   try {
     const csrPem = await createSigningRequest(keyPem);
-    const request = { token, csrPem, address: '', port: 4_000, hostname: 'joiner', ...over };
+    const request = {
+      token,
+      csrPem,
+      address: '',
+      port: 4_000,
+      hostname: 'joiner',
+      featureLevel: SUPPORTED_FEATURE_LEVEL,
+      ...over,
+    };
     const answer = (await connection.call('node.join', request, { signal: soon() })) as JoinAnswer;
     return { answer, keyPem };
   } finally {
