@@ -82,6 +82,7 @@ class PlainNode {
     const script = `${setup}; exec ${agent.join(' ')} 2>${this.#folder}/log`;
     this.#process = spawn('setpriv', ['--pdeathsig', 'KILL', '--', 'unshare', '--net', 'sh', '-c', script], {
       stdio: 'ignore',
+      env: { ...process.env, NETWORK_AGENT_DNS: 'rules-only' },
     });
     await waitFor('the node', async () => {
       await this.#call('GET', '/status');

@@ -81,6 +81,8 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
     nowMs: () => clock.nowMs(),
   });
   const hasEngine = engineSocket !== 'none';
+  // For tests that compare kernels: the DNS server's bridge ports have random names, and need the C library.
+  const rulesOnly = process.env['NETWORK_AGENT_DNS'] === 'rules-only';
   const tools = lacking(lacks);
   const kernel = kernelSession(tools);
   const { commands } = kernel;
@@ -100,7 +102,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       checkMs: hasEngine ? 500 : 3_600_000,
       preparedKeepMs: 1_000,
       ownBridges: !hasEngine,
-      redirectsDns: redirectsDns(rung),
+      redirectsDns: rulesOnly || redirectsDns(rung),
     },
     {
       engine,
@@ -124,7 +126,8 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
     tasks: () => [...tasks.values()].map((task) => ({ task, status: task.status })),
     publish: () => publish(),
   });
-  const publish = (): Promise<void> => dns.update(state, resolvers.facts(state));
+  const publish = (): Promise<void> =>
+    rulesOnly ? Promise.resolve() : dns.update(state, resolvers.facts(state));
   const ingress = new IngressProxy({ nodeId, overlay: rung.rung === 'overlay' }, { clock, logger });
   await dns.start();
   let state = routing({});
