@@ -37,6 +37,7 @@ const CHECKED_HERE = 'docker leaves the refusal to the engine; here the flag is 
 const otherExit: Readonly<Record<string, string>> = {
   'type=cluster': 'volumes of CSI drivers are not supported',
   '--memory-swap': 'swarmd has this newer flag of docker’s already',
+  '-p 127.0.0.1:': 'swarmd publishes a port on one address',
   'type=tmpfs,source=x': CHECKED_HERE,
   'type=bogus': CHECKED_HERE,
   '--restart-condition bogus': CHECKED_HERE,

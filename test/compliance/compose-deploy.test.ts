@@ -148,7 +148,9 @@ function asDockerReads(spec: ServiceSpec): ServiceSpec {
       ...(credentialSpec === undefined ? {} : { privileges: { credentialSpec } }),
     },
   };
-  return { ...spec, task };
+  // Docker drops the address of a port, and publishes it on all of them.
+  const ports = spec.endpoint.ports.map((port) => without(port, ['hostIps']));
+  return { ...spec, task, endpoint: { ...spec.endpoint, ports } };
 }
 
 function compare(name: string, result: DeployResult, work: () => StackPlan): void {
