@@ -5,7 +5,8 @@
  * SWARMD_TEST_REQUIRE=all such a lack is a failure, and with SWARMD_TEST_REQUIRE_DATA=1 so is a test of the shared data
  * that did not run. All suites end in one summary.
  *
- * End-to-end tests and files with `@needs binary` run the executable, which is built once; the others run the checkout.
+ * End-to-end tests and files with `@needs binary` run the executable, which is built once. Integration tests run it too when
+ * the same run builds it, because it starts faster; otherwise they run the checkout.
  * SWARMD_TEST_BINARY names an executable for all of them instead.
  */
 import { spawnSync } from 'node:child_process';
@@ -28,6 +29,8 @@ interface Suite {
   readonly alone?: string;
   /** What every file of the suite needs. */
   readonly needs?: readonly Need[];
+  /** Its daemons are the executable whenever the run has one. */
+  readonly prefersBinary?: true;
   /** The longest a test file may take. */
   readonly fileTimeoutMs: number;
 }
@@ -37,12 +40,11 @@ const suites: readonly Suite[] = [
   { name: 'raft', concurrency: Math.min(2, availableParallelism()), fileTimeoutMs: 120_000 },
   { name: 'sim', concurrency: 1, fileTimeoutMs: 120_000 },
   { name: 'compliance', concurrency: 1, fileTimeoutMs: 180_000 },
-  { name: 'integration', concurrency: 2, fileTimeoutMs: 300_000 },
+  { name: 'integration', concurrency: 2, prefersBinary: true, fileTimeoutMs: 300_000 },
   {
     name: 'e2e',
     concurrency: 2,
     needs: ['binary'],
-
     alone: 'test/e2e/test-bed.test.ts',
     fileTimeoutMs: 600_000,
   },
@@ -142,11 +144,15 @@ function binary(): string {
   return binaryPath;
 }
 
+function runsBinary({ needs }: TestFile): boolean {
+  return needs.includes('binary');
+}
+
 /** Splits files into batches that run one after another: by the form of swarmd they test, and the one that runs alone. */
 function batchesOf(suite: Suite, files: readonly TestFile[]): TestFile[][] {
-  const batchOf = ({ path, needs }: TestFile): string => {
-    if (path === suite.alone) return 'alone';
-    return needs.includes('binary') ? 'binary' : 'checkout';
+  const batchOf = (file: TestFile): string => {
+    if (file.path === suite.alone) return 'alone';
+    return runsBinary(file) ? 'binary' : 'checkout';
   };
   return [...Map.groupBy(files, batchOf).values()];
 }
@@ -165,7 +171,7 @@ async function runSuite(
   totals: Totals,
 ): Promise<TestResult[]> {
   const results: TestResult[] = [];
-  const needsBinary = files.some(({ needs }) => needs.includes('binary'));
+  const needsBinary = files.some(runsBinary) || (suite.prefersBinary === true && binaryPath !== undefined);
   const events = run({
     env: { ...process.env, ...(needsBinary ? { SWARMD_TEST_BINARY: binary() } : {}) },
     files: files.map(({ path }) => `${projectFolder}/${path}`),
@@ -203,11 +209,11 @@ async function main(argv: readonly string[]): Promise<number> {
   const output = new SpecReporter();
   output.pipe(process.stdout);
   const results: TestResult[] = [];
-  const notices: string[] = [];
-  for (const suite of selected) {
-    const here = runnable(suite, filesOf(suite, filters));
-    notices.push(...here.notices);
-    for (const files of batchesOf(suite, here.files))
+  const plan = selected.map((suite) => ({ suite, ...runnable(suite, filesOf(suite, filters)) }));
+  const notices = plan.flatMap((part) => part.notices);
+  if (plan.some(({ files }) => files.some(runsBinary))) binary();
+  for (const { suite, files: all } of plan) {
+    for (const files of batchesOf(suite, all))
       results.push(...(await runSuite(suite, files, values.name, output, totals)));
   }
   for (const event of totals.events()) output.write(event);
