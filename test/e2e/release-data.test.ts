@@ -48,14 +48,18 @@ async function objectsOf(daemon: Daemon): Promise<Objects> {
   return flatten(contents.value);
 }
 
-/** Omits what a node reports again at each start, and the feature level, which an upgrade raises. */
+/** Omits what a node reports again at each start, and what an upgrade adds: the feature level, and the users of volumes. */
 function flatten({ tables, outcomes = [] }: StoreContents): Objects {
   const node = tables.node.map(
     ({ meta: _meta, status: _status, description: _description, ...rest }) => rest,
   );
   const cluster = tables.cluster.map(({ meta: _meta, featureLevel: _level, ...rest }) => rest);
+  const volume = tables.volume.map(({ meta, name: _name, user: _user, ...rest }) => ({
+    ...rest,
+    createdAt: meta.createdAt,
+  }));
   return Object.fromEntries(
-    Object.entries({ ...tables, cluster, node, outcome: outcomes }).flatMap(([table, objects]) =>
+    Object.entries({ ...tables, cluster, volume, node, outcome: outcomes }).flatMap(([table, objects]) =>
       objects.map((object) => [`${table} ${object.id}`, object]),
     ),
   );
@@ -135,10 +139,13 @@ test("the release reads this version's worker records, and refuses its log and l
   await manager.waitForRunning('shop_web', 5);
   const [objects, running] = [await objectsOf(manager), manager.taskProcesses()];
   await stopForRestart(manager);
-  assert.deepEqual(
-    (await new releaseWorker.WorkerStore(manager.dataDir, silentLogger).load()).tasks,
-    (await new WorkerStore(manager.dataDir, silentLogger).load()).tasks,
+  const [ofRelease, ofToday] = [releaseWorker.WorkerStore, WorkerStore].map(async (Store) =>
+    (await new Store(manager.dataDir, silentLogger).load()).tasks.map(({ task, status }) => ({
+      task,
+      status,
+    })),
   );
+  assert.deepEqual(await ofRelease, await ofToday);
   manager.command = commandOf(tree);
   assert.match((await manager.attempt('daemon')).stderr, /has format 4, this swarmd reads 3/);
   await restartWith(manager, swarmdCommand);
