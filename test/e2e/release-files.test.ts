@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
+import { linkSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { version } from '../../src/system/program.ts';
@@ -59,14 +59,30 @@ for (const arch of ['x64', 'arm64'])
       assert.ok(licenses.includes(`\n${name} ${version} (`), `${name} has no licence`);
   });
 
+/**
+ * The emulator does not follow exec(2): tasks are the machine's own programs, and --detach cannot be tried. Once the daemon runs,
+ * its file is replaced with a script that calls the emulator, so that it can start its data plane.
+ */
+async function startEmulated(daemon: Daemon, ...args: readonly string[]): Promise<void> {
+  const emulator = ['qemu-aarch64-static', '-L', '/usr/aarch64-linux-gnu'];
+  const [executable, path] = [join(dist, 'swarmd-linux-arm64'), join(bed.folder, 'swarmd')];
+  rmSync(path, { force: true });
+  linkSync(executable, path);
+  daemon.command = [...emulator, path];
+  await daemon.start(...args);
+  writeFileSync(`${path}.new`, `#!/bin/sh\nexec ${emulator.join(' ')} '${executable}' "$@"\n`, {
+    mode: 0o755,
+  });
+  renameSync(`${path}.new`, path);
+  daemon.command = [path];
+}
+
 test('arm64: a manager keeps its log over a crash, serves a task and gives it a terminal', async (t) => {
   const host = bed.hosts[0] as Host;
   const daemon = new Daemon(host, 'node');
   t.after(() => daemon.destroy());
-  // The emulator does not follow exec(2): tasks are the machine's own programs, and --detach cannot be tried.
-  daemon.command = ['qemu-aarch64-static', '-L', '/usr/aarch64-linux-gnu', join(dist, 'swarmd-linux-arm64')];
   daemon.readyTimeoutMs = 180_000;
-  await daemon.start('init', '--advertise-addr', host.address, '--engine-host', 'none');
+  await startEmulated(daemon, 'init', '--advertise-addr', host.address, '--engine-host', 'none');
   const serve = 'echo hello > index.html; exec busybox httpd -f -p $PORT';
   await daemon.run(
     'service',
@@ -85,7 +101,7 @@ test('arm64: a manager keeps its log over a crash, serves a task and gives it a 
   const [task] = await daemon.waitForRunning('web', 1, 60_000);
 
   await daemon.kill();
-  await daemon.start('daemon');
+  await startEmulated(daemon, 'daemon');
   const [adopted] = await daemon.waitForRunning('web', 1, 60_000);
   assert.equal(adopted?.id, task?.id);
   const page = await waitFor('the page', () => host.fetch(`http://${host.address}:8000/`), {
