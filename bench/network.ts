@@ -42,10 +42,18 @@ async function measureWays(bed: TestBed, nodes: readonly PlainNode[], runs: numb
     'plain',
   );
   const inside = (host: string) => () => loadFrom(one.host, caller.enter, { host, port: PORT });
-  const outside = (port: number, host = one.host.address) =>
-    loadFrom.bind(null, bed.client, [], { host, port });
-  // Published ports are compared with the same way without their rules: the client knows where the tasks are.
-  await bed.router.run(['ip', 'route', 'add', '10.16.0.0/24', 'via', one.host.address]);
+  const outside = (port: number) => () => loadFrom(bed.client, [], { host: one.host.address, port });
+  // Clients cannot reach tasks directly, so published ports are compared with one fixed translation over the same hops.
+  const fixed = `table ip fixed {
+    chain in { type nat hook prerouting priority dstnat;
+      tcp dport 9001 dnat to 10.16.0.11:${PORT}
+      tcp dport 9002 dnat to 10.16.0.12:${PORT}
+    }
+    chain out { type nat hook postrouting priority srcnat;
+      meta l4proto tcp ct original proto-dst 9002 masquerade
+    }
+  }`;
+  await one.host.run(['nft', fixed]);
   // Name, tasks behind the service, the load, and the way that has the same hops without rules for services.
   const ways = [
     ['task, same host', [here], inside('10.16.1.11'), 'task, same host'],
@@ -53,10 +61,10 @@ async function measureWays(bed: TestBed, nodes: readonly PlainNode[], runs: numb
     ['task, other host', [there], inside('10.16.1.12'), 'task, other host'],
     ['virtual address, other host', [there], inside(VIRTUAL_IP), 'task, other host'],
     ['client to a program of the node', [here], outside(9_000), 'client to a program of the node'],
-    ['client to a task there', [here], outside(PORT, '10.16.0.11'), 'client to a task there'],
-    ['published port, task there', [here], outside(PORT), 'client to a task there'],
-    ['client to a task elsewhere', [there], outside(PORT, '10.16.0.12'), 'client to a task elsewhere'],
-    ['published port, task elsewhere', [there], outside(PORT), 'client to a task elsewhere'],
+    ['fixed DNAT, task there', [here], outside(9_001), 'fixed DNAT, task there'],
+    ['published port, task there', [here], outside(PORT), 'fixed DNAT, task there'],
+    ['fixed DNAT, task elsewhere', [there], outside(9_002), 'fixed DNAT, task elsewhere'],
+    ['published port, task elsewhere', [there], outside(PORT), 'fixed DNAT, task elsewhere'],
   ] as const;
   const figures = new Map<string, Figures[]>();
   for (let run = 0; run < runs; run++) {
