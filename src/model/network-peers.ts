@@ -25,9 +25,12 @@ export function withPeers(
   nodes: Iterable<PeerRecord>,
   ownNode: string,
 ): AssignedNetwork {
+  const members = [...nodes].filter(({ attachments }) =>
+    attachments.some(({ networkId }) => networkId === network.id),
+  );
   const peers: AssignedNetwork['peers'][number][] = [];
   for (const { nodeId, address, attachments, wireguardKey, down, containers: all } of withoutReplaced(
-    [...nodes],
+    members,
     ownNode,
   )) {
     const theirs = attachments.find(({ networkId }) => networkId === network.id);

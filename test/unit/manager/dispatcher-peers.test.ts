@@ -94,11 +94,21 @@ test('every worker, new or old, comes to know exactly the others on each of its 
         reopens.forEach(open);
       }
       change('n1', {});
-      const othersOn = (network: string, own: string): object[] =>
+      const membersOf = (network: string) =>
         store
           .all('node')
-          .filter(({ id, status }) => id !== own && status.address !== '')
-          .filter(({ attachments }) => attachments.some(({ networkId }) => networkId === network))
+          .filter(({ status }) => status.address !== '')
+          .filter(({ attachments }) => attachments.some(({ networkId }) => networkId === network));
+      // A node that is down gives way to this node, or one that is up, at the same address.
+      const isReplaced = ({ status }: ClusterNode, network: string, own: string): boolean =>
+        status.state === 'down' &&
+        membersOf(network).some(
+          (other) =>
+            other.status.address === status.address && (other.id === own || other.status.state !== 'down'),
+        );
+      const othersOn = (network: string, own: string): object[] =>
+        membersOf(network)
+          .filter((node) => node.id !== own && !isReplaced(node, network, own))
           .map(({ id, status: { address, state } }) => ({
             nodeId: id,
             address,
