@@ -15,14 +15,17 @@ it('a manager that was heard of is connected to without waiting for the next att
   const own = await cluster.issue('m1', 'manager');
   const net = new TestNet();
   let asked = 0;
+  let isDirect = false;
   const ended: number[] = [];
   const frames: number[] = [];
   const server = await net.listen(await cluster.issue('m2', 'manager'), {
     handlers: {
       calls: {
-        [ENDPOINT_METHOD]: async () => {
+        [ENDPOINT_METHOD]: async (_params, { connection }) => {
           asked += 1;
           if (asked === 1) throw new SwarmdError('UNAVAILABLE', 'consensus does not run here yet');
+          // This connection is closed once the direct one stands; only the loss of that one is examined.
+          void connection.closed.then(() => (isDirect = true));
           return { port: server.address.port };
         },
       },
@@ -43,6 +46,7 @@ it('a manager that was heard of is connected to without waiting for the next att
     links.connect([member]);
     await waitFor('the first attempt', () => asked === 1, patient);
     links.heard('m2');
+    await waitFor('the direct connection', () => isDirect, patient);
     await waitFor(
       'a frame that arrives',
       () => {
