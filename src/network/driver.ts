@@ -97,7 +97,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   readonly containers: AttachedContainers | null;
   #watch: { close(): Promise<void> } | null = null;
   readonly #losses: Losses;
-  /** Null off the overlay rung. */
+  /** Null on a node without overlay networks. */
   readonly #firewall: HostFirewall | null;
   /** Separate from the passes, which wait for an engine that is starting while it rearranges the firewall. */
   readonly #firewallChanges: Losses;

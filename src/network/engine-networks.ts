@@ -24,7 +24,7 @@ export interface EngineNetworkSpec {
   readonly gateway6?: string;
   readonly mtu: number;
   readonly internal: boolean;
-  /** The engine is to forward connections to any port, if it can be told so: swarmd filters them. Not reported back. */
+  /** The engine is to forward connections to any port, where it supports that: swarmd filters them. Not reported back. */
   readonly unprotected?: boolean;
   /** Absent: a bridge that swarmd joins to an overlay. Others have no bridge here; '' leaves an address to the engine. */
   readonly driver?: string;

@@ -121,7 +121,7 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
       const rule = readAttributes(body, 4);
       const table = readText(rule.get(NFTA_TABLE_NAME));
       const chain = readText(rule.get(type === NEWCHAIN ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN));
-      // As flushes do. We change those of doors ourselves, all the time.
+      // A flush deletes rules. swarmd changes its own rules for services constantly, so those do not count.
       if (table === TABLE) return type === DELFILTER && !isDoorChain(chain) ? { kind: 'lost' } : null;
       const isShared = table === ENGINE_TABLE || table === FIREWALLD_TABLE || SHARED_CHAIN.test(chain);
       return isShared || (type === DELFILTER && chain === 'INPUT') ? { kind: 'firewall' } : null;
