@@ -198,7 +198,7 @@ export class Agent {
     await this.#visits.stop();
     await this.#operations.stop(deadline.signal);
     timer.cancel();
-    this.#routingTimer?.cancel();
+    if (this.#routingTimer !== null) this.#storeRouting();
     await Promise.all(this.#loops);
     await this.#store.flush();
   }
@@ -322,14 +322,18 @@ export class Agent {
       services: service,
       endpoints: endpoint,
     });
-    this.#routingTimer ??= this.#dependencies.clock.setTimer(ROUTING_WRITE_INTERVAL_MS, () => {
-      this.#routingTimer = null;
-      const tables = this.#assignments.tables;
-      this.#store.putRouting({
-        networks: [...tables.network.values()],
-        services: [...tables.service.values()],
-        endpoints: [...tables.endpoint.values()],
-      });
+    const { clock } = this.#dependencies;
+    this.#routingTimer ??= clock.setTimer(ROUTING_WRITE_INTERVAL_MS, () => this.#storeRouting());
+  }
+
+  #storeRouting(): void {
+    this.#routingTimer?.cancel();
+    this.#routingTimer = null;
+    const { network, service, endpoint } = this.#assignments.tables;
+    this.#store.putRouting({
+      networks: [...network.values()],
+      services: [...service.values()],
+      endpoints: [...endpoint.values()],
     });
   }
 

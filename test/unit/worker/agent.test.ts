@@ -343,7 +343,8 @@ test('secrets are given to the task and never written to the worker folder', asy
   assert.equal(stored.includes(data) || stored.includes('hush'), false);
 });
 
-test('routing is published, kept while disconnected, and restored from disk', async (t) => {
+/** A worker that has just published the routing of the service `web`, and whose leader is gone. */
+async function makeWorldWithRouting(t: TestContext) {
   const service: ServiceRecord = {
     id: 'sssssssssssssssssssssssss' as ServiceId,
     name: 'web',
@@ -360,9 +361,21 @@ test('routing is published, kept while disconnected, and restored from disk', as
   await waitFor('routing', () => world.routing.at(-1)?.services.get(service.id)?.name === 'web');
   leaderOf(world).down = true;
   leaderOf(world).endSession();
+  return { world, service };
+}
+
+test('routing is published, kept while disconnected, and restored from disk', async (t) => {
+  const { world, service } = await makeWorldWithRouting(t);
   await waitFor('the file', () =>
     readFile(join(world.dataDir, 'worker', 'routing.json'), 'utf8').then((text) => text.includes('web')),
   );
+  world.routing.length = 0;
+  await world.restart();
+  assert.equal(world.routing[0]?.services.get(service.id)?.name, 'web');
+});
+
+test('routing that changed just before a stop is stored', async (t) => {
+  const { world, service } = await makeWorldWithRouting(t);
   world.routing.length = 0;
   await world.restart();
   assert.equal(world.routing[0]?.services.get(service.id)?.name, 'web');
