@@ -4,7 +4,8 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/ip-address.ts';
 import type { AttachedContainer, ClusterNode } from '../../model/objects.ts';
-import { type ApiContext, commit } from './commit.ts';
+import type { Action } from '../state/actions.ts';
+import { type ApiContext, commitLatest } from './commit.ts';
 import { findNetwork, findNode } from './lookup.ts';
 
 /** Containers that one node may have on networks by hand. */
@@ -12,11 +13,20 @@ const CONTAINERS_MAX = 1_000;
 /** Names, and name servers, of one container on one network. */
 const DNS_ENTRIES_MAX = 64;
 
+/** Retries on a conflict: the allocator writes the same node object for every container that was connected before. */
 export async function connectContainer(
   context: ApiContext,
-  { ref, node: nodeRef, container, address, names = [], nameservers = [] }: ApiParams<'network.connect'>,
+  params: ApiParams<'network.connect'>,
   signal: AbortSignal,
 ): Promise<null> {
+  await commitLatest(context, () => [connection(context, params)], signal);
+  return null;
+}
+
+function connection(
+  context: ApiContext,
+  { ref, node: nodeRef, container, address, names = [], nameservers = [] }: ApiParams<'network.connect'>,
+): Action {
   const network = findNetwork(context.view, ref);
   const node = findNode(context.view, nodeRef);
   const { name, attachable, driver } = network.spec;
@@ -58,8 +68,7 @@ export async function connectContainer(
     ...asked,
     ...dnsSettings(names, nameservers),
   };
-  await write(context, node, [...containers, added], signal);
-  return null;
+  return withContainers(node, [...containers, added]);
 }
 
 /** Every node of the cluster is sent these, so they are limited. */
@@ -86,9 +95,17 @@ function dnsSettings(
 
 export async function disconnectContainer(
   context: ApiContext,
-  { ref, node: nodeRef, container }: ApiParams<'network.disconnect'>,
+  params: ApiParams<'network.disconnect'>,
   signal: AbortSignal,
 ): Promise<null> {
+  await commitLatest(context, () => [disconnection(context, params)], signal);
+  return null;
+}
+
+function disconnection(
+  context: ApiContext,
+  { ref, node: nodeRef, container }: ApiParams<'network.disconnect'>,
+): Action {
   const network = findNetwork(context.view, ref);
   const node = findNode(context.view, nodeRef);
   const containers = node.containers ?? [];
@@ -99,16 +116,9 @@ export async function disconnectContainer(
       `container ${container} is not connected to network ${network.spec.name}`,
     );
   }
-  await write(context, node, left, signal);
-  return null;
+  return withContainers(node, left);
 }
 
-async function write(
-  context: ApiContext,
-  node: ClusterNode,
-  containers: readonly AttachedContainer[],
-  signal: AbortSignal,
-): Promise<void> {
-  const object: ClusterNode = { ...node, containers };
-  await commit(context, [{ kind: 'update', table: 'node', object, expect: node.meta.version }], signal);
+function withContainers(node: ClusterNode, containers: readonly AttachedContainer[]): Action {
+  return { kind: 'update', table: 'node', object: { ...node, containers }, expect: node.meta.version };
 }

@@ -171,7 +171,9 @@ function keyedRun(
  * What a call claims that checks objects other than the one it changes: a port that is free, a network not in use. Services
  * get into each other's way at their ports only. Null: nothing; names and versions are checked where changes are applied.
  */
-function claimsOf(name: LeaderMethod, { spec }: Readonly<Record<string, unknown>>): Claims | null {
+function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, unknown>>): Claims | null {
+  // These all write one node object, and would use up each other's retries.
+  if (name === 'network.connect' || name === 'network.disconnect') return [`containers of ${String(node)}`];
   const [kind, verb] = name.split('.') as [string, string];
   if (kind === 'node' || !['create', 'update', 'rollback', 'remove', 'deploy'].includes(verb)) return null;
   if (name === 'service.create' || name === 'service.update') return publishedPorts(spec);
