@@ -127,13 +127,17 @@ async function containersMeet(): Promise<void> {
     const other = nodes[1 - at] as Node;
     const address = await waitFor('an address', async () => {
       const networks = await docker(other, 'inspect', '--format', template, 'tool');
-      return /^sw-shared\S* (\S+)$/m.exec(networks)?.[1];
+      return /^shared (\S+)$/m.exec(networks)?.[1];
     });
     await waitFor('the other container', () => docker(node, 'exec', 'tool', 'ping', '-c1', '-W2', address));
   }
-  for (const node of nodes) {
-    await docker(node, 'network', 'disconnect', 'shared', 'tool');
-    await docker(node, 'rm', '-f', 'tool');
-  }
+  // Compose compares these two ids, and recreates the container if they differ.
+  assert.equal(
+    await docker(nodes[0], 'inspect', '--format', '{{.NetworkSettings.Networks.shared.NetworkID}}', 'tool'),
+    await docker(nodes[0], 'network', 'inspect', '--format', '{{.Id}}', 'shared'),
+  );
+  // As in `compose down`, the second container is removed while it is connected.
+  await docker(nodes[0], 'network', 'disconnect', 'shared', 'tool');
+  for (const node of nodes) await docker(node, 'rm', '-f', 'tool');
   await docker(nodes[0], 'network', 'rm', 'shared');
 }

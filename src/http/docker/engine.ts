@@ -27,6 +27,9 @@ const MERGE_BYTES_MAX = 64 * 1024 * 1024;
 /** Headers that speak of one connection only. */
 const hopHeaders: readonly string[] = ['connection', 'keep-alive', 'proxy-connection', 'upgrade'];
 
+/** Takes the body of a successful response before the client gets it, and returns the body to send. */
+export type ResponseHook = (body: string) => Promise<string>;
+
 export class EngineDoor {
   readonly #target: Target;
   readonly #host: string;
@@ -45,6 +48,7 @@ export class EngineDoor {
     path: string,
     to: ServerResponse,
     version: number,
+    hook?: ResponseHook,
   ): Promise<void> {
     const answer = await this.#send(from.method ?? 'GET', await this.#versioned(path, version), {
       // An engine that is to close the connection may do so before the last, empty write to it: that would fail.
@@ -52,7 +56,14 @@ export class EngineDoor {
       body,
       onClose: (destroy) => to.once('close', destroy),
     });
-    to.writeHead(answer.statusCode ?? 502, answer.statusMessage, withoutHops(answer.rawHeaders));
+    const status = answer.statusCode ?? 502;
+    if (hook !== undefined && status < 300) {
+      const text = await hook(await readText(answer));
+      const headers = withoutHops(answer.rawHeaders, ['content-length']);
+      to.writeHead(status, answer.statusMessage, headers).end(text);
+      return;
+    }
+    to.writeHead(status, answer.statusMessage, withoutHops(answer.rawHeaders));
     // Logs and events may say nothing for long: the client must know that they began.
     to.flushHeaders();
     // Whoever breaks off has nobody to tell.
@@ -220,11 +231,12 @@ function refuseUpgrade(client: Duplex, { status, message }: DockerError): void {
   client.end(`${lines.join('\r\n')}\r\n\r\n${body}`);
 }
 
-function withoutHops(rawHeaders: readonly string[]): string[] {
+function withoutHops(rawHeaders: readonly string[], others: readonly string[] = []): string[] {
+  const dropped = [...hopHeaders, ...others];
   const kept: string[] = [];
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
     const [name = '', value = ''] = rawHeaders.slice(at, at + 2);
-    if (!hopHeaders.includes(name.toLowerCase())) kept.push(name, value);
+    if (!dropped.includes(name.toLowerCase())) kept.push(name, value);
   }
   return kept;
 }

@@ -11,7 +11,8 @@ import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import { createOnClusterNetworks } from './attached-create.ts';
-import { type EngineDoor, NO_ENGINE } from './engine.ts';
+import { disconnectAfterRemoval, withClusterNetworks } from './container-networks.ts';
+import { type EngineDoor, NO_ENGINE, type ResponseHook } from './engine.ts';
 import { DockerError, toDockerError } from './errors.ts';
 import type { EventFeed } from './event-feed.ts';
 import { followEvents } from './events.ts';
@@ -214,6 +215,15 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     const answer = await createOnClusterNetworks(swarm, engine, read(request, reply), request.url);
     return answer === null ? await passOn(engine, request, reply) : send(reply, answer);
   });
+  for (const url of ['/containers/json', '/containers/:container/json']) {
+    app.get(url, async (request, reply) => {
+      const asked = read(request, reply);
+      return await passOn(engine, request, reply, (body) => withClusterNetworks(engine, asked, body));
+    });
+  }
+  app.delete('/containers/:container', async (request, reply) =>
+    passOn(engine, request, reply, await disconnectAfterRemoval(swarm, engine, read(request, reply))),
+  );
 }
 
 function addLogRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
@@ -291,12 +301,13 @@ async function passOn(
   engine: EngineDoor,
   request: FastifyRequest,
   reply: FastifyReply,
+  hook?: ResponseHook,
 ): Promise<FastifyReply> {
   const version = versionOf(request.originalUrl);
   const body = Buffer.isBuffer(request.body) ? request.body : request.raw;
   reply.hijack();
   try {
-    await engine.forward(request.raw, body, request.url, reply.raw, version);
+    await engine.forward(request.raw, body, request.url, reply.raw, version, hook);
   } catch (error) {
     writeError(reply.raw, toDockerError(error));
   }

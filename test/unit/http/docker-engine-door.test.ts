@@ -23,6 +23,9 @@ let folder: string;
 let engine: Server;
 let node: ApiNode;
 let asked: Asked[];
+let sharedId = 'n1';
+/** A container on the network `shared`, with a label and a number that must arrive unchanged. */
+const JOINED = String.raw`{"Id":"c0ffee","Memory":9223372036854775807,"Labels":{"a":"\"NetworkID\":\"e1\""},"NetworkSettings":{"Networks":{"bridge":{"NetworkID":"e0"},"sw-shared-0a1b2c3d":{"NetworkID":"e1"}}}}`;
 const sockets = new Set<Socket>();
 
 /** An engine of API 1.41 that tells what it was asked, and echoes on upgraded connections until they end. */
@@ -59,6 +62,19 @@ function fakeEngine(): Server {
       }
       if (from.url?.endsWith('/containers/beef/json') === true) {
         to.writeHead(200).end('{"NetworkSettings":{"Networks":{"bridge":{},"sw-x":{}}}}');
+        return;
+      }
+      if (/\/containers\/(json\?all=1|joined\/json)$/.test(from.url ?? '')) {
+        to.writeHead(200, { 'Content-Length': JOINED.length, 'X-Odd': 'a, b' }).end(JOINED);
+        return;
+      }
+      if (from.method === 'DELETE' && from.url?.endsWith('/containers/joined?force=1') === true) {
+        to.writeHead(204).end();
+        return;
+      }
+      if (from.url?.endsWith(encodeURIComponent('["swarmd.network"]}')) === true) {
+        const bridge = { Id: 'e1', Name: 'sw-shared-0a1b2c3d', Labels: { 'swarmd.network': sharedId } };
+        to.writeHead(200).end(JSON.stringify([bridge]));
         return;
       }
       if (from.url?.includes('/networks') === true) {
@@ -179,6 +195,29 @@ describe('Docker API: the door to the engine', () => {
     );
     assert.equal((await put('disconnect')).status, 200);
     assert.equal((await put('connect')).status, 200, 'it was taken off');
+  });
+
+  it("shows a container's cluster networks by the cluster's names and ids, and changes nothing else", async () => {
+    const expected = JOINED.replace(
+      '"sw-shared-0a1b2c3d":{"NetworkID":"e1"}',
+      `"shared":{"NetworkID":"${sharedId}"}`,
+    );
+    for (const path of ['/containers/json?all=1', '/v1.41/containers/joined/json']) {
+      const { body, headers } = await node.send('GET', path);
+      assert.deepEqual([body, headers['x-odd']], [expected, 'a, b']);
+    }
+    assert.equal((await node.send('GET', '/containers/other/json')).status, 418);
+  });
+
+  it('disconnects a container that the engine has removed, and none that it has kept', async () => {
+    const shared = '{"Name":"shared","Driver":"overlay","Attachable":true}';
+    sharedId = ((await node.send('POST', '/networks/create', shared)).body as { Id: string }).Id;
+    const connect = () => node.send('POST', '/networks/shared/connect', '{"Container":"mine"}');
+    assert.equal((await connect()).status, 200);
+    assert.equal((await node.send('DELETE', '/containers/joined')).status, 418);
+    assert.match(JSON.stringify((await connect()).body), /already attached/);
+    assert.equal((await node.send('DELETE', '/containers/joined?force=1')).status, 204);
+    assert.equal((await connect()).status, 200);
   });
 
   it('makes new containers on attachable networks of the cluster, and leaves none that cannot join', async () => {
