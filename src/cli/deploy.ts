@@ -1,4 +1,5 @@
 /** Deploying a stack: makes what it needs, creates and updates its services, prunes. */
+import { escapeValue } from '../base/control-characters.ts';
 import { type ErrorCode, SwarmdError } from '../base/errors.ts';
 import type { DeployedService } from '../model/api.ts';
 import type { Service, UpdateStatus } from '../model/objects.ts';
@@ -272,6 +273,7 @@ function inEntries(steps: readonly Step[]): Step[][] {
 
 function refuseProblems(plan: StackPlan, problems: readonly string[]): void {
   if (problems.length === 0) return;
-  const list = problems.length === 1 ? ` ${problems[0]}` : `\n  ${problems.join('\n  ')}`;
+  const lines = problems.map(escapeValue);
+  const list = lines.length === 1 ? ` ${lines[0]}` : `\n  ${lines.join('\n  ')}`;
   throw new SwarmdError('FAILED_PRECONDITION', `stack ${plan.name} cannot be deployed:${list}`);
 }

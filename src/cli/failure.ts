@@ -2,7 +2,7 @@
 import { SwarmdError, errorMessage, type ErrorCode } from '../base/errors.ts';
 import { UsageError } from './command.ts';
 import type { Outside } from './context.ts';
-import { printError } from './output.ts';
+import { printError, printErrorLines } from './output.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
   NOT_A_MANAGER:
@@ -20,17 +20,17 @@ export function reportFailure(outside: Outside, error: unknown): number {
     if (error.command !== '') printError(outside, `See '${error.command} --help'.`);
     return error.exitCode;
   }
-  printError(outside, `Error: ${errorMessage(error)}`);
+  printErrorLines(outside, `Error: ${errorMessage(error)}`);
   if (error instanceof SwarmdError) {
     // Where the daemon is in no cluster, or locked, its own words say what to do.
     const hint = error.details['isMember'] === false ? undefined : HINTS[error.code];
     if (hint !== undefined) printError(outside, hint);
     if (error.code === 'INTERNAL' && outside.env['SWARMD_DEBUG'] !== undefined)
-      printError(outside, error.stack ?? '');
+      printErrorLines(outside, error.stack ?? '');
     // systemd does not restart a daemon that exits with 125.
     return error.details['isDuplicate'] === true ? 125 : 1;
   }
   // A plain Error is a defect: its stack is what a report needs.
-  printError(outside, error instanceof Error ? (error.stack ?? '') : '');
+  printErrorLines(outside, error instanceof Error ? (error.stack ?? '') : '');
   return 1;
 }

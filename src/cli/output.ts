@@ -37,8 +37,14 @@ export function printLine(outside: Outside, line: string): void {
   outside.terminal.stdout.write(`${line}\n`);
 }
 
+/** Prints one line: a line feed in `line` is escaped. */
 export function printError(outside: Outside, line: string): void {
-  outside.terminal.stderr.write(`${line}\n`);
+  outside.terminal.stderr.write(`${escapeValue(line)}\n`);
+}
+
+/** Prints text that may have several lines. Whoever joins them escapes the values in each. */
+export function printErrorLines(outside: Outside, text: string): void {
+  outside.terminal.stderr.write(`${text}\n`);
 }
 
 type Style = 'bold' | 'green' | 'red' | 'yellow';

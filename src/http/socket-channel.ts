@@ -6,6 +6,7 @@
  * Invariants: a connection that breaks is an error, never a quiet end; a body is bounded.
  */
 import type { Duplex } from 'node:stream';
+import { escapeValue } from '../base/control-characters.ts';
 import { errorMessage, isErrorCode, SwarmdError } from '../base/errors.ts';
 import { isChannelFrame } from '../model/task-io-readers.ts';
 import type { ChannelFrame, TaskChannel } from '../model/task-io.ts';
@@ -65,7 +66,7 @@ function encodeFrame(frame: ChannelFrame): Buffer {
   return encodeMessage('control', json(frame));
 }
 
-/** Reads an error as it was sent. */
+/** Reads an error that was sent. A daemon's message is one line: control characters in it are a user's, and are escaped. */
 export function errorFrom(value: unknown): SwarmdError {
   const { code, message, details } = (value ?? {}) as {
     code?: unknown;
@@ -74,7 +75,7 @@ export function errorFrom(value: unknown): SwarmdError {
   };
   if (!isErrorCode(code) || typeof message !== 'string')
     return new SwarmdError('INTERNAL', 'an error without words');
-  return new SwarmdError(code, message, { details: (details ?? {}) as Record<string, unknown> });
+  return new SwarmdError(code, escapeValue(message), { details: (details ?? {}) as Record<string, unknown> });
 }
 
 /** One end of a channel on a socket. Owns the socket. */

@@ -1,4 +1,5 @@
 /** Errors and warnings about compose files: always with the file, the line and what to do. */
+import { escapeValue } from '../base/control-characters.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { nearestName } from '../base/nearest-name.ts';
 
@@ -15,7 +16,7 @@ export function composeError(
   message: string,
   { meant, ...options }: { readonly cause?: unknown; readonly meant?: string | null } = {},
 ): SwarmdError {
-  return new SwarmdError('COMPOSE', `${mark.file}:${mark.line}: ${message}`, {
+  return new SwarmdError('COMPOSE', escapeValue(`${mark.file}:${mark.line}: ${message}`), {
     details: { ...mark, ...(typeof meant === 'string' ? { meant } : {}) },
     ...options,
   });

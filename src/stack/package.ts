@@ -3,6 +3,7 @@
  *
  * Invariant: a refusal never shows the value of a secret option.
  */
+import { escapeValue } from '../base/control-characters.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { composeError, didYouMean } from './compose-error.ts';
 import {
@@ -184,5 +185,8 @@ export function missing(name: string, option: PackageOption): string {
 /** Throws INVALID_ARGUMENT where there are problems. */
 export function refuseValues({ name, version }: Package, problems: readonly string[]): void {
   if (problems.length > 0)
-    throw new SwarmdError('INVALID_ARGUMENT', `options of ${name} ${version}:\n  ${problems.join('\n  ')}`);
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `options of ${name} ${version}:\n  ${problems.map(escapeValue).join('\n  ')}`,
+    );
 }

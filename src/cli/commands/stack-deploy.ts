@@ -1,4 +1,5 @@
 /** `stack deploy`. */
+import { escapeValue } from '../../base/control-characters.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { parseDurationMs } from '../../stack/quantities.ts';
 import type { StackPlan } from '../../stack/load-stack.ts';
@@ -120,7 +121,7 @@ export function prepareDeployment(
 function reportWarnings(outside: Outside, plan: StackPlan, strict: boolean): void {
   const lines = plan.warnings.map(warningText);
   if (strict && lines.length > 0) {
-    throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.join('\n  ')}`);
+    throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
   }
   for (const line of lines) printError(outside, `warning: ${line}`);
 }

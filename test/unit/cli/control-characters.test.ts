@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { STACK_LABEL } from '../../../src/model/objects.ts';
+import { composeError } from '../../../src/stack/compose-error.ts';
 import { TestCli } from '../../support/cli.ts';
 
 const TEXT = 'a\u001b[2J\u0007\r\u007f\u009b\u202e\u2066\tb\nforged';
@@ -36,6 +37,18 @@ describe('control characters', () => {
     const { stderr } = await new TestCli().run('service', 'inspect', TEXT);
     assert.match(stderr, /a\\u001b\[2J/);
     assert.doesNotMatch(stderr, CONTROL);
+  });
+
+  it('start no line in errors about arguments', async () => {
+    for (const command of [['service', 'inspect', TEXT], ['network', 'rm', TEXT], [TEXT]]) {
+      const { stderr } = await new TestCli().run(...command);
+      assert.ok(stderr.includes(SHOWN), stderr);
+    }
+  });
+
+  it('start no line in errors about a compose file', () => {
+    const { message } = composeError({ file: 'a.yml', line: 1, column: 1 }, `unknown key ${TEXT}`);
+    assert.equal(message, `a.yml:1: unknown key ${SHOWN}`);
   });
 
   it('are escaped in the progress on a terminal, which keeps its own cursor movements', async () => {

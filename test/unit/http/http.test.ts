@@ -109,6 +109,13 @@ describe('HTTP API: calls', () => {
     await assert.rejects(connectApi(socketPath).call('cluster.snapshot', {}, soon()));
   });
 
+  it("escapes a line feed in a daemon's error", async () => {
+    await serve({ call: () => Promise.reject(new SwarmdError('NOT_FOUND', 'no a\nb')) });
+    await assert.rejects(connectApi(socketPath).call('service.remove', { ref: 'x' }, soon()), {
+      message: String.raw`no a\u000ab`,
+    });
+  });
+
   it('keeps code, message and details of an error', async () => {
     await serve({
       call: () => Promise.reject(new SwarmdError('CONFLICT', 'read it again', { details: { actual: 7 } })),
