@@ -67,6 +67,8 @@ export class DockerGarbage {
   readonly #keep: KeepTimes;
   readonly #log: Logger;
   #leftovers: Map<string, Leftover> | null = null;
+  #lastWrite: Promise<void> = Promise.resolve();
+  #isWriteQueued = false;
 
   constructor(engine: DockerEngine, path: string, keep: KeepTimes, log: Logger) {
     this.#engine = engine;
@@ -130,7 +132,17 @@ export class DockerGarbage {
     return this.#leftovers;
   }
 
-  async #save(): Promise<void> {
+  /** Writes share a temporary file, so they run one at a time. Changes made during one write share the next. */
+  #save(): Promise<void> {
+    if (!this.#isWriteQueued) {
+      this.#isWriteQueued = true;
+      this.#lastWrite = this.#lastWrite.then(() => this.#write());
+    }
+    return this.#lastWrite;
+  }
+
+  async #write(): Promise<void> {
+    this.#isWriteQueued = false;
     try {
       await writeFileAtomically(this.#path, JSON.stringify([...(this.#leftovers?.values() ?? [])]));
     } catch (error) {

@@ -66,7 +66,7 @@ export async function readManagers(dataDir: string): Promise<readonly ManagerPee
   return isManagerList(managers) ? managers : [];
 }
 
-/** Replaces a file atomically. Mode 0600 unless given. */
+/** Replaces a file atomically. Mode 0600 unless given. Calls for one path must not overlap. */
 export async function writeFileAtomically(
   path: string,
   content: string | Uint8Array,

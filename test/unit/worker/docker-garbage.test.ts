@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
-import { type Leftover, sweep } from '../../../src/worker/docker-garbage.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import type { DockerEngine } from '../../../src/worker/docker-engine.ts';
+import { DockerGarbage, type Leftover, sweep } from '../../../src/worker/docker-garbage.ts';
 
 const keep = { imageMs: 100, volumeMs: null };
 const needs = { images: new Set(['now']), services: new Set(['alive']), tasks: new Set<string>() };
@@ -44,4 +49,18 @@ test('a volume that two services share stays while one of them is there', () => 
 test('a clock that was set back keeps nothing for ever', () => {
   const [one] = sweep([image('x', 9_000)], needs, keep, 1_000).kept;
   assert.equal(one?.neededAt, 1_000);
+});
+
+test('tasks that start concurrently all get into the file', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'swarmd-garbage-'));
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  const path = join(folder, 'leftovers.json');
+  const warnings: string[] = [];
+  const log = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+  const garbage = new DockerGarbage({} as DockerEngine, path, keep, log);
+  const volumes = Array.from({ length: 30 }, (_, index) => volume(`v${index}`, 'alive'));
+  await garbage.note([]);
+  await Promise.all(volumes.map((one) => garbage.note([one])));
+  assert.deepEqual(warnings, []);
+  assert.deepEqual(JSON.parse(await readFile(path, 'utf8')), volumes);
 });
