@@ -14,14 +14,14 @@ import type { AssignedNetwork } from '../model/wire.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
 import type { CommandRunner } from './commands.ts';
-import type { EngineNetworks } from './engine-networks.ts';
+import type { EngineNetwork, EngineNetworks } from './engine-networks.ts';
 import { HostFirewall } from './host-firewall.ts';
 import type { KernelView } from './kernel-view.ts';
 import type { KernelEvent } from './kernel-watch.ts';
 import type { NftSession } from './kernel-session.ts';
 import { Losses } from './losses.ts';
 import { applySteps } from './network-steps.ts';
-import { observeNetworks } from './observe.ts';
+import { observeNetworks, whilePending } from './observe.ts';
 import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan.ts';
 import { tunnelAddress } from './plan-family.ts';
 import { firewallNeeds } from './plan-iptables.ts';
@@ -307,15 +307,23 @@ export class OverlayNetworks implements TaskNetworkProvider {
   }
 
   async #pass(): Promise<void> {
-    const desired = this.#desired();
+    let desired = this.#desired();
     const applied = this.#applied;
     // Who doubts it before the end of this pass has the next one look.
     this.#applied = desired;
     await this.#followTunnel();
     const moves = applied === null ? null : planForwarding(applied, desired);
-    const complete = moves === null ? await this.#wholePass(desired) : (await this.#apply(moves)).size === 0;
+    const listing = moves === null ? this.#deps.engine?.list(this.#closing.signal) : undefined;
+    if (listing !== undefined && (await this.#routeUntil(listing))) {
+      desired = this.#desired();
+      this.#applied &&= desired;
+    }
+    const complete =
+      moves === null ? await this.#wholePass(desired, listing) : (await this.#apply(moves)).size === 0;
     await this.#followFirewall(moves === null);
-    await this.#followServices(applied === null);
+    const ready = await this.#followServices(applied === null);
+    // Last, so that a container that has joined can use names and virtual IPs at once.
+    if (ready !== null) await this.containers?.follow(ready, applied === null, this.#closing.signal);
     if (this.#closing.signal.aborted) return;
     if (complete) this.#built = desired;
     if (!complete) this.#applied = null;
@@ -323,12 +331,23 @@ export class OverlayNetworks implements TaskNetworkProvider {
     this.#scheduleCheck();
   }
 
+  /** An engine that is starting accepts a request and responds seconds later; routing must not wait for that. */
+  #routeUntil(listing: Promise<unknown>): Promise<boolean> {
+    let followed: RoutingState | null = null;
+    return whilePending(listing, this.#deps.clock, async () => {
+      if (followed === this.#routing || this.#outcomes.size === 0) return;
+      followed = this.#routing;
+      await this.#followBuilt(this.#desired());
+      await this.#followServices(false);
+    });
+  }
+
   /** Observes, plans and applies; whether everything is as desired now. */
-  async #wholePass(desired: DesiredNetworks): Promise<boolean> {
-    const { engine, view, logger } = this.#deps;
+  async #wholePass(desired: DesiredNetworks, listing?: Promise<EngineNetwork[]>): Promise<boolean> {
+    const { view, logger } = this.#deps;
     const signal = this.#closing.signal;
     try {
-      const observed = await observeNetworks(desired, engine, view, signal);
+      const observed = await observeNetworks(desired, listing, view, signal);
       const steps = planNetworks(desired, observed);
       const failures = await this.#apply(steps);
       const outcomes = new Map(
@@ -394,10 +413,10 @@ export class OverlayNetworks implements TaskNetworkProvider {
     if (JSON.stringify(this.#firewall?.translated) !== before) this.refresh();
   }
 
-  /** What goes over the networks that are built: those that could not be made have no bridge to send it over. */
-  async #followServices(check: boolean): Promise<void> {
+  /** Loads service rules for the networks that are built, since only they have a bridge. Returns them; null when closing. */
+  async #followServices(check: boolean): Promise<AssignedNetwork[] | null> {
     const { signal } = this.#closing;
-    if (signal.aborted) return;
+    if (signal.aborted) return null;
     const ready = [...this.#wanted()].filter(({ id }) => this.#outcomes.get(id) === null);
     const networks = new Map(ready.map((network) => [network.id as string, network]));
     const before = this.virtualIps;
@@ -407,8 +426,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     };
     await this.#services?.follow({ ...this.#routing, networks }, host, check, signal);
     if (this.virtualIps !== before) this.#deps.onChange?.();
-    // Last, so that a container that has joined can use names and virtual IPs at once.
-    await this.containers?.follow(ready, check, signal);
+    return ready;
   }
 
   #onKernelEvent(event: KernelEvent): void {

@@ -1,17 +1,41 @@
 /** Looks at all that the plan of task networks is compared with. */
-import type { EngineNetworks } from './engine-networks.ts';
+import type { Clock } from '../base/clock.ts';
+import type { EngineNetwork } from './engine-networks.ts';
 import type { KernelView } from './kernel-view.ts';
 import type { DesiredNetworks, ObservedNetworks } from './plan-state.ts';
 
-/** What `desired` has to be compared with. Rejects when the engine or the kernel cannot be looked at. */
+/** While a pass waits for the engine, routing changes are applied at this interval, milliseconds. */
+export const ENGINE_WAIT_POLL_MS = 100;
+
+/** Runs `work` at intervals until `pending` settles; runs never overlap. Resolves with whether it ran at all. */
+export async function whilePending(
+  pending: Promise<unknown>,
+  clock: Clock,
+  work: () => Promise<void>,
+): Promise<boolean> {
+  const settled = Promise.allSettled([pending]).then((): boolean => true);
+  for (let hasRun = false; ; hasRun = true) {
+    const tick = Promise.withResolvers<boolean>();
+    const timer = clock.setTimer(ENGINE_WAIT_POLL_MS, () => tick.resolve(false));
+    const isSettled = await Promise.race([settled, tick.promise]);
+    timer.cancel();
+    if (isSettled) return hasRun;
+    await work();
+  }
+}
+
+/**
+ * What `desired` has to be compared with. `listing` is the engine's networks, undefined without an engine. Rejects when
+ * the engine or the kernel cannot be read.
+ */
 export async function observeNetworks(
   desired: DesiredNetworks,
-  engine: EngineNetworks | null,
+  listing: Promise<EngineNetwork[]> | undefined,
   view: KernelView,
   signal: AbortSignal,
 ): Promise<ObservedNetworks> {
-  const networks = engine === null ? [] : await engine.list(signal);
-  const routes = engine === null ? [] : await view.routes(signal);
+  const networks = (await listing) ?? [];
+  const routes = listing === undefined ? [] : await view.routes(signal);
   if (!desired.overlay) {
     return { networks, routes, devices: [], bridges: new Map(), sysctls: new Map() };
   }

@@ -14,6 +14,7 @@ import type {
   EngineNetworks,
   EngineNetworkSpec,
 } from '../../../src/network/engine-networks.ts';
+import { ENGINE_WAIT_POLL_MS } from '../../../src/network/observe.ts';
 import { detectRung, type NetworkRung } from '../../../src/network/rung.ts';
 import { toolView } from '../../../src/network/tool-view.ts';
 import { aTask } from '../../support/builders.ts';
@@ -32,6 +33,8 @@ class FakeEngine implements EngineNetworks {
   /** Containers that do not exist any more. */
   readonly removed = new Set<string>();
   down = false;
+  /** `list` responds only after this, as an engine that is starting does. */
+  starting: Promise<void> | null = null;
   calls = { create: 0, list: 0, remove: 0 };
   #busy = 0;
 
@@ -44,6 +47,7 @@ class FakeEngine implements EngineNetworks {
 
   async list(): Promise<EngineNetwork[]> {
     this.calls.list++;
+    if (this.starting !== null) await this.starting;
     await this.#turn();
     return [...this.networks.values()];
   }
@@ -273,6 +277,27 @@ test('while the engine is away, what was made goes on, and learns where tasks ar
   await assert.rejects(networks.prepare(taskOn([app, '10.16.1.5']), both, signal), { code: 'UNAVAILABLE' });
   engine.down = false;
   await networks.prepare(taskOn([app, '10.16.1.5']), both, signal);
+});
+
+test('routing changes do not wait for an engine that is starting', async (t) => {
+  const { networks, engine, kernel, clock } = start(t);
+  networks.update(routing({ networks: [app] }));
+  await networks.reconcile();
+  const started = Promise.withResolvers<void>();
+  engine.starting = started.promise;
+  const pass = networks.reconcile();
+  const on = [[app, '10.16.1.20']] as const;
+  const endpoints = [endpoint('web', 2, { nodeId: 'node-b', nodeAddress: '192.0.2.2', on })];
+  networks.update(routing({ networks: [app], endpoints }));
+  try {
+    await waitFor('the forwarding entry', () => {
+      clock.advance(ENGINE_WAIT_POLL_MS);
+      return kernel.lines.some((line) => line.includes('fdb replace 02:42:0a:10:01:14 dev vx4097'));
+    });
+  } finally {
+    started.resolve();
+  }
+  await pass;
 });
 
 test('updates keep the networks of the routing state, and let go of others when no container uses them', async (t) => {
