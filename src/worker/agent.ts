@@ -16,7 +16,7 @@ import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
 import { type Assignments, beginSession, needsOf, noAssignments, receive } from './core/assignments.ts';
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
 import { acknowledge, forget, nextReport, type Outbox, post } from './core/outbox.ts';
-import { initialWorkerState, reconcile } from './core/reconcile.ts';
+import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
 import { backOnNetworks } from './lost-networks.ts';
 import { ManagerLink } from './manager-link.ts';
 import { ManagerVisits } from './manager-visits.ts';
@@ -180,7 +180,11 @@ export class Agent {
     if (stored.routing.networks.length + stored.routing.services.length > 0) this.#publishRouting();
     this.#dispatch({ kind: 'restored', tasks: stored.tasks });
     log.info('worker started', { node: this.#options.nodeId, tasks: stored.tasks.length });
-    for (const runtime of runtimes) this.#loops.push(this.#watchRuntime(runtime));
+    for (const runtime of runtimes) {
+      const running = runningContainers(this.#state, runtime.kind);
+      runtime.watchExits?.(running, (taskId) => this.#dispatch({ kind: 'exited', taskId }));
+      this.#loops.push(this.#watchRuntime(runtime));
+    }
     this.#loops.push(this.#watchDescription(), this.#watchGarbage());
     this.#link.start();
   }

@@ -43,6 +43,8 @@ export interface DockerEngineDependencies {
   onEvent(event: EngineEvent): void;
   /** The event stream is open (again): what happened before may have been missed. */
   onConnected(): void;
+  /** The event stream ended, or could not be opened. */
+  onDisconnected?(): void;
 }
 
 /** The engine's address as dockerode takes it. `unix:///path`, `tcp://host:port` or `http://host:port`. */
@@ -271,6 +273,7 @@ export class DockerEngine {
       }
       if (this.#facts !== null) this.#awaySinceMs = clock.nowMs();
       this.#facts = null;
+      this.#dependencies.onDisconnected?.();
       this.#tried();
       const waitMs = this.#failures > RECONNECTS_SOON ? ENGINE_RECONNECT_LATER_MS : ENGINE_RECONNECT_MS;
       await sleep(clock, waitMs, signal).catch(() => {});

@@ -11,7 +11,7 @@ import { SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { engineNeeds, unmetNeed } from '../model/engine-needs.ts';
 import { parseId, type TaskId } from '../model/ids.ts';
-import type { NodeDescription, Task } from '../model/objects.ts';
+import type { ContainerStatus, NodeDescription, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import { warningNote } from '../model/task-warnings.ts';
 import { ApiMounts } from './docker-api-mounts.ts';
@@ -29,6 +29,7 @@ import { engineError, engineOutage, statusOf } from './docker-errors.ts';
 import { DockerExits } from './docker-exits.ts';
 import { DockerGarbage, type KeepTimes } from './docker-garbage.ts';
 import { DockerImages } from './docker-image.ts';
+import { DockerLiveness, hasProcess, seesProcessesOf } from './docker-liveness.ts';
 import { logBatches, parsePosition, sinceOf } from './docker-logs.ts';
 import { eventLogPath } from './docker-recorder.ts';
 import { isUp, taskState } from './docker-state.ts';
@@ -82,6 +83,7 @@ export class DockerRuntime implements Runtime {
   readonly #clock: Clock;
   readonly #engine: DockerEngine;
   readonly #exits: DockerExits;
+  readonly #liveness: DockerLiveness;
   readonly #images: DockerImages;
   readonly #garbage: DockerGarbage | null;
   readonly #files: DockerTaskFiles;
@@ -102,13 +104,17 @@ export class DockerRuntime implements Runtime {
       onEvent: ({ action, labels }) => {
         this.#exits.record({ action, labels });
         const taskId = parseId<TaskId>(labels[TASK_LABEL] ?? '');
+        if (taskId !== null && action === 'die') this.#liveness.died(taskId);
         if (taskId !== null && !ignoredActions.test(action)) this.#emit(taskId);
       },
       // What happened while nobody listened: everything known is looked at again.
       onConnected: () => {
         for (const taskId of this.#ids.keys()) this.#emit(taskId);
       },
+      onDisconnected: () => this.#liveness.scheduleCheck(),
     });
+    const isConnected = (): boolean => this.#engine.factsNow !== null;
+    this.#liveness = new DockerLiveness({ clock: this.#clock, isConnected, hasProcess });
     this.#exits = new DockerExits(this.#engine, options.dataDir && eventLogPath(options.dataDir));
     this.#images = new DockerImages(this.#engine, dependencies.clock);
     this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
@@ -278,9 +284,16 @@ export class DockerRuntime implements Runtime {
     this.#ids.delete(taskId);
     this.#notes.delete(taskId);
     this.#exits.forget(taskId);
+    this.#liveness.observe(taskId, null);
   }
 
   async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
+    const state = await this.#currentState(taskId, signal);
+    this.#liveness.observe(taskId, state);
+    return state;
+  }
+
+  async #currentState(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     const known = this.#ids.get(taskId);
     if (known !== undefined) {
       const info = await this.#inspect(known, signal);
@@ -324,6 +337,10 @@ export class DockerRuntime implements Runtime {
   onEvent(listener: (taskId: TaskId) => void): void {
     this.#listeners.push(listener);
     this.#engine.start();
+  }
+
+  watchExits(restored: ReadonlyMap<TaskId, ContainerStatus>, listener: (taskId: TaskId) => void): void {
+    this.#liveness.watch(seesProcessesOf(this.#engine.host) ? restored : new Map(), listener);
   }
 
   async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
@@ -385,6 +402,7 @@ export class DockerRuntime implements Runtime {
   }
 
   async close(): Promise<void> {
+    this.#liveness.close();
     await Promise.all([this.#volumes.close(), this.#engine.close()]);
   }
 

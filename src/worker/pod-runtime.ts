@@ -8,7 +8,7 @@
 import { type Clock, sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { TaskId } from '../model/ids.ts';
-import type { Task } from '../model/objects.ts';
+import type { ContainerStatus, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import {
   dueToStart,
@@ -135,6 +135,16 @@ export class PodRuntime implements Runtime {
 
   onEvent(listener: (taskId: TaskId) => void): void {
     this.#containers.onEvent((id) => listener(this.#shapes.get(id)?.taskId ?? id));
+  }
+
+  /** A pod stops serving with its main container or a sidecar; init containers are expected to exit. */
+  watchExits(restored: ReadonlyMap<TaskId, ContainerStatus>, listener: (taskId: TaskId) => void): void {
+    this.#containers.watchExits(restored, (id) => {
+      const shape = this.#shapes.get(id);
+      if (shape === undefined) listener(id);
+      else if (['', ...sidecarsOf(shape)].some((name) => memberId(shape, name) === id))
+        listener(shape.taskId);
+    });
   }
 
   async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {

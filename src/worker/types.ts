@@ -114,6 +114,11 @@ export interface Runtime {
   list(signal: AbortSignal): Promise<RuntimeTaskState[]>;
   /** Calls back with a task id whenever its state may have changed. */
   onEvent(listener: (taskId: TaskId) => void): void;
+  /**
+   * Calls back when a task's container has exited and `inspect` has not confirmed it, as during an outage of the runtime.
+   * `restored`: the containers of tasks that were running when the last worker stopped.
+   */
+  watchExits?(restored: ReadonlyMap<TaskId, ContainerStatus>, listener: (taskId: TaskId) => void): void;
   /** A task's output in batches; each begins where the position before it says. */
   logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch>;
   /** Opens a channel to a task that runs; files can also be copied out of one that has ended. */

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { buildVotingImages } from '../../examples/voting/build-images.ts';
+import type { Task } from '../../src/model/objects.ts';
 import { projectFolder } from '../support/imports.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon, describeTask } from './lib/daemon.ts';
@@ -228,9 +229,50 @@ function engineFlags(daemon: Daemon): string[] {
   return ['--engine-host', `unix://${node.engine.socketPath}`];
 }
 
-test('an engine that is killed and comes back: everything runs again', async () => {
+/** The vote tasks that are meant to run on the second host. */
+async function votersOfSecond(): Promise<Task[]> {
+  const own = new Set((await containersOf(nodes[1])).map(({ Id }) => Id));
+  const tasks = await manager.waitForRunning('voting_vote', 4);
+  return tasks.filter(({ status }) => own.has(status.container?.containerId ?? ''));
+}
+
+/** Waits until both hosts route to exactly `count` tasks and `gone` are reported unhealthy, yet not replaced. */
+async function unrouted(gone: readonly Task[], count: number): Promise<void> {
+  await waitFor('the exits to be reported', async () => {
+    const tasks = await manager.waitForRunning('voting_vote', 4);
+    const unhealthy = tasks.filter(({ status }) => status.healthy === false).map(({ id }) => id);
+    assert.deepEqual(unhealthy.toSorted(), gone.map(({ id }) => id).toSorted());
+    return true;
+  });
+  await waitFor(`${count} tasks to serve every request`, async () => {
+    const args = ['--max-time', '1'];
+    const requests = nodes.flatMap(({ host }) =>
+      Array.from({ length: 8 }, () => page(host, 5000, '/whoami', args)),
+    );
+    return new Set(await Promise.all(requests)).size === count;
+  });
+}
+
+test('an engine that is stopped: its tasks leave routing before it is back', async () => {
   const [, two] = nodes;
+  const own = await votersOfSecond();
+  assert.ok(own.length > 0);
+  const stopped = two.engine.stop();
+  await unrouted(own, 4 - own.length);
+  await stopped;
+  await two.engine.start();
+  await converged({ ...STACK, voting_vote: 4 });
+  await castAndCount();
+});
+
+test('an engine that is killed and comes back: only containers that exit leave routing, then everything runs again', async () => {
+  const [, two] = nodes;
+  const [victim, survivor] = await votersOfSecond();
+  const pid = victim?.status.container?.pid ?? 0;
+  assert.ok(victim !== undefined && survivor !== undefined && pid > 0);
   await two.engine.kill();
+  process.kill(pid, 'SIGKILL');
+  await unrouted([victim], 3);
   await waitFor('the daemon to notice', () => /does not answer|engine/i.test(two.daemon.log()));
   assert.ok(two.daemon.running);
   await two.engine.start();

@@ -119,6 +119,8 @@ export type WorkerEvent =
     }
   /** The runtime noticed something about a task. */
   | { readonly kind: 'changed'; readonly taskId: TaskId }
+  /** A container of the task has exited, and the runtime cannot be inspected for the outcome yet. */
+  | { readonly kind: 'exited'; readonly taskId: TaskId }
   | {
       readonly kind: 'done';
       readonly taskId: TaskId;

@@ -8,7 +8,8 @@
  */
 import { assertNever } from '../../base/assert.ts';
 import type { TaskId } from '../../model/ids.ts';
-import type { Task, TaskStatus } from '../../model/objects.ts';
+import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
+import type { RuntimeKind } from '../../model/spec.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/wire.ts';
 import {
@@ -26,6 +27,9 @@ import { advance, afterFailure } from './task-step.ts';
 
 /** Why a task ended that its service does not want on a node without managers. */
 export const CUT_OFF_VERDICT = 'the node lost all managers';
+
+/** The error of a task between the exit of its container and the engine's report of the outcome. */
+export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
 
 /** A worker that knows nothing yet. */
 export function initialWorkerState(): WorkerState {
@@ -79,6 +83,8 @@ function absorb(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
       return absorbList(draft, event);
     case 'changed':
       return absorbChange(draft, event.taskId);
+    case 'exited':
+      return absorbExit(draft, event.taskId);
     case 'done':
       return absorbDone(draft, event);
     case 'failed':
@@ -249,6 +255,30 @@ function absorbChange(draft: Draft, id: TaskId): Iterable<TaskId> {
     touched: draft.sequence,
   });
   return [id];
+}
+
+/**
+ * Takes the task out of routing by reporting it unhealthy. Its state stays `running`: only the exit code decides
+ * between `complete` and `failed`, and a job that succeeded must not run again.
+ */
+function absorbExit(draft: Draft, id: TaskId): Iterable<TaskId> {
+  const local = draft.tasks.get(id);
+  if (local?.status.state === 'running' && local.task?.desiredState === 'running') {
+    const status: TaskStatus = { ...local.status, healthy: false, error: EXIT_UNCONFIRMED, at: draft.nowMs };
+    draft.tasks.set(id, { ...local, status });
+    tell(draft, { ...local, status });
+  }
+  return absorbChange(draft, id);
+}
+
+/** The containers of the running tasks of one runtime, as last reported. */
+export function runningContainers(state: WorkerState, kind: RuntimeKind): Map<TaskId, ContainerStatus> {
+  const containers = new Map<TaskId, ContainerStatus>();
+  for (const { id, runtime, status } of state.tasks.values()) {
+    if (runtime === kind && status.state === 'running' && status.container !== undefined)
+      containers.set(id, status.container);
+  }
+  return containers;
 }
 
 function absorbDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>): Iterable<TaskId> {

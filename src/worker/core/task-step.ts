@@ -194,7 +194,13 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
     return withStatus(local, context, 'running', { message: 'started', error: '' });
   }
   const facts = withFacts(observed, local.status.state);
-  const next: TaskStatus = { ...local.status, ...facts, error: observed.reason ?? '' };
+  // A task without health checks that was reported as exited returns to routing if it runs after all.
+  const { healthy, ...unchecked } = local.status;
+  const next: TaskStatus = {
+    ...(healthy === false ? unchecked : local.status),
+    ...facts,
+    error: observed.reason ?? '',
+  };
   if (sameStatus(next, local.status)) return null;
   return { kind: 'status', local: { ...local, status: { ...next, at: context.nowMs } } };
 }
