@@ -5,6 +5,7 @@
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { JoinRequest } from '../model/wire.ts';
+import { LIVENESS_METHOD } from '../model/reconnect.ts';
 import type { RpcContext, RpcHandlers } from '../rpc/types.ts';
 import {
   ANNOUNCE_FORWARDED_METHOD,
@@ -62,6 +63,7 @@ export function servedToNodes(own: Serving): RpcHandlers {
     if (method === 'dispatcher.heartbeat') return dispatcher.heartbeat(params, context);
     if (method === 'dispatcher.status') return await dispatcher.status(params, context);
     if (method === 'dispatcher.restart') return await dispatcher.restart(params, context);
+    if (method === LIVENESS_METHOD) return dispatcher.alive(params, context);
     throw new SwarmdError('NOT_FOUND', `there is no session method ${method}`);
   };
   return {
@@ -118,6 +120,11 @@ export function servedToNodes(own: Serving): RpcHandlers {
       [OWN_CONTAINERS_METHOD]: (params, context) => {
         const { method, params: inner } = ownContainersCall(context.connection.peer, params);
         return own.call(method, inner, context.signal);
+      },
+      [LIVENESS_METHOD]: async (params, context) => {
+        own.blocked.refuse(context.connection.peer);
+        if (await own.relay.passNotice(params, context)) return null;
+        return own.dispatcher().alive(params, context);
       },
       'dispatcher.heartbeat': (params, context) => sessionCall('dispatcher.heartbeat', params, context),
       'dispatcher.restart': (params, context) => sessionCall('dispatcher.restart', params, context),

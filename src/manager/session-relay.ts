@@ -6,7 +6,7 @@
  * and only while the leader that the node named leads; only a manager may act for another node.
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
-import type { RelayRequest } from '../model/reconnect.ts';
+import { LIVENESS_METHOD, type RelayRequest } from '../model/reconnect.ts';
 import type { HeartbeatAnswer } from '../model/wire.ts';
 import type { RaftMember } from '../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../rpc/types.ts';
@@ -78,6 +78,18 @@ export class SessionRelay {
   #follows({ nodeId }: RaftMember): boolean {
     const leader = this.#dependencies.leader();
     return leader !== 'self' && leader?.nodeId === nodeId;
+  }
+
+  /** Passes a node's liveness notice to the leader. False if this manager knows of no other that leads. */
+  async passNotice(params: unknown, context: RpcContext): Promise<boolean> {
+    const { calls, connect } = this.#dependencies;
+    const leader = this.#dependencies.leader();
+    if (leader === null || leader === 'self') return false;
+    const request = envelopeOf(LIVENESS_METHOD, params, context);
+    await calls.whileLeads(leader, context.signal, async (signal) => {
+      await (await connect(leader, signal)).call(RELAY_TO_LEADER, request, { signal });
+    });
+    return true;
   }
 
   /** Whether the session on this connection is relayed. */

@@ -21,6 +21,26 @@ export function keepaliveTimeoutMs(heartbeatMs: number): number {
   return 1.5 * heartbeatMs;
 }
 
+/** The call with which a node tells the leader, through any manager, that it is alive. 0.1.0 rejects it. */
+export const LIVENESS_METHOD = 'dispatcher.alive';
+/** After a liveness notice that arrived, a node sends none for this long. The leader adds it to the grace period. */
+export const NOTICE_INTERVAL_MS = 5_000;
+/**
+ * Longest time from the last keepalive response that a leader saw until the node's kernel reports the loss of the path.
+ * The path worked for up to 1 s more, and the kernel needs 2 s (rpc/watch.ts).
+ */
+export const KEEPALIVE_LAG_MS = 3_000;
+
+/** Time without a response to a heartbeat, or to a keepalive byte, after which a node sends a liveness notice. */
+export function noticeDelayMs(heartbeatMs: number, isKeepaliveByte: boolean): number {
+  return isKeepaliveByte ? keepaliveTimeoutMs(heartbeatMs) : heartbeatMs / 2;
+}
+
+/** Time that a leader allows for a liveness notice to arrive, with its connections. */
+export function noticeTransitMs(heartbeatMs: number): number {
+  return 1.5 * heartbeatMs;
+}
+
 /** What the time that a node needs to reconnect depends on. */
 export interface Reconnect {
   readonly heartbeatMs: number;

@@ -2,7 +2,7 @@
  * Messages between a worker and the managers' dispatcher, over one RPC connection.
  *
  * Methods: stream `dispatcher.session` (SessionRequest in, SessionMessage out), calls `dispatcher.heartbeat`,
- * `dispatcher.status`, `dispatcher.restart`; towards the worker those of task-io.ts.
+ * `dispatcher.status`, `dispatcher.restart`, `dispatcher.alive`; towards the worker those of task-io.ts.
  * Invariants: assignment sequences count up by one within a session, the first is `complete`; a worker refuses
  * an incremental that does not follow the last one it took and opens a new session.
  */

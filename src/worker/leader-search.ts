@@ -19,7 +19,7 @@ export interface LeaderSearchDependencies<Opened> {
    * Requests a session, and resolves once it is accepted. It must reject when the connection is closed. `relayTo` is the
    * address of a leader that this node cannot reach: a manager that follows it is asked to relay the session.
    */
-  open(connection: RpcConnection, relayTo: string | null): Promise<Opened>;
+  open(connection: RpcConnection, relayTo: string | null, address: string): Promise<Opened>;
   /** Ends a session that was accepted after the winner's. */
   discard(opened: Opened): void;
   readonly clock: Clock;
@@ -144,7 +144,7 @@ export class LeaderSearch<Opened> {
     if (this.#done.signal.aborted || this.#requested.has(manager)) return;
     this.#requested.add(manager);
     try {
-      const opened = await this.#dependencies.open(connection, relayTo);
+      const opened = await this.#dependencies.open(connection, relayTo, address);
       if (this.#done.signal.aborted) this.#dependencies.discard(opened);
       else this.#finish({ address, connection, opened, relayTo });
     } finally {

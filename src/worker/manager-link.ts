@@ -16,6 +16,7 @@ import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../model/reconnect.ts';
 import type { SessionMessage, SessionRequest } from '../model/wire.ts';
 import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
 import { type Found, LeaderSearch, RECONNECT_BASE_MS, retryDelayMs } from './leader-search.ts';
+import { LivenessNotices } from './liveness-notices.ts';
 import { REPORT_DELAY_MS, RESTART_NOTICE_MS, Session, type SessionDependencies } from './session.ts';
 
 export interface ManagerLinkDependencies extends SessionDependencies {
@@ -135,7 +136,7 @@ export class ManagerLink {
     while (!signal.aborted) {
       const search = new LeaderSearch<OpenedSession>({
         dial: (address) => this.#dial(address, signal),
-        open: (connection, relayTo) => this.#open(connection, relayTo),
+        open: (connection, relayTo, address) => this.#open(connection, relayTo, address),
         discard: ({ session }) => session.destroy(),
         clock,
         random,
@@ -144,7 +145,7 @@ export class ManagerLink {
       const found: Found<OpenedSession> | null = await search.run(this.#addresses, silentLeader, signal);
       if (found === null) return;
       silentLeader = await this.#hold(found);
-      // If only the path to the leader is lost, it marks this node down within a second from now.
+      // If only the path to the leader is lost, tasks that stop when cut off have little time left.
       if (silentLeader !== found.address) await sleep(clock, retryDelayMs(0, random), signal).catch(() => {});
     }
   }
@@ -168,8 +169,9 @@ export class ManagerLink {
   }
 
   /** Requests a session and waits for its first message. */
-  async #open(connection: RpcConnection, relayTo: string | null): Promise<OpenedSession> {
-    const { nodeAddress, rpcAddress, clock } = this.#dependencies;
+  async #open(connection: RpcConnection, relayTo: string | null, address: string): Promise<OpenedSession> {
+    const { nodeAddress, rpcAddress, clock, log } = this.#dependencies;
+    const { signal } = this.#abort;
     const description = this.#dependencies.description();
     const request: SessionRequest & RelayRequest = {
       description: { ...description, dialsConcurrently: true },
@@ -181,7 +183,14 @@ export class ManagerLink {
     };
     const onHeard = (contact: Contact, heartbeatMs: number): void =>
       this.#cutOffIn(heardUntil(contact) + CUT_OFF_HEARTBEATS * heartbeatMs - clock.monotonicMs());
-    const session = new Session(connection, request, this.#dependencies, this.#abort.signal, onHeard);
+    const notices = new LivenessNotices({
+      addresses: () => this.#addresses.filter((other) => other !== address),
+      dial: (other) => this.#dial(other, signal),
+      clock,
+      log,
+      signal,
+    });
+    const session = new Session(connection, request, this.#dependencies, signal, onHeard, notices);
     try {
       const first = await session.next();
       if (first === null) throw new SwarmdError('UNAVAILABLE', 'the manager ended the session at once');
@@ -208,7 +217,7 @@ export class ManagerLink {
       });
     }
     try {
-      while (await this.#serve(opened, address)) opened = await this.#open(connection, relayTo);
+      while (await this.#serve(opened, address)) opened = await this.#open(connection, relayTo, address);
     } catch (error) {
       if (!this.#abort.signal.aborted)
         log.warn('session with the leader ended', { address, error: errorMessage(error) });
@@ -216,7 +225,7 @@ export class ManagerLink {
       held.abort();
       connection.close('the session is over');
     }
-    return opened.session.isMachineSilent ? address : unreachable;
+    return relayTo === null && opened.session.isPathLost ? address : unreachable;
   }
 
   /** Resolves once `address` accepts a connection, or `signal` aborts. */

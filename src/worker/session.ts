@@ -7,7 +7,12 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { type Contact, silenceOf, withoutWatch } from '../model/contact.ts';
-import { heartbeatTimeoutMs, keepaliveTimeoutMs, WELCOME_TIMEOUT_MS } from '../model/reconnect.ts';
+import {
+  heartbeatTimeoutMs,
+  keepaliveTimeoutMs,
+  noticeDelayMs,
+  WELCOME_TIMEOUT_MS,
+} from '../model/reconnect.ts';
 import type {
   HeartbeatAnswer,
   HeartbeatRequest,
@@ -16,6 +21,7 @@ import type {
   StatusReport,
 } from '../model/wire.ts';
 import type { RpcConnection, RpcStream, Watch } from '../rpc/types.ts';
+import type { LivenessNotices } from './liveness-notices.ts';
 import { parseSessionMessage } from './session-message.ts';
 import { SessionWatch } from './session-watch.ts';
 
@@ -46,7 +52,12 @@ export class Session {
   readonly stream: RpcStream;
   id: string | undefined;
   /** Whether the leader's machine stopped responding, and no heartbeat was answered since. */
-  isMachineSilent = false;
+  #isMachineSilent = false;
+  /** Whether the leader responded through another manager, but not to the heartbeat in flight. */
+  #isReachedIndirectly = false;
+  readonly #notices: LivenessNotices;
+  /** Set from a heartbeat until its response. */
+  #notice: Timer | null = null;
   readonly #messages: AsyncIterator<unknown>;
   readonly #connection: RpcConnection;
   readonly #dependencies: SessionDependencies;
@@ -83,9 +94,11 @@ export class Session {
     dependencies: SessionDependencies,
     signal: AbortSignal,
     onHeard: (contact: Contact, heartbeatMs: number) => void,
+    notices: LivenessNotices,
   ) {
     const { clock, log, openWatch } = dependencies;
     this.#onHeard = onHeard;
+    this.#notices = notices;
     this.#contact = { heardMs: clock.monotonicMs(), restMs: 0 };
     this.#watch = new SessionWatch({
       open: (token, abort) =>
@@ -130,6 +143,11 @@ export class Session {
     this.reportIn(0);
   }
 
+  /** Whether the network path to this session's manager seems to be lost. */
+  get isPathLost(): boolean {
+    return this.#isMachineSilent || this.#isReachedIndirectly;
+  }
+
   get isHeard(): boolean {
     const silentMs = this.#dependencies.clock.monotonicMs() - this.#heardMs;
     return this.id !== undefined && silentMs <= this.#beatMs + SILENCE_MS;
@@ -170,6 +188,7 @@ export class Session {
     if (this.#watch.stands) this.#withoutWatch(0);
     this.#watch.close();
     this.#beat?.cancel();
+    this.#notice?.cancel();
     this.#report?.cancel();
     this.#watchdog?.cancel();
   }
@@ -191,8 +210,8 @@ export class Session {
     this.#withoutWatch(silentMs);
     this.#connection.allowSilence(0);
     this.#isDoubted = true;
-    this.isMachineSilent = silentMs > 0;
-    if (this.#sentMs !== null && this.isMachineSilent) this.#shortenTimeout(this.#sentMs);
+    this.#isMachineSilent = silentMs > 0;
+    if (this.#sentMs !== null && this.#isMachineSilent) this.#shortenTimeout(this.#sentMs);
     if (this.#beat === null) return;
     this.#beat.cancel();
     this.#scheduleBeat(0);
@@ -233,13 +252,29 @@ export class Session {
 
   /** The leader answered what it was asked at `askedMs`, and need not be asked again for `delayMs`. */
   #answered(askedMs: number, delayMs: number): void {
+    this.#notice?.cancel();
+    this.#notice = null;
+    this.#isReachedIndirectly = false;
     this.#beatMs = delayMs;
     this.#contact = { heardMs: askedMs, restMs: Math.max(0, delayMs - this.#heartbeatMs) };
     this.#onHeard(this.#contact, this.#heartbeatMs);
     this.#heardMs = this.#dependencies.clock.monotonicMs();
   }
 
+  /** The leader's deadline is nearer than this session's timeouts, so a late response is reported long before they end. */
+  #scheduleNotice(): void {
+    if (this.#notice !== null) return;
+    const delayMs = noticeDelayMs(this.#heartbeatMs, this.#shortBeats > 0 && this.#watch.stands);
+    const notice = this.#dependencies.clock.setTimer(delayMs, () =>
+      this.#notices.send(this.id ?? '', () => {
+        if (this.#notice === notice) this.#isReachedIndirectly = true;
+      }),
+    );
+    this.#notice = notice;
+  }
+
   async #sendBeat(): Promise<void> {
+    this.#scheduleNotice();
     if (await this.#beatShortly()) return;
     const timeoutMs = heartbeatTimeoutMs(this.#heartbeatMs, this.#isDoubted);
     const askedMs = this.#dependencies.clock.monotonicMs();
@@ -260,7 +295,7 @@ export class Session {
         shortBeats = 0,
       } = readAnswer(answer);
       this.#heartbeatMs = heartbeatMs;
-      this.#isDoubted = this.isMachineSilent = false;
+      this.#isDoubted = this.#isMachineSilent = false;
       const delayMs = this.#watch.stands ? nextMs : Math.min(nextMs, heartbeatMs);
       this.#shortBeats = this.#watch.stands ? shortBeats : 0;
       this.#connection.allowSilence(Math.max(0, silenceOf(delayMs, this.#shortBeats, heartbeatMs)));

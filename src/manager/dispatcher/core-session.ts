@@ -17,6 +17,8 @@ export interface Session {
   readonly takesPeers: boolean;
   contact: Contact;
   isWatched: boolean;
+  /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
+  keepalive: { readonly everyMs: number; readonly dueMs: number } | null;
   /** Managers are few, and a new leader must soon know whether the last one's node is lost: they are heard of often. */
   isManager: boolean;
   /** Time since then in which this leader itself did not run, and so could not hear the node. */

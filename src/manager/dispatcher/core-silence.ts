@@ -1,7 +1,12 @@
 /** PURE: how long a leader waits for a node that it does not hear. */
 import { type Contact, heardUntil } from '../../model/contact.ts';
 import { HEARTBEATS_MISSED_MAX } from '../../model/defaults.ts';
-import { CONNECT_TIMEOUT_MS, heartbeatTimeoutMs } from '../../model/reconnect.ts';
+import {
+  CONNECT_TIMEOUT_MS,
+  heartbeatTimeoutMs,
+  noticeDelayMs,
+  noticeTransitMs,
+} from '../../model/reconnect.ts';
 
 /** What a leader knows of a node that is silent. */
 export interface Silence {
@@ -27,6 +32,14 @@ export function unreachableManagerMs(heartbeatMs: number): number {
 /** When the node counts as gone, should nothing be heard of it. */
 export function expiryOf({ contact, excusedMs, heartbeatMs, grace }: Silence): number {
   return Math.max(heardUntil(contact) + excusedMs + heartbeatMs * HEARTBEATS_MISSED_MAX, grace?.untilMs ?? 0);
+}
+
+/**
+ * By when the liveness notice has arrived of a node that lost only its path to the leader, and sends a keepalive byte by `dueMs`.
+ * After a full heartbeat, a notice arrives by {@link expiryOf}.
+ */
+export function noticeDeadline({ excusedMs, heartbeatMs }: Silence, dueMs: number): number {
+  return dueMs + excusedMs + noticeDelayMs(heartbeatMs, true) + noticeTransitMs(heartbeatMs);
 }
 
 /**

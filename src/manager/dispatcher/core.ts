@@ -10,12 +10,18 @@
  *    its heartbeats may be further apart (core-beats.ts); the loss of one expires nobody before a heartbeat was asked for.
  *    While a crowd of nodes arrives, none expires (core-silence.ts). One that restarts has `RESTART_PERIODS_MAX`.
  *    A new leader, and one that stalled, waits for the slowest possible reconnect (model/reconnect.ts).
+ *    No node expires before its liveness notice could arrive through a follower, and one that sent it may reconnect (ADR 34).
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
 import { withoutWatch } from '../../model/contact.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
-import { reconnectBoundMs, WELCOME_TIMEOUT_MS } from '../../model/reconnect.ts';
+import {
+  KEEPALIVE_LAG_MS,
+  NOTICE_INTERVAL_MS,
+  reconnectBoundMs,
+  WELCOME_TIMEOUT_MS,
+} from '../../model/reconnect.ts';
 import type { AssignmentItem, SessionMessage } from '../../model/wire.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
@@ -35,6 +41,7 @@ import { hasOwnNews, type OwnKind, type Session, takePending } from './core-sess
 import {
   afterPause,
   expiryOf,
+  noticeDeadline,
   patientUntil,
   RESTART_PERIODS_MAX,
   unreachableManagerMs,
@@ -129,6 +136,7 @@ export class DispatcherCore {
       takesPeers,
       contact: { heardMs: nowMs, restMs: 0 },
       isWatched: false,
+      keepalive: null,
       isManager: node.spec.role === 'manager',
       excusedMs: 0,
       grace: null,
@@ -170,6 +178,7 @@ export class DispatcherCore {
     const nextMs = mayBeShort ? heartbeatMs * periods : nextBeat(nowMs, plainMs);
     const restMs = session.isWatched ? restOfWatched(heartbeatMs) : Math.max(0, nextMs - heartbeatMs);
     session.contact = { heardMs: nowMs, restMs };
+    session.keepalive = mayBeShort ? { everyMs: nextMs, dueMs: nowMs + nextMs } : null;
     session.excusedMs = 0;
     session.heartbeatMs = heartbeatMs;
     const wantsWatch = watchesHelp(heartbeatMs) && !session.isWatched && this.#offers.take(nowMs);
@@ -181,6 +190,7 @@ export class DispatcherCore {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return 0;
     session.contact = { heardMs: nowMs, restMs: session.contact.restMs };
+    session.keepalive &&= { ...session.keepalive, dueMs: nowMs + session.keepalive.everyMs };
     session.excusedMs = 0;
     return this.#periodsOf(session);
   }
@@ -215,6 +225,13 @@ export class DispatcherCore {
     this.#await(nodeId, nowMs + WELCOME_TIMEOUT_MS + this.#reconnectMs(true, 0));
   }
 
+  /** The node sent a liveness notice, and gets the time to reconnect. False: not in its current session. */
+  alive(nodeId: NodeId, sessionId: string, nowMs: number): boolean {
+    if (!this.isCurrent(nodeId, sessionId)) return false;
+    this.#await(nodeId, nowMs + NOTICE_INTERVAL_MS + this.#reconnectMs(true, 0));
+    return true;
+  }
+
   #await(nodeId: NodeId, untilMs: number): void {
     this.#awaited.set(nodeId, Math.max(untilMs, this.#awaited.get(nodeId) ?? 0));
   }
@@ -222,7 +239,11 @@ export class DispatcherCore {
   /** The leader's own worker is slow at worst, so it has as long as one that restarts. */
   #expiryOf(session: Session): number {
     const ownMs = session.nodeId === this.#ownNode ? session.heartbeatMs * RESTART_PERIODS_MAX : 0;
-    return Math.max(expiryOf(session), session.contact.heardMs + ownMs);
+    const { keepalive, dialsConcurrently } = session;
+    // A notice needs another manager, and nodes of 0.1.0 send none.
+    const mayNotify = keepalive !== null && dialsConcurrently && this.#managers > 1;
+    const noticeMs = mayNotify ? noticeDeadline(session, keepalive.dueMs) : 0;
+    return Math.max(expiryOf(session), session.contact.heardMs + ownMs, noticeMs);
   }
 
   /** A watch of the node stands from now on. */
@@ -231,12 +252,18 @@ export class DispatcherCore {
     if (session !== undefined) session.isWatched = true;
   }
 
-  /** The node's watch is lost; its machine answered last at `seenMs`. It has to be heard of, or expires. */
-  unwatched(nodeId: NodeId, seenMs: number): void {
+  /**
+   * The node's watch is lost; its machine answered last at `seenMs`. It has to be heard of, or expires.
+   * `isSilent`: the watch timed out and was not closed, so the node may not know yet.
+   */
+  unwatched(nodeId: NodeId, seenMs: number, isSilent = false): void {
     const session = this.#sessions.get(nodeId);
     if (session?.isWatched !== true) return;
     session.isWatched = false;
     session.contact = withoutWatch(session.contact, seenMs);
+    session.keepalive &&= isSilent
+      ? { ...session.keepalive, dueMs: Math.min(session.keepalive.dueMs, seenMs + KEEPALIVE_LAG_MS) }
+      : null;
   }
 
   /** The node's routes follow that withdrawal. True when it was the last one some task waited for: flush. */

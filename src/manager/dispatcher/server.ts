@@ -287,6 +287,13 @@ export class DispatcherServer {
     return { heartbeatMs, nextMs, watch: `${nodeId}.${session.watchToken}` };
   }
 
+  /** Takes a liveness notice: the node's heartbeats get no response, and it may be about to reconnect. */
+  alive(params: unknown, context: RpcContext): null {
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    if (!this.#core.alive(requirePeer(context), sessionIdOf(params), nowMs)) throw sessionOver();
+    return null;
+  }
+
   /** Takes a watch that a node opened because it was asked to; false: it was not. */
   watch(token: string, watch: Watch): boolean {
     const [nodeId, secret] = token.split('.') as [NodeId, string?];
@@ -313,7 +320,7 @@ export class DispatcherServer {
     if (this.#sessions.get(session.nodeId) !== session) return;
     this.#dependencies.log.debug('watch lost: waiting for a heartbeat', { node: session.nodeId, silentMs });
     session.connection.allowSilence(0);
-    this.#core.unwatched(session.nodeId, this.#dependencies.clock.monotonicMs() - silentMs);
+    this.#core.unwatched(session.nodeId, this.#dependencies.clock.monotonicMs() - silentMs, silentMs > 0);
     this.#arm();
   }
 
