@@ -50,9 +50,9 @@ async function simulateAll(runs: number): Promise<void> {
   const Link = await releasedLink();
   for (const name of Object.keys(scripts) as ScriptName[]) {
     await simulate(name, runs, 'simulated', {});
-    // Nodes of 0.1.0 ask for no relay, and in a large cluster the request may come too late (ADR 34).
-    if (name === 'a worker and a follower lose their path to the leader only') continue;
     await simulate(name, runs, 'large', { isLarge: true });
+    // Nodes of 0.1.0 ask for no relay (ADR 34).
+    if ('needsRelay' in scripts[name]) continue;
     await simulate(name, runs, '0.1.0', { Link });
     await simulate(name, runs, '0.1.0, large', { Link, isLarge: true });
   }

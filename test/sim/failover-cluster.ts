@@ -26,6 +26,8 @@ export interface FailoverOptions extends Pick<World, 'Link' | 'skipsProbes'> {
   readonly ranks: readonly number[];
   /** Heartbeats are eight periods apart, as in a cluster of a thousand nodes. */
   readonly isLarge?: boolean;
+  /** Heartbeats a second that the leader wants, for the sizes in between. */
+  readonly beatsASecond?: number;
   /** The tasks stop by themselves when their node hears of no leader (`--when-cut-off stop`). */
   readonly isFenced?: boolean;
 }
@@ -194,14 +196,14 @@ function running(host: WorkerHost): TaskId[] {
   return host.engine.fake.held('running');
 }
 
-function drawsOf({ seed, ranks, isLarge = false }: FailoverOptions): Draws {
+function drawsOf({ seed, ranks, isLarge = false, beatsASecond = 100 }: FailoverOptions): Draws {
   const { tickMs, electionTicks, snapshotEntries, snapshotKeepEntries, promotionLagEntries } = raftLimits;
   return drawWith(seed, {
     managers: ranks.length,
     workers: WORKERS,
     managersWork: true,
     heartbeatMs: 1_000,
-    beatsASecond: isLarge ? 0.5 : 100,
+    beatsASecond: isLarge ? 0.5 : beatsASecond,
     ballastBytes: 0,
     raft: {
       tickMs,

@@ -6,6 +6,8 @@ import type { ManagerHost } from './manager-host.ts';
 
 interface Script {
   readonly managers: number;
+  /** Nodes of 0.1.0 are marked down in this script. */
+  readonly needsRelay?: true;
   /** Resolves once the cluster can have a leader again. */
   run(cluster: FailoverCluster): Promise<void> | void;
 }
@@ -204,6 +206,7 @@ export const scripts = {
   },
   'a worker and a follower lose their path to the leader only': {
     managers: 3,
+    needsRelay: true,
     async run(cluster) {
       const { leader, network } = cluster;
       for (const name of ['w1', anyFollower(cluster).name]) {
@@ -213,6 +216,20 @@ export const scripts = {
       await cluster.pass(15_000);
       await cluster.untilHealthy();
       network.mend();
+    },
+  },
+  'a worker loses its path to the leader, and then to all but one of the followers in turn': {
+    managers: 5,
+    needsRelay: true,
+    async run(cluster) {
+      // Some of these cuts hit the follower that relays.
+      for (const { name } of [cluster.leader, ...cluster.followers.slice(1)]) {
+        cluster.network.cut('w1', name);
+        cluster.network.cut(name, 'w1');
+        await cluster.pass(cluster.dice.between(12_000, 13_000));
+      }
+      await cluster.untilHealthy();
+      cluster.network.mend();
     },
   },
 } as const satisfies Record<string, Script>;

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FailoverOptions } from './failover-cluster.ts';
+import { FailoverCluster, type FailoverOptions } from './failover-cluster.ts';
 import { idOrders, runScript, type ScriptName, scripts } from './failover-scripts.ts';
 import { releasedLink } from './released-link.ts';
 
@@ -49,6 +49,47 @@ test('in every order of ids, only the lost leader is down, soon, and tasks that 
     // An election, then five periods.
     assert.ok(downMs !== null && downMs < 9_000, `the leader was down after ${downMs} ms`);
   }
+});
+
+for (const name of (Object.keys(scripts) as ScriptName[]).filter((each) => 'needsRelay' in scripts[each])) {
+  test(`with heartbeats far apart, even tasks that stop when cut off keep running when ${name}`, async () => {
+    const orders = idOrders(scripts[name].managers);
+    for (const [seed, ranks] of orders.slice(0, 6).entries())
+      await assertKeepsTasks(name, { seed, ranks, isLarge: true, isFenced: true });
+  });
+}
+
+test('a lost path to the leader costs no task at the heartbeat rates of 100, 200 and 500 nodes', async () => {
+  const name = 'a worker and a follower lose their path to the leader only';
+  // The script has five nodes.
+  for (const beatsASecond of [5, 2.5, 1])
+    for (const [seed, ranks] of idOrders(3).slice(0, 3).entries())
+      await assertKeepsTasks(name, { seed, ranks, beatsASecond, isFenced: true });
+});
+
+/** Simulated times from the loss of a worker's machine until it is down, in ascending order. */
+async function workerDownMs(isLarge: boolean): Promise<number[]> {
+  const times: number[] = [];
+  for (const [seed, ranks] of idOrders(3).entries()) {
+    const cluster = new FailoverCluster({ seed, ranks, isLarge });
+    await cluster.time.rule(async () => {
+      await cluster.start();
+      const lostMs = cluster.time.nowMs;
+      cluster.network.unplugged.add('w1');
+      await cluster.until('it to be down', () => cluster.downAtMs.has('w1'));
+      times.push(cluster.time.nowMs - lostMs);
+    });
+  }
+  return times.sort((a, b) => a - b);
+}
+
+test("a worker's lost machine is down after 3 s; with heartbeats far apart mostly after 6 s, and always after 11 s", async () => {
+  const commitMs = 300;
+  const [small, large] = [await workerDownMs(false), await workerDownMs(true)];
+  assert.ok(Math.max(...small) < 3_000 + commitMs, small.join(', '));
+  assert.ok(Math.max(...large.slice(0, 4)) < 6_000 + commitMs, large.join(', '));
+  // The leader's kernel sends no keepalive probe while its response to a keepalive byte is unacknowledged.
+  assert.ok(Math.max(...large) < 11_000 + commitMs, large.join(', '));
 });
 
 test('a leader that hangs is down after an election and about ten periods', async () => {

@@ -109,3 +109,53 @@ describe('a leader that stalled', () => {
     assertExpiresAt(core, 15_500);
   });
 });
+
+describe('a leader whose path to a node may be lost', () => {
+  const others = ['m1', 'm2'].map((id, index) =>
+    aNode(id, { status: { state: 'down' }, manager: { raftId: index + 1, address: `${id}:1` } }),
+  );
+
+  /** The node has a keepalive connection, and its last heartbeat at time 0. */
+  function withKeepalive(node: ClusterNode, beatsASecond: number, managers = others): DispatcherCore {
+    const store = makeStore({ nodes: [node, ...managers] });
+    const core = new DispatcherCore(store, { heartbeatMs: 1_000, nowMs: 0, beatsASecond });
+    core.open(store, node, 's', 0);
+    core.watched(n1);
+    core.heartbeat(n1, 's', 0);
+    return core;
+  }
+
+  function afterLoss(core: DispatcherCore, seenMs: number, isSilent = true): DispatcherCore {
+    core.unwatched(n1, seenMs, isSilent);
+    return core;
+  }
+
+  it('waits three periods from the latest time of its next keepalive byte', () => {
+    assertExpiresAt(afterLoss(withKeepalive(worker, 1 / 8), 1_000), 7_000);
+    assertExpiresAt(afterLoss(withKeepalive(worker, 1 / 8), 6_000), 11_000);
+    assertExpiresAt(afterLoss(withKeepalive(manager, 1 / 8), 0), 4_000);
+    const core = withKeepalive(worker, 1 / 8);
+    core.heard(n1, 8_000);
+    assertExpiresAt(core, 19_000);
+  });
+
+  it('waits no longer in a small cluster, after a reset, for 0.1.0, or as the only manager', () => {
+    assertExpiresAt(afterLoss(withKeepalive(worker, 100), 1_000), 4_000);
+    assertExpiresAt(afterLoss(withKeepalive(worker, 1 / 8), 1_000, false), 4_000);
+    assertExpiresAt(afterLoss(withKeepalive(aNode(n1), 1 / 8), 1_000), 4_000);
+    assertExpiresAt(afterLoss(withKeepalive(worker, 1 / 8, others.slice(1)), 1_000), 4_000);
+  });
+
+  it('grants the time to reconnect after a liveness notice, whatever heartbeat arrives late', () => {
+    const core = withSession(worker);
+    assert.equal(core.alive(n1, 's', 2_000), true);
+    core.heartbeat(n1, 's', 2_100);
+    assertExpiresAt(core, 16_500);
+  });
+
+  it('ignores the notice of an earlier session', () => {
+    const core = withSession(worker);
+    assert.equal(core.alive(n1, 'earlier', 2_000), false);
+    assertExpiresAt(core, 3_000);
+  });
+});

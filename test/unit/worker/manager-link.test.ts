@@ -4,7 +4,12 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { CONNECT_TIMEOUT_MS, RECONNECT_CAP_MS, type RelayRequest } from '../../../src/model/reconnect.ts';
+import {
+  CONNECT_TIMEOUT_MS,
+  LIVENESS_METHOD,
+  RECONNECT_CAP_MS,
+  type RelayRequest,
+} from '../../../src/model/reconnect.ts';
 import { ManagerLink, type ManagerLinkDependencies } from '../../../src/worker/manager-link.ts';
 import { FakeManager } from '../../support/fake-manager.ts';
 import { plainDescription } from '../../support/worker-fixtures.ts';
@@ -131,3 +136,38 @@ test('a heartbeat that times out while this process is stalled is repeated once 
   await pass(60_000, 0);
   assert.equal(link.connected, false);
 });
+
+for (const [outcome, expected] of [
+  ['arrives is repeated only after 5 s', [1_500, 6_600, 11_700]],
+  [
+    'is rejected, as by 0.1.0, is repeated once a late heartbeat',
+    [1_500, 3_200, 4_900, 6_600, 8_300, 10_000, 11_700],
+  ],
+] as const) {
+  test(`a liveness notice that ${outcome}, and the session stays`, async (t) => {
+    const leader = new FakeManager('m1');
+    leader.heartbeatMs = 1_000;
+    const follower = new FakeManager('m2');
+    follower.notLeader = { leaderAddress: 'm1' };
+    const notices: number[] = [];
+    let nowMs = 0;
+    const { link, clock } = startLink(t, ['m1', 'm2'], async (address, handlers, signal) => ({
+      ...(await (address === 'm1' ? leader : follower).connect(handlers, signal)),
+      call: (method) => {
+        if (method !== LIVENESS_METHOD)
+          return new Promise((resolve) => clock.setTimer(700, () => resolve({})));
+        assert.equal(address, 'm2');
+        notices.push(nowMs);
+        const isRejected = outcome.startsWith('is rejected');
+        return isRejected ? Promise.reject(new SwarmdError('NOT_FOUND', method)) : Promise.resolve(null);
+      },
+    }));
+    while (nowMs < 12_000) {
+      await settle();
+      nowMs += 100;
+      clock.advance(100);
+    }
+    assert.deepEqual(notices, expected);
+    assert.deepEqual([link.connected, leader.requests.length], [true, 1]);
+  });
+}
