@@ -2,7 +2,7 @@
 import { withinBounds } from '../model/autoscale.ts';
 import { defaultAutoscaleConfig } from '../model/defaults.ts';
 import type { AutoscaleConfig, ServiceMode, UseTarget } from '../model/spec.ts';
-import { parseBytes, parseDurationMs, parseNanoCpus, parseUseTarget } from '../stack/quantities.ts';
+import { parseBytes, parseDurationMs, parseNanoCpus, parseUseTarget } from '../model/quantities.ts';
 import { UsageError } from './command.ts';
 import { type FlagReader, unwrap } from './flag-values.ts';
 

@@ -2,7 +2,7 @@
 import type { EndpointSpec, Mount, PortConfig } from '../model/spec.ts';
 import type { Result } from '../base/result.ts';
 import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../stack/ports.ts';
-import { parseBytes, parseDurationMs, parseNanoCpus } from '../stack/quantities.ts';
+import { parseBytes, parseDurationMs, parseNanoCpus } from '../model/quantities.ts';
 import { splitShellWords } from '../stack/shell-words.ts';
 import { PROPAGATIONS } from '../stack/volume-syntax.ts';
 import { UsageError } from './command.ts';

@@ -1,6 +1,6 @@
 /** The settings of a task's main container as labelled lines, for `service inspect --pretty`. Pure. */
 import type { ContainerSpec, HealthCheck, Labels, Probe } from '../model/spec.ts';
-import { durationText } from '../stack/quantities.ts';
+import { durationText } from '../model/quantities.ts';
 
 /** A label and its value; one that is absent or empty is not shown. */
 export type Line = readonly [label: string, value: string | number | undefined];

@@ -4,7 +4,7 @@ import type { NodeView } from '../model/api.ts';
 import type { Network } from '../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../model/spec.ts';
 import { hostAndPort } from '../model/port-addresses.ts';
-import { durationText } from '../stack/quantities.ts';
+import { durationText } from '../model/quantities.ts';
 import { autoscaleFacts, type ScaledView } from './autoscale-view.ts';
 import { bytesText } from './output.ts';
 import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';

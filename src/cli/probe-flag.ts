@@ -5,7 +5,7 @@
  * `tcp:5432`, `timeout=3s,exec:pg_isready -U app`. `off` takes a probe away.
  */
 import type { Probe, ProbeAction, Probes } from '../model/spec.ts';
-import { parseDurationMs } from '../stack/quantities.ts';
+import { parseDurationMs } from '../model/quantities.ts';
 import { splitShellWords } from '../stack/shell-words.ts';
 import { UsageError } from './command.ts';
 import { type FlagReader, unwrap } from './flag-values.ts';

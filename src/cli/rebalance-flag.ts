@@ -1,7 +1,7 @@
 /** The flag `--rebalance`: on, off, or what differs from the defaults. */
 import { defaultRebalanceConfig } from '../model/defaults.ts';
 import type { RebalanceConfig } from '../model/spec.ts';
-import { parseDurationMs } from '../stack/quantities.ts';
+import { parseDurationMs } from '../model/quantities.ts';
 import { UsageError } from './command.ts';
 import { type FlagReader, unwrap } from './flag-values.ts';
 

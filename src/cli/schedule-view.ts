@@ -2,7 +2,7 @@
 import type { ServiceView } from '../model/api.ts';
 import type { JobRun, ScheduleStatus, Service } from '../model/objects.ts';
 import type { ScheduleConfig } from '../model/spec.ts';
-import { durationText } from '../stack/quantities.ts';
+import { durationText } from '../model/quantities.ts';
 import { durationWords } from './output.ts';
 
 /** Time between the moment a run is due and its start that needs no explanation, milliseconds. */

@@ -9,7 +9,7 @@ import { readlinkSync } from 'node:fs';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { sameData } from '../base/same-data.ts';
+import { sameData } from '../base/deep-equal.ts';
 import type { DnsFacts } from '../dns/facts.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { CONTROL_SOCKET, initialSocket, recordedPid } from './files.ts';

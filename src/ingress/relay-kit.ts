@@ -4,7 +4,7 @@
  * Invariant: the memory is used within one call of a socket's method, and is there as long as the kit.
  */
 import type { Clock } from '../base/clock.ts';
-import { Slots } from '../base/slots.ts';
+import { Slots } from '../base/slab.ts';
 import { SOL_SOCKET, type SystemLibrary } from '../system/library.ts';
 import type { Ring } from '../system/ring.ts';
 import {

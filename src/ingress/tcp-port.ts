@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { systemErrorCode } from '../base/errors.ts';
-import { Slots } from '../base/slots.ts';
+import { Slots } from '../base/slab.ts';
 import type { PortBackends } from './backends.ts';
 import { proxyHeader } from './proxy-protocol.ts';
 import { Reach, type ReachOptions } from './reach.ts';

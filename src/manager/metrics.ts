@@ -6,7 +6,7 @@
  * sums over all managers count nothing twice.
  */
 import type { Clock } from '../base/clock.ts';
-import { Durations } from '../base/durations.ts';
+import { Durations } from '../base/duration-stats.ts';
 import type { AutoscaleView } from '../model/api.ts';
 import type { ServiceId } from '../model/ids.ts';
 import type { Task } from '../model/objects.ts';

@@ -1,5 +1,5 @@
 /** PURE: whether tasks are what their service asks for now. */
-import { sameData } from '../base/same-data.ts';
+import { sameData } from '../base/deep-equal.ts';
 import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, TaskSpec } from './spec.ts';
 

@@ -2,7 +2,7 @@
  * PURE: figures in Prometheus' text format, version 0.0.4.
  * @see https://prometheus.io/docs/instrumenting/exposition_formats/
  */
-import { durationBounds, type DurationCounts } from '../base/durations.ts';
+import { durationBounds, type DurationCounts } from '../base/duration-stats.ts';
 import { type Figures, metricDefinitions, type MetricName, type Sample } from './metrics.ts';
 
 /** The type of such a text, for HTTP. */

@@ -5,7 +5,7 @@
  * Prometheus' clients call the same figures. What only swarmd tells begins with `swarmd_`.
  * Invariant: labels are names of services, ids and fixed words, so that the series are as many as what exists.
  */
-import type { DurationCounts } from '../base/durations.ts';
+import type { DurationCounts } from '../base/duration-stats.ts';
 
 export interface MetricDefinition {
   /** Counters only rise, until their process ends; histograms are of durations in seconds. */

@@ -7,7 +7,7 @@
  * here that it is committed; one snapshot is taken at a time.
  */
 import { assert } from '../base/assert.ts';
-import { Durations } from '../base/durations.ts';
+import { Durations } from '../base/duration-stats.ts';
 import type { Logger } from '../base/log.ts';
 import { catchUpLimits, compactionIndex, isBeingSent, keptBehind } from './compaction.ts';
 import { configChangeOf } from './core/config-codec.ts';

@@ -8,7 +8,7 @@
  * nothing is released.
  */
 import { assert } from '../base/assert.ts';
-import { Durations } from '../base/durations.ts';
+import { Durations } from '../base/duration-stats.ts';
 import type { Entry, HardState, Message, Snapshot } from './core/types.ts';
 import type { StableLog } from './core/stable-log.ts';
 import type { RaftStorage } from './storage.ts';

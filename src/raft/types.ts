@@ -5,7 +5,7 @@
  * that crosses this border is plain data, so that the driver can live in a worker thread of its own.
  */
 import type { Clock } from '../base/clock.ts';
-import type { DurationCounts } from '../base/durations.ts';
+import type { DurationCounts } from '../base/duration-stats.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { FromDriver } from './messages.ts';

@@ -9,7 +9,7 @@ import type { Result } from '../base/result.ts';
 import { composeError, didYouMean } from './compose-error.ts';
 import { extensionWarning } from './extension-keys.ts';
 import { isFaulty } from './faults.ts';
-import { parseBytes, parseDurationMs, parseNanoCpus } from './quantities.ts';
+import { parseBytes, parseDurationMs, parseNanoCpus } from '../model/quantities.ts';
 import { splitShellWords } from './shell-words.ts';
 import type { MappingNode, Mark, ScalarNode, YamlNode } from './yaml-tree.ts';
 

@@ -44,7 +44,7 @@ import {
   warn,
   wrongKind,
 } from './reader.ts';
-import { parseBytes, parseNanoCpus, parseUseTarget } from './quantities.ts';
+import { parseBytes, parseNanoCpus, parseUseTarget } from '../model/quantities.ts';
 import { readSwap } from './service-engine.ts';
 import {
   deployKeys,

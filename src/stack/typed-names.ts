@@ -5,7 +5,7 @@
  */
 
 import type { TaskSpec } from '../model/spec.ts';
-import { durationText } from './quantities.ts';
+import { durationText } from '../model/quantities.ts';
 
 interface TypedNames {
   readonly flag?: string;

@@ -5,7 +5,7 @@
  * who had it, so one that was on its way when its descriptor was closed, and perhaps opened again for another, finds
  * nobody. One turn takes a bounded number of events.
  */
-import { Slots } from '../base/slots.ts';
+import { Slots } from '../base/slab.ts';
 import type { SystemLibrary } from './library.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.

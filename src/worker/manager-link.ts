@@ -8,7 +8,7 @@
 import { sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Random } from '../base/random.ts';
-import { sameData } from '../base/same-data.ts';
+import { sameData } from '../base/deep-equal.ts';
 import { type Contact, heardUntil } from '../model/contact.ts';
 import { CUT_OFF_HEARTBEATS } from '../model/defaults.ts';
 import type { NodeDescription } from '../model/objects.ts';

@@ -8,7 +8,7 @@ import { basename, dirname, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { assertNever } from '../base/assert.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { merge } from '../base/handover.ts';
+import { merge } from '../base/fan-in.ts';
 import type { ChannelFrame, ChannelPurpose, LogBatch, TaskChannel } from '../model/task-io.ts';
 import { FrameChannel, unexpectedFrame, writeBytes } from './frame-channel.ts';
 import { bytesOf } from './log-lines.ts';

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import type * as Library from '@lydell/node-pty';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import { Handover } from '../base/handover.ts';
+import { Handover } from '../base/fan-in.ts';
 import type { TerminalSize } from '../model/task-io.ts';
 import type { Command } from './process-command.ts';
 

@@ -5,7 +5,7 @@ import type { Result } from '../../src/base/result.ts';
 import { changeCapabilities, effectiveCapabilities } from '../../src/stack/capabilities.ts';
 import { parseEnvFile } from '../../src/stack/env-file.ts';
 import { parsePortShort } from '../../src/stack/ports.ts';
-import { parseBytes, parseDurationMs, parseNanoCpus } from '../../src/stack/quantities.ts';
+import { parseBytes, parseDurationMs, parseNanoCpus } from '../../src/model/quantities.ts';
 import { splitShellWords } from '../../src/stack/shell-words.ts';
 import { substitute } from '../../src/stack/substitute.ts';
 import { parseVolumeShort } from '../../src/stack/volume-syntax.ts';

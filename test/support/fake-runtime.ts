@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../src/base/clock.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
-import { Handover } from '../../src/base/handover.ts';
+import { Handover } from '../../src/base/fan-in.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../src/model/objects.ts';
 import type { RuntimeKind } from '../../src/model/spec.ts';

@@ -10,7 +10,7 @@ import { systemClock } from '../../src/base/clock.ts';
 import { errorMessage } from '../../src/base/errors.ts';
 import { createLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
-import { sameData } from '../../src/base/same-data.ts';
+import { sameData } from '../../src/base/deep-equal.ts';
 import { DnsServer } from '../../src/dns/server.ts';
 import { redirectsDns, TaskResolvers } from '../../src/network/task-resolvers.ts';
 import { IngressProxy } from '../../src/ingress/proxy.ts';

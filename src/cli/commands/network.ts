@@ -6,7 +6,7 @@ import type { Network } from '../../model/objects.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
 import { FlagReader, keyValues, unwrap } from '../flag-values.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { parseDurationMs } from '../../stack/quantities.ts';
+import { parseDurationMs } from '../../model/quantities.ts';
 import type { ApiConnection, Endpoint, Outside } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { compact } from '../../stack/reader.ts';

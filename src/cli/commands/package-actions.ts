@@ -1,7 +1,7 @@
 /** What the `package` commands do. */
 import { SwarmdError } from '../../base/errors.ts';
 import { systemRandom } from '../../base/random.ts';
-import { sameData } from '../../base/same-data.ts';
+import { sameData } from '../../base/deep-equal.ts';
 import { didYouMean } from '../../stack/compose-error.ts';
 import { parseEnvFile } from '../../stack/env-file.ts';
 import { notesOf, planPackage } from '../../stack/package-plan.ts';

@@ -2,7 +2,7 @@
 import { escapeValue } from '../../base/control-characters.ts';
 import type { ServiceLogBatch } from '../../model/api.ts';
 import type { LogRecord } from '../../model/task-io.ts';
-import { parseDurationMs } from '../../stack/quantities.ts';
+import { parseDurationMs } from '../../model/quantities.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import type { Outside } from '../context.ts';
 import { withApi, withConnectionFlags } from '../host.ts';

@@ -8,7 +8,7 @@
  */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
-import { Handover } from '../../base/handover.ts';
+import { Handover } from '../../base/fan-in.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';

@@ -1,5 +1,5 @@
 /** PURE: which nodes a change of the state concerns, and what they are sent. */
-import { sameData } from '../../base/same-data.ts';
+import { sameData } from '../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';

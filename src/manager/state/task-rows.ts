@@ -6,7 +6,7 @@
  * the task lacks the member. Invariant: reading gives what was written; what a task shares with its base is one object.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
-import { sameData } from '../../base/same-data.ts';
+import { sameData } from '../../base/deep-equal.ts';
 import type { Task } from '../../model/objects.ts';
 
 /** Their order is that of the bits, so new ones go to the end. */

@@ -4,7 +4,7 @@
  * Invariant: a task made from the service's present spec version is clean; so is one whose spec differs only in
  * placement while its node still fits, and one whose service is merely published at another port.
  */
-import { sameData } from '../../base/same-data.ts';
+import { sameData } from '../../base/deep-equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { taskEndpoint } from '../../model/made-from.ts';

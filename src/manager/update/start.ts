@@ -5,7 +5,7 @@
  * by autoscaling and outlives updates and rollbacks; the previous spec is one deep.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
-import { sameData } from '../../base/same-data.ts';
+import { sameData } from '../../base/deep-equal.ts';
 import { keepFoundNumber } from '../../model/autoscale.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';

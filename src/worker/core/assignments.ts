@@ -7,7 +7,7 @@
  * as it was stays the same one, by which others see what changed.
  */
 import { ok, type Result, refuse } from '../../base/result.ts';
-import { sameData } from '../../base/same-data.ts';
+import { sameData } from '../../base/deep-equal.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { withPeers } from '../../model/network-peers.ts';
 import type { Credential, Task } from '../../model/objects.ts';

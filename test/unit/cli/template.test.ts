@@ -9,7 +9,7 @@ import {
   formatTable,
   naturalCompare,
 } from '../../../src/cli/output.ts';
-import { durationText } from '../../../src/stack/quantities.ts';
+import { durationText } from '../../../src/model/quantities.ts';
 import { renderTemplate, templateFields } from '../../../src/cli/template.ts';
 
 const service = {

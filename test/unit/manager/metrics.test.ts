@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { Durations } from '../../../src/base/durations.ts';
+import { Durations } from '../../../src/base/duration-stats.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { clusterFigures, MEASURED_SERVICES_MAX, stateFigures } from '../../../src/manager/cluster-figures.ts';
 import { ManagerMetrics } from '../../../src/manager/metrics.ts';

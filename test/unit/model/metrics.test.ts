@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { Durations } from '../../../src/base/durations.ts';
+import { Durations } from '../../../src/base/duration-stats.ts';
 import { metricsText } from '../../../src/model/metrics-text.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
 import { projectFolder } from '../../support/imports.ts';

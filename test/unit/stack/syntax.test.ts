@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { nearestName } from '../../../src/base/nearest-name.ts';
 import { parsePortShort } from '../../../src/stack/ports.ts';
-import { parseBytes, parseDurationMs, parseNanoCpus } from '../../../src/stack/quantities.ts';
+import { parseBytes, parseDurationMs, parseNanoCpus } from '../../../src/model/quantities.ts';
 import { splitShellWords } from '../../../src/stack/shell-words.ts';
 import { substitute } from '../../../src/stack/substitute.ts';
 import { resolvePlainScalar } from '../../../src/stack/yaml-scalar.ts';

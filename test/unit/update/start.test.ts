@@ -1,7 +1,7 @@
 /** What the API stores to begin an update or a rollback, and which tasks then count as dirty. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sameData } from '../../../src/base/same-data.ts';
+import { sameData } from '../../../src/base/deep-equal.ts';
 import { dirtyCheck } from '../../../src/manager/update/dirty.ts';
 import { automaticRollback, startRollback, startUpdate } from '../../../src/manager/update/start.ts';
 import type { Service, UpdateState } from '../../../src/model/objects.ts';

@@ -1,6 +1,6 @@
 /** Quantities as people write them: durations, byte sizes, CPU counts. Pure parsers; a refusal says why. */
 import { ok, refuse, type Result } from '../base/result.ts';
-import type { UseTarget } from '../model/spec.ts';
+import type { UseTarget } from './spec.ts';
 
 const DURATION_UNITS_NS: Readonly<Record<string, number>> = {
   ns: 1,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Slots } from '../../../src/base/slots.ts';
+import { Slots } from '../../../src/base/slab.ts';
 
 test('a slot names its item until it is removed, and is then used again', () => {
   fc.assert(
