@@ -7,7 +7,7 @@
  */
 import { parseArgs } from 'node:util';
 import { callEngine, callEngineJson } from '../examples/voting/lib/engine-api.ts';
-import type { EndpointRecord } from '../src/model/wire.ts';
+import type { EndpointRecord } from '../src/model/session/messages.ts';
 import { type Host, makeTestBed, type TestBed } from '../test/e2e/lib/hosts.ts';
 import {
   makePlace,

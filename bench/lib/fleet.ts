@@ -9,7 +9,7 @@ import { silentLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { NodeDescription, Task, TaskStatus } from '../../src/model/objects.ts';
-import type { JoinAnswer, JoinRequest, SessionMessage } from '../../src/model/wire.ts';
+import type { JoinAnswer, JoinRequest, SessionMessage } from '../../src/model/session/messages.ts';
 import { parseJoinToken } from '../../src/pki/join-token.ts';
 import { generatePrivateKey } from '../../src/pki/key-pair.ts';
 import { createSigningRequest } from '../../src/pki/signing-request.ts';

@@ -5,7 +5,7 @@
  */
 import { nearestName } from '../base/nearest-name.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
-import { parseClusterSpec } from '../model/validate-objects.ts';
+import { parseClusterSpec } from '../model/validation/objects.ts';
 import { parseEndpoint } from '../rpc/address.ts';
 import { type SwarmdCommand, UsageError } from './command.ts';
 import { configError } from './config-file.ts';

@@ -2,7 +2,7 @@
 import { join, resolve } from 'node:path';
 import type { LogLevel } from '../base/log.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
-import { parseGenericResources } from '../model/generic-resources.ts';
+import { parseGenericResources } from '../model/placement/generic-resources.ts';
 import type { ClusterSpec } from '../model/spec.ts';
 import type { NodeOptions } from '../node/types.ts';
 import { formatAddress, parseEndpoint } from '../rpc/address.ts';

@@ -7,7 +7,7 @@
 import { type DistributionInfo, type ImageInfo, imageOrigin } from '../model/image-origin.ts';
 import { repositoryOf } from '../model/image-reference.ts';
 import type { Service } from '../model/objects.ts';
-import { platformMatches } from '../model/platform.ts';
+import { platformMatches } from '../model/placement/platform.ts';
 import { mapContainers, podContainers } from '../model/pod.ts';
 import type { Placement, ServiceSpec } from '../model/spec.ts';
 import { STACK_IMAGE_LABEL } from '../stack/service.ts';

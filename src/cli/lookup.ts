@@ -1,6 +1,6 @@
 /** Names of the cluster's objects to ids, and the choice of the right list call. */
 import { SwarmdError } from '../base/errors.ts';
-import { nodeNetwork } from '../model/node-networks.ts';
+import { nodeNetwork } from '../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../model/objects.ts';
 import { didYouMean } from '../stack/compose-error.ts';
 import type { IdsByName } from '../stack/resolve.ts';

@@ -8,7 +8,7 @@
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
 import { isTerminalState } from '../model/task-state.ts';
-import { isMadeFrom } from '../model/made-from.ts';
+import { isMadeFrom } from '../model/task-currency.ts';
 
 /** Tasks of one slot that may fail while somebody waits. */
 export const SLOT_FAILURES_MAX = 5;

@@ -3,7 +3,7 @@ import { escapeValue } from '../base/control-characters.ts';
 import type { NodeView } from '../model/api.ts';
 import type { Network } from '../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../model/spec.ts';
-import { hostAndPort } from '../model/port-addresses.ts';
+import { hostAndPort } from '../model/network/port-addresses.ts';
 import { durationText } from '../model/quantities.ts';
 import { autoscaleFacts, type ScaledView } from './autoscale-view.ts';
 import { bytesText } from './output.ts';

@@ -5,8 +5,8 @@
  */
 import type { ServiceView } from '../model/api.ts';
 import type { ClusterNode, Task } from '../model/objects.ts';
-import { isMadeFrom } from '../model/made-from.ts';
-import { publishedPortName } from '../model/names.ts';
+import { isMadeFrom } from '../model/task-currency.ts';
+import { publishedPortName } from '../model/validation/names.ts';
 import { isTerminalState, taskStateRank } from '../model/task-state.ts';
 import { warningsOf } from '../model/task-warnings.ts';
 import { waitingFor } from './rows.ts';

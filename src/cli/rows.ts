@@ -1,7 +1,7 @@
 /** Rows of the listings: objects as the texts their columns show. Pure. */
 import type { NodeView, ServiceView } from '../model/api.ts';
 import type { ClusterNode, Task } from '../model/objects.ts';
-import { hostAndPort } from '../model/port-addresses.ts';
+import { hostAndPort } from '../model/network/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../model/spec.ts';
 import { isTerminalState } from '../model/task-state.ts';
 import { warningsOf } from '../model/task-warnings.ts';

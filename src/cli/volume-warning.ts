@@ -1,5 +1,5 @@
 /** Warns once, when a service gains a local volume, that its tasks may leave the data behind. */
-import { volumeAffinityWarning } from '../model/local-volumes.ts';
+import { volumeAffinityWarning } from '../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { Outside } from './context.ts';
 import { printError } from './output.ts';

@@ -6,7 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import type { Clock } from '../base/clock.ts';
-import { parseResolvConf } from '../model/resolv-conf.ts';
+import { parseResolvConf } from '../model/network/resolv-conf.ts';
 import { type Upstream, upstreamsAt } from './forwarder.ts';
 
 const REREAD_MS = 1_000;

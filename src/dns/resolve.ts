@@ -7,7 +7,7 @@
  */
 import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
-import { formatIpAddress, parseIpAddress, prefixContains } from '../model/ip-address.ts';
+import { formatIpAddress, parseIpAddress, prefixContains } from '../model/network/ip-address.ts';
 import { canonicalName, type KnownAsker, type NameScope, type Names, type NameTarget } from './table.ts';
 
 /** Seconds a client may keep an answer: short, because an address is gone as soon as its task is. */

@@ -11,7 +11,7 @@ import { BlockList } from 'node:net';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
-import { ENGINE_RESOLVER } from '../model/resolv-conf.ts';
+import { ENGINE_RESOLVER } from '../model/network/resolv-conf.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { AddressChecks, type Probe } from './address-checks.ts';
 import { Binding, type DnsListenerStatus } from './binding.ts';

@@ -7,10 +7,20 @@
  * are lower case without a trailing dot; every question is answered within a scope: a network, or the whole cluster for
  * the host's own listener.
  */
-import { formatIpAddress, type IpPrefix, parseIpAddress, parseIpPrefix } from '../model/ip-address.ts';
+import {
+  formatIpAddress,
+  type IpPrefix,
+  parseIpAddress,
+  parseIpPrefix,
+} from '../model/network/ip-address.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
 import type { PortConfig } from '../model/spec.ts';
-import type { AssignedNetwork, ContainerRecord, EndpointRecord, ServiceRecord } from '../model/wire.ts';
+import type {
+  AssignedNetwork,
+  ContainerRecord,
+  EndpointRecord,
+  ServiceRecord,
+} from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { followRecords, RecordIndex } from './record-index.ts';
 

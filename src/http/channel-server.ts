@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream';
 import { joinChannels } from '../base/channel.ts';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { TaskChannelParams } from '../model/api.ts';
-import { readChannelParams } from '../model/task-io-readers.ts';
+import { readChannelParams } from '../model/validation/task-io-schema.ts';
 import type { TaskChannel } from '../model/task-io.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL, SocketChannel } from './socket-channel.ts';
 import { API_PREFIX } from './wire.ts';

@@ -1,8 +1,13 @@
 /** The description of swarmd's own API, made from the table that its parameters are checked by. */
 import { errorCodes } from '../base/errors.ts';
-import { methodShapes, type MethodShape, type ParameterShape, specSchemas } from '../model/api-shape.ts';
-import type { JsonSchema } from '../model/field-reader.ts';
-import { taskIoSchemas } from '../model/task-io-readers.ts';
+import {
+  methodShapes,
+  type MethodShape,
+  type ParameterShape,
+  specSchemas,
+} from '../model/validation/api-schema.ts';
+import type { JsonSchema } from '../model/validation/field-reader.ts';
+import { taskIoSchemas } from '../model/validation/task-io-schema.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL } from './socket-channel.ts';
 import { API_PREFIX, LOGS_METHOD, statusOfCode } from './wire.ts';
 

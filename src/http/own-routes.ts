@@ -10,7 +10,7 @@ import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { InfoView, ServiceLogBatch, ServiceLogsParams, SnapshotInPieces } from '../model/api.ts';
 import { METRICS_TYPE } from '../model/metrics-text.ts';
-import { readServiceLogsParams } from '../model/task-io-readers.ts';
+import { readServiceLogsParams } from '../model/validation/task-io-schema.ts';
 import type { OpenChannel } from './channel-server.ts';
 import { openApi } from './openapi.ts';
 import {

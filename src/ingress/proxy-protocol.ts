@@ -5,7 +5,7 @@
  * @see https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt
  */
 import { Buffer } from 'node:buffer';
-import { formatIpAddress, type IpAddress, parseIpAddress } from '../model/ip-address.ts';
+import { formatIpAddress, type IpAddress, parseIpAddress } from '../model/network/ip-address.ts';
 
 /** One end of a connection. */
 export interface End {

@@ -8,7 +8,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { publishedPortName } from '../model/names.ts';
+import { publishedPortName } from '../model/validation/names.ts';
 import type { PortProtocol } from '../model/spec.ts';
 import { systemLibrary } from '../system/library.ts';
 import { openRing } from '../system/ring.ts';

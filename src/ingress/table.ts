@@ -4,8 +4,8 @@
  * Invariants: a task is behind a port exactly while it has an endpoint record; ports in host mode are the runtime's
  * own and never appear; of two services with the same port the one with the smaller id has it.
  */
-import { allPorts, isBound, mappingOf } from '../model/port-addresses.ts';
-import type { EndpointRecord, ServiceRecord } from '../model/wire.ts';
+import { allPorts, isBound, mappingOf } from '../model/network/port-addresses.ts';
+import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 import type { RoutingState } from '../worker/types.ts';
 

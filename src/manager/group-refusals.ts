@@ -1,8 +1,8 @@
 /** Refusals about the group of managers: no leader, one of an older version, and nodes that were removed. */
 import { SwarmdError } from '../base/errors.ts';
-import { parseParams } from '../model/api-shape.ts';
+import { parseParams } from '../model/validation/api-schema.ts';
 import type { Cluster } from '../model/objects.ts';
-import { parseServiceSpec } from '../model/validate-service.ts';
+import { parseServiceSpec } from '../model/validation/service.ts';
 import type { RaftStatus } from '../raft/types.ts';
 import type { PeerIdentity } from '../rpc/types.ts';
 import type { LeaderMethod } from './api/methods.ts';

@@ -4,8 +4,8 @@
  * Invariant: a node that was removed from the cluster is refused everything, whatever its certificate says.
  */
 import { SwarmdError } from '../base/errors.ts';
-import type { JoinRequest } from '../model/wire.ts';
-import { LIVENESS_METHOD } from '../model/reconnect.ts';
+import type { JoinRequest } from '../model/session/messages.ts';
+import { LIVENESS_METHOD } from '../model/session/reconnect.ts';
 import type { RpcContext, RpcHandlers } from '../rpc/types.ts';
 import {
   ANNOUNCE_FORWARDED_METHOD,

@@ -6,8 +6,8 @@
  * and only while the leader that the node named leads; only a manager may act for another node.
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
-import { LIVENESS_METHOD, type RelayRequest } from '../model/reconnect.ts';
-import type { HeartbeatAnswer } from '../model/wire.ts';
+import { LIVENESS_METHOD, type RelayRequest } from '../model/session/reconnect.ts';
+import type { HeartbeatAnswer } from '../model/session/messages.ts';
 import type { RaftMember } from '../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../rpc/types.ts';
 import { requirePeer } from './dispatcher/answers.ts';

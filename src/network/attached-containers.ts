@@ -6,7 +6,7 @@
  */
 import { toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import { ContainerResolver } from './container-resolver.ts';
 import type { EngineNetworks } from './engine-networks.ts';
 import { engineNetworkName } from './plan.ts';

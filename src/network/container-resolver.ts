@@ -20,7 +20,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { ENGINE_RESOLVER, editEngineResolvConf } from '../model/resolv-conf.ts';
+import { ENGINE_RESOLVER, editEngineResolvConf } from '../model/network/resolv-conf.ts';
 import type { ContainerDns } from './engine-networks.ts';
 import { namespaceLink } from './plan-resolvers.ts';
 

@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Task } from '../model/objects.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
 import type { CommandRunner } from './commands.ts';

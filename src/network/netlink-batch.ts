@@ -9,7 +9,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import { SwarmdError } from '../base/errors.ts';
-import { parseIpAddress } from '../model/ip-address.ts';
+import { parseIpAddress } from '../model/network/ip-address.ts';
 import { systemLibrary } from '../system/library.ts';
 import {
   NETLINK_ROUTE,

@@ -3,7 +3,7 @@
  *
  * @see linux/include/uapi/linux/rtnetlink.h, neighbour.h
  */
-import { formatIpAddress } from '../model/ip-address.ts';
+import { formatIpAddress } from '../model/network/ip-address.ts';
 import { readAttributes } from '../system/netlink.ts';
 import type { ForwardingEntry } from './plan-state.ts';
 

@@ -7,7 +7,7 @@
  * @see linux/include/uapi/linux/netfilter/nf_tables.h, and what `nft --debug=mnl` shows for such a table
  */
 import { setImmediate } from 'node:timers/promises';
-import { parseIpAddress } from '../model/ip-address.ts';
+import { parseIpAddress } from '../model/network/ip-address.ts';
 import { systemLibrary } from '../system/library.ts';
 import {
   NETLINK_NETFILTER,

@@ -8,7 +8,7 @@
 import { type Clock, sleep } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import { openPacketSocket } from './packet-socket.ts';
 import { gatewayMac } from './plan-family.ts';
 import {

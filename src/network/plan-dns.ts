@@ -4,7 +4,7 @@
  * Only the frame's destination changes, so a query is bridged like traffic between two containers and never enters the
  * host's INPUT chain. Invariant: only frames from this node's own containers are redirected.
  */
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import { familyNetworks, gatewayMac } from './plan-family.ts';
 import type { NftChain, NftTable } from './plan-nft.ts';
 

@@ -5,7 +5,7 @@
  * turns. With it, each task has a set of the clients it answered of late; a client in none of them is given a task by
  * its address, so that different nodes choose the same one.
  */
-import type { EndpointRecord } from '../model/wire.ts';
+import type { EndpointRecord } from '../model/session/messages.ts';
 import type { FamilyNetwork } from './plan-family.ts';
 import type { NftChain, NftSet } from './plan-nft.ts';
 import { Remembered } from './plan-memory.ts';

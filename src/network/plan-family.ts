@@ -1,8 +1,8 @@
 /** PURE: networks as one address family sees them, and the names and addresses derived from them. */
 import { createHash } from 'node:crypto';
-import { formatIpAddress, parseIpAddress } from '../model/ip-address.ts';
+import { formatIpAddress, parseIpAddress } from '../model/network/ip-address.ts';
 import type { NetworkAttachment } from '../model/objects.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 
 /** A network with the addresses it has in one family. */
 export interface FamilyNetwork {

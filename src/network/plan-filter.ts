@@ -4,7 +4,7 @@
  * Invariants: a packet of an established connection meets one rule; networks do not reach one another, nor internal ones the
  * outside; a task is reached over the ingress network only by nodes, and at the ports that its service publishes.
  */
-import { allPorts, isBound } from '../model/port-addresses.ts';
+import { allPorts, isBound } from '../model/network/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { targetsOn } from './plan-doors.ts';
 import { bridgeName, type FamilyNetwork } from './plan-family.ts';

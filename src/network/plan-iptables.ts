@@ -7,8 +7,8 @@
  * Invariants: DOCKER-USER is evaluated before anything is accepted; no other chain is changed, except for the jumps to ours;
  * the plan for a table that is as desired is empty.
  */
-import { allPorts } from '../model/port-addresses.ts';
-import type { AssignedNetwork, ServiceRecord } from '../model/wire.ts';
+import { allPorts } from '../model/network/port-addresses.ts';
+import type { AssignedNetwork, ServiceRecord } from '../model/session/messages.ts';
 import { bridgeName } from './plan-family.ts';
 import { MESH_MARK, MESH_MASK } from './plan-mesh.ts';
 

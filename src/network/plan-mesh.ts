@@ -7,7 +7,7 @@
  * Invariants: a task on the node itself is preferred; clients that nodes reach by another way (nodes themselves and
  * tasks) are translated, and only those; without routing by mark, all are.
  */
-import { allPorts, mappingOf } from '../model/port-addresses.ts';
+import { allPorts, mappingOf } from '../model/network/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { type Door, doorChain, type DoorTarget, targetsOn } from './plan-doors.ts';
 import { bridgeName, type FamilyNetwork } from './plan-family.ts';

@@ -8,7 +8,7 @@ import { Buffer } from 'node:buffer';
 import { isIPv4 } from 'node:net';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import { WIREGUARD_PORT } from '../model/doctor.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import { bareAddress, bridgeName, gatewayMac } from './plan-family.ts';
 
 /** The path to one peer, either plain VXLAN or through WireGuard. All networks of that kind share it. */

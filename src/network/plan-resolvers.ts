@@ -1,7 +1,7 @@
 /** PURE: how the tasks and attached containers of a node resolve names, and what the DNS server must know for that. */
 import type { DnsClient, DnsGateway } from '../dns/facts.ts';
 import { MTU_OPTION } from '../model/defaults.ts';
-import { parseIpAddress, parseIpPrefix, prefixContains } from '../model/ip-address.ts';
+import { parseIpAddress, parseIpPrefix, prefixContains } from '../model/network/ip-address.ts';
 import { STACK_LABEL, type Task } from '../model/objects.ts';
 import {
   ENGINE_RESOLVER,
@@ -9,8 +9,8 @@ import {
   formatResolvConf,
   ndotsOf,
   type ResolverConfig,
-} from '../model/resolv-conf.ts';
-import type { AssignedNetwork, ContainerRecord } from '../model/wire.ts';
+} from '../model/network/resolv-conf.ts';
+import type { AssignedNetwork, ContainerRecord } from '../model/session/messages.ts';
 import type { TaskNetworking } from '../worker/types.ts';
 import { resolverMac } from './plan-dns.ts';
 import { bareAddress, bridgeName } from './plan-family.ts';

@@ -7,7 +7,7 @@
  * containers of its own network and from the host itself; the caller's address is kept wherever the answer finds the
  * same way back; a port with a target that only the user-space proxy reaches is left to the proxy.
  */
-import type { ServiceRecord } from '../model/wire.ts';
+import type { ServiceRecord } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { withDnsChains } from './plan-dns.ts';
 import { type Door, doorChain, doorChains, type DoorTarget, targetsOn } from './plan-doors.ts';

@@ -3,7 +3,7 @@
  *
  * Invariant: a subnet is refused only for what it would certainly hide: a node, a next hop, or a network of the host.
  */
-import { type IpPrefix, parseIpAddress, parseIpPrefix, prefixContains } from '../model/ip-address.ts';
+import { type IpPrefix, parseIpAddress, parseIpPrefix, prefixContains } from '../model/network/ip-address.ts';
 import type { EngineNetworkSpec } from './engine-networks.ts';
 import type { ObservedRoute } from './plan-state.ts';
 

@@ -1,5 +1,5 @@
 /** PURE: endpoints by service, so that plans find what they made of a service whose tasks are as they were. */
-import type { EndpointRecord } from '../model/wire.ts';
+import type { EndpointRecord } from '../model/session/messages.ts';
 
 export type TaskGroups = ReadonlyMap<string, readonly EndpointRecord[]>;
 

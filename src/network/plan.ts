@@ -6,7 +6,7 @@
  * the plan of a state that is already as wanted is empty.
  */
 import { isIPv4 } from 'node:net';
-import type { AssignedNetwork, EndpointRecord } from '../model/wire.ts';
+import type { AssignedNetwork, EndpointRecord } from '../model/session/messages.ts';
 import type { EngineNetwork, EngineNetworkSpec } from './engine-networks.ts';
 import { MTU_OPTION } from '../model/defaults.ts';
 import { bareAddress, gatewayMac, taskMac, tunnelAddress } from './plan-family.ts';

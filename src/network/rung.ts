@@ -9,7 +9,7 @@
  */
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { NodeDescription } from '../model/objects.ts';
-import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/wire.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { CommandRunner } from './commands.ts';
 import { number, parseList, text } from './plan-json.ts';
 import { loadTable } from './plan-nft.ts';

@@ -5,7 +5,7 @@
  * for the default route; a task outside containers has devices instead.
  */
 import type { Task } from '../model/objects.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { TaskNamespace, TaskNetworking } from '../worker/types.ts';
 import { engineNetworkName } from './plan.ts';
 import { bareAddress, bridgeName, taskMac } from './plan-family.ts';

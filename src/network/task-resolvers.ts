@@ -6,9 +6,9 @@
 import { readFileSync } from 'node:fs';
 import type { DnsFacts } from '../dns/facts.ts';
 import type { Task } from '../model/objects.ts';
-import { parseEngineDns, parseResolvConf } from '../model/resolv-conf.ts';
+import { parseEngineDns, parseResolvConf } from '../model/network/resolv-conf.ts';
 import { taskStateRank } from '../model/task-state.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import { canCreateNetworkNamespace } from '../system/network-namespace.ts';
 import type { LocalTask } from '../worker/core/local-task.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';

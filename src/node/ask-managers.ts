@@ -1,6 +1,6 @@
 /** What a node that is no manager asks of the managers. */
 import { SwarmdError, type ErrorCode } from '../base/errors.ts';
-import type { ManagerPeer } from '../model/wire.ts';
+import type { ManagerPeer } from '../model/session/messages.ts';
 import { useFirstReachable } from '../rpc/first-reachable.ts';
 import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
 

@@ -15,7 +15,7 @@ import { EventFeed } from '../http/docker/event-feed.ts';
 import { HttpServer, type HttpServerOptions } from '../http/server.ts';
 import { isDuplicate } from '../manager/node-claims.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
-import { parseParams } from '../model/api-shape.ts';
+import { parseParams } from '../model/validation/api-schema.ts';
 import { releaseRegularly } from '../system/free-memory.ts';
 import { abandonMembership } from './abandon.ts';
 import { ApiListener } from './api-listener.ts';

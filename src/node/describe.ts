@@ -2,7 +2,7 @@
 import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
 import type { Clock } from '../base/clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
-import type { GenericResources } from '../model/generic-resources.ts';
+import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { NodeDescription } from '../model/objects.ts';
 import type { NetworkRung } from '../network/rung.ts';
 import type { Runtime } from '../worker/types.ts';

@@ -2,7 +2,7 @@
 import { SwarmdError } from '../base/errors.ts';
 import type { Result } from '../base/result.ts';
 import type { ApiParams, EnterParams } from '../model/api.ts';
-import { parseClusterSpec } from '../model/validate-objects.ts';
+import { parseClusterSpec } from '../model/validation/objects.ts';
 import { defaultPort, type HostPort, parseEndpoint } from '../rpc/address.ts';
 import { resolveAdvertiseHost } from './addresses.ts';
 import type { NodeOptions, StartMode } from './types.ts';

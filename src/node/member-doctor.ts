@@ -19,7 +19,7 @@ import {
   type OverlayProbe,
   type VxlanRun,
 } from '../model/doctor.ts';
-import { formatIpAddress, parseIpAddress } from '../model/ip-address.ts';
+import { formatIpAddress, parseIpAddress } from '../model/network/ip-address.ts';
 import { unansweredPaths } from '../network/overlay-monitor.ts';
 import { overlayPaths } from '../network/plan-probes.ts';
 import { redirectsDns } from '../network/task-resolvers.ts';

@@ -4,7 +4,7 @@ import type { Manager } from '../manager/manager.ts';
 import { clusterLevel } from '../manager/state/feature-levels.ts';
 import type { InfoView } from '../model/api.ts';
 import type { Figures, Sample } from '../model/metrics.ts';
-import type { ManagerPeer } from '../model/wire.ts';
+import type { ManagerPeer } from '../model/session/messages.ts';
 import { certificateEndMs, signingRootOf } from '../pki/node-certificate.ts';
 import type { RpcCounters } from '../rpc/counters.ts';
 import type { Credentials, Identity } from './identity.ts';

@@ -20,7 +20,7 @@ import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/own-contai
 import type { InfoView } from '../model/api.ts';
 import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
 import type { Figures } from '../model/metrics.ts';
-import type { ManagerPeer } from '../model/wire.ts';
+import type { ManagerPeer } from '../model/session/messages.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
 import { defaultPort, formatAddress, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';

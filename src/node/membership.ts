@@ -15,7 +15,7 @@ import { newRaftId } from '../manager/raft-id.ts';
 import type { ManagerOptions } from '../manager/manager.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
 import { type ClusterId, newId, type NodeId } from '../model/ids.ts';
-import type { JoinAnswer, JoinRequest } from '../model/wire.ts';
+import type { JoinAnswer, JoinRequest } from '../model/session/messages.ts';
 import { createCertificateAuthority, issueNodeCertificate } from '../pki/certificate-authority.ts';
 import { describeJoinTokenRefusal, parseJoinToken } from '../pki/join-token.ts';
 import { generatePrivateKey } from '../pki/key-pair.ts';

@@ -3,7 +3,7 @@
  *
  * Invariant: a data folder belongs to one node of one cluster and one process at a time.
  */
-import type { GenericResources } from '../model/generic-resources.ts';
+import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { LogLevel } from '../base/log.ts';
 import type { ClusterSpec, RuntimeKind } from '../model/spec.ts';
 

@@ -12,7 +12,7 @@ import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Figures } from '../model/metrics.ts';
-import type { AssignedNetwork, ManagerPeer } from '../model/wire.ts';
+import type { AssignedNetwork, ManagerPeer } from '../model/session/messages.ts';
 import { planeCommand } from '../data-plane/command.ts';
 import { planeFigures } from '../data-plane/figures.ts';
 import { DataPlane } from '../data-plane/supervisor.ts';

@@ -5,7 +5,7 @@
  * carries the stack's label.
  */
 import { keepFoundNumber } from '../model/autoscale.ts';
-import { isNodeNetwork } from '../model/node-networks.ts';
+import { isNodeNetwork } from '../model/network/predefined-networks.ts';
 import type { Config, Network, Secret, Service } from '../model/objects.ts';
 import { STACK_LABEL } from '../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';

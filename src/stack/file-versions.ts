@@ -5,7 +5,7 @@
  * Invariants: only objects of the stack count as versions; a name says nothing of the content; what a service, its
  * rollback or a task that lives could need is never superseded.
  */
-import { configIdsOf, secretIdsOf } from '../model/config-uses.ts';
+import { configIdsOf, secretIdsOf } from '../model/file-references.ts';
 import { type Config, type Secret, type Service, STACK_LABEL, type Task } from '../model/objects.ts';
 import { mapContainers } from '../model/pod.ts';
 import type { ContainerSpec, TaskSpec } from '../model/spec.ts';

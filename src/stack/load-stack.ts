@@ -6,9 +6,9 @@
  */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { nodeNetwork } from '../model/node-networks.ts';
-import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validate-objects.ts';
-import { parseServiceSpec } from '../model/validate-service.ts';
+import { nodeNetwork } from '../model/network/predefined-networks.ts';
+import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validation/objects.ts';
+import { parseServiceSpec } from '../model/validation/service.ts';
 import { checkSpec } from './check-specs.ts';
 import { composeError } from './compose-error.ts';
 import {

@@ -1,6 +1,6 @@
 /** Published ports: the short syntax `[ip:][published:]target[/protocol]` with ranges. */
 import { ok, refuse, type Result } from '../base/result.ts';
-import { canonicalHostIp } from '../model/port-addresses.ts';
+import { canonicalHostIp } from '../model/network/port-addresses.ts';
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 
 interface Range {

@@ -23,7 +23,7 @@ import type {
   UpdateConfig,
   UseTarget,
 } from '../model/spec.ts';
-import { parseConstraint, spreadKeyProblem } from '../model/constraint.ts';
+import { parseConstraint, spreadKeyProblem } from '../model/placement/constraint.ts';
 import { composeError } from './compose-error.ts';
 import type { LoadContext } from './load-context.ts';
 import {

@@ -1,6 +1,6 @@
 /** The networks of a service: `networks`, and what `network_mode` can mean in a cluster. */
 import type { NetworkId } from '../model/ids.ts';
-import { nodeNetwork } from '../model/node-networks.ts';
+import { nodeNetwork } from '../model/network/predefined-networks.ts';
 import type { NetworkAttachmentConfig, PortConfig, RuntimeKind } from '../model/spec.ts';
 import { composeError, didYouMean } from './compose-error.ts';
 import type { Declared, LoadContext } from './load-context.ts';

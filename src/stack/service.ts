@@ -1,7 +1,7 @@
 /** One service of a compose file as a service spec. Networks are names until resolved. */
 import { defaultServiceSpec, defaultTaskSpec } from '../model/defaults.ts';
 import { STACK_LABEL } from '../model/objects.ts';
-import { isLoopback } from '../model/port-addresses.ts';
+import { isLoopback } from '../model/network/port-addresses.ts';
 import type { EndpointSpec, PortConfig, RuntimeKind, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { composeError } from './compose-error.ts';
 import type { Declared, LoadContext } from './load-context.ts';

@@ -11,7 +11,7 @@ import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { NodeDescription } from '../model/objects.ts';
 import type { TaskId } from '../model/ids.ts';
-import type { ManagerPeer, SessionMessage } from '../model/wire.ts';
+import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
 import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
 import { type Assignments, beginSession, needsOf, noAssignments, receive } from './core/assignments.ts';
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';

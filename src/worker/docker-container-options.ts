@@ -5,10 +5,10 @@
  * its labels; further networks are added after the container was made and before it is started.
  */
 import type Dockerode from 'dockerode';
-import { hasShortForm } from '../model/engine-needs.ts';
+import { hasShortForm } from '../model/placement/engine-requirements.ts';
 import { STACK_LABEL, type Task } from '../model/objects.ts';
 import { barePath } from '../model/pod.ts';
-import { isBound } from '../model/port-addresses.ts';
+import { isBound } from '../model/network/port-addresses.ts';
 import type { HealthCheck, Mount, PortConfig, ResourceRequirements } from '../model/spec.ts';
 import { taskName } from '../model/task-template.ts';
 import { type ArchiveFile, configPath, secretPath } from './docker-files.ts';

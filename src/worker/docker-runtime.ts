@@ -9,7 +9,7 @@ import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { engineNeeds, unmetNeed } from '../model/engine-needs.ts';
+import { engineNeeds, unmetNeed } from '../model/placement/engine-requirements.ts';
 import { parseId, type TaskId } from '../model/ids.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';

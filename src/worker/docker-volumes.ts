@@ -5,7 +5,7 @@
  * no volume is changed or removed here.
  */
 import type Dockerode from 'dockerode';
-import { isLocalStorage, REPORTED_VOLUMES_MAX } from '../model/local-volumes.ts';
+import { isLocalStorage, REPORTED_VOLUMES_MAX } from '../model/placement/local-volumes.ts';
 import { type NodeVolumes, STACK_LABEL } from '../model/objects.ts';
 import type { Mount } from '../model/spec.ts';
 import type { DockerEngine } from './docker-engine.ts';

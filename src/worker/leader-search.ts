@@ -9,7 +9,7 @@ import { type Clock, sleep } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { type Random, randomBelow } from '../base/random.ts';
-import { RECONNECT_CAP_MS } from '../model/reconnect.ts';
+import { RECONNECT_CAP_MS } from '../model/session/reconnect.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 
 export interface LeaderSearchDependencies<Opened> {

@@ -7,7 +7,7 @@
 import type { Clock } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { CONNECT_TIMEOUT_MS, LIVENESS_METHOD, NOTICE_INTERVAL_MS } from '../model/reconnect.ts';
+import { CONNECT_TIMEOUT_MS, LIVENESS_METHOD, NOTICE_INTERVAL_MS } from '../model/session/reconnect.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 
 export interface LivenessNoticesDependencies {

@@ -7,7 +7,7 @@
 import { toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Task } from '../model/objects.ts';
-import type { AssignedNetwork } from '../model/wire.ts';
+import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { Observation } from './core/local-task.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworkProvider } from './types.ts';
 

@@ -18,7 +18,7 @@ import type { Observation, Operation, WorkerEffect, WorkerEvent } from './core/l
 import { splitPod } from './core/pod.ts';
 import { failureCode } from './core/rebuild.ts';
 import { expandTask, taskFiles } from './core/task-expansion.ts';
-import { awaitsUnrouting } from '../model/wire.ts';
+import { awaitsUnrouting } from '../model/session/messages.ts';
 import type { TaskSockets } from './task-sockets.ts';
 import type { Runtime, TaskNetworking, TaskNetworkProvider } from './types.ts';
 

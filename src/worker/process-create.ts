@@ -20,7 +20,7 @@ import { dirname, join, resolve } from 'node:path';
 import { SwarmdError } from '../base/errors.ts';
 import type { Random } from '../base/random.ts';
 import type { PortMapping, Task } from '../model/objects.ts';
-import { checkProcessSpec } from '../model/validate-process.ts';
+import { checkProcessSpec } from '../model/validation/process.ts';
 import { healthPlan } from './core/health.ts';
 import { apiHostOf } from './process-api-socket.ts';
 import { downloadsOf, unpackArtifacts } from './process-artifacts.ts';

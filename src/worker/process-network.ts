@@ -12,7 +12,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import { formatResolvConf } from '../model/resolv-conf.ts';
+import { formatResolvConf } from '../model/network/resolv-conf.ts';
 import { createTaskEtc, removeTaskEtc, withTaskEtc } from './process-etc.ts';
 import type { TaskNamespace } from './types.ts';
 

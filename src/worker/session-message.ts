@@ -1,7 +1,7 @@
 /** Checks what a manager sends on a session before the worker believes it. */
 import { ok, type Result, refuse } from '../base/result.ts';
 import { readTask, type SparseTask } from '../model/shared-parts.ts';
-import type { ManagerPeer, SessionMessage } from '../model/wire.ts';
+import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

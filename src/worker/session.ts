@@ -6,20 +6,20 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { type Contact, silenceOf, withoutWatch } from '../model/contact.ts';
+import { type Contact, silenceOf, withoutWatch } from '../model/session/liveness.ts';
 import {
   heartbeatTimeoutMs,
   keepaliveTimeoutMs,
   noticeDelayMs,
   WELCOME_TIMEOUT_MS,
-} from '../model/reconnect.ts';
+} from '../model/session/reconnect.ts';
 import type {
   HeartbeatAnswer,
   HeartbeatRequest,
   SessionMessage,
   SessionRequest,
   StatusReport,
-} from '../model/wire.ts';
+} from '../model/session/messages.ts';
 import type { RpcConnection, RpcStream, Watch } from '../rpc/types.ts';
 import type { LivenessNotices } from './liveness-notices.ts';
 import { parseSessionMessage } from './session-message.ts';

@@ -26,7 +26,7 @@ import {
   readLogSelection,
   readLogWishes,
   readTaskIds,
-} from '../model/task-io-readers.ts';
+} from '../model/validation/task-io-schema.ts';
 import type { RpcContext, RpcHandlers, RpcStream } from '../rpc/types.ts';
 import { FrameChannel, unexpectedFrame, writeBytes } from './frame-channel.ts';
 import type { Runtime, TaskAddress } from './types.ts';

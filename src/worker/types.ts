@@ -5,7 +5,7 @@
  * again after a daemon restart.
  */
 import type { RuntimeKind } from '../model/spec.ts';
-import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/wire.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { ContainerStatus, NodeDescription, PortMapping, Task } from '../model/objects.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { ChannelPurpose, LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';

@@ -14,7 +14,12 @@ import type { Logger } from '../base/log.ts';
 import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
 import { isId, type TaskId } from '../model/ids.ts';
 import type { Task, TaskStatus } from '../model/objects.ts';
-import type { AssignedNetwork, EndpointRecord, ManagerPeer, ServiceRecord } from '../model/wire.ts';
+import type {
+  AssignedNetwork,
+  EndpointRecord,
+  ManagerPeer,
+  ServiceRecord,
+} from '../model/session/messages.ts';
 import { isTaskState } from '../model/task-state.ts';
 
 export interface StoredTask {

@@ -1,7 +1,7 @@
 /** Constraint parsing and matching against recorded answers of the reference. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { constraintsHold, parseConstraints } from '../../src/model/constraint.ts';
+import { constraintsHold, parseConstraints } from '../../src/model/placement/constraint.ts';
 import { makeNode } from '../support/planner-fixtures.ts';
 import { readVectors } from '../support/shared-data.ts';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { chooseNames, countTask, newNodeInfo, type NodeInfo } from '../../src/manager/scheduler/node-info.ts';
-import { type GenericResources, parseGenericResources } from '../../src/model/generic-resources.ts';
-import { claimFits, resourceClaim } from '../../src/model/resource-claims.ts';
+import { type GenericResources, parseGenericResources } from '../../src/model/placement/generic-resources.ts';
+import { claimFits, resourceClaim } from '../../src/model/placement/resource-claims.ts';
 import { makeNode, makeTask, makeTaskSpec } from '../support/planner-fixtures.ts';
 import { readVectors } from '../support/shared-data.ts';
 

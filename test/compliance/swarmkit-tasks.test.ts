@@ -4,7 +4,7 @@ import test from 'node:test';
 import { dirtyCheck } from '../../src/manager/update/dirty.ts';
 import { defaultRestartPolicy, defaultTaskSpec } from '../../src/model/defaults.ts';
 import type { RestartPolicy, TaskSpec } from '../../src/model/spec.ts';
-import { parseServiceSpec } from '../../src/model/validate-service.ts';
+import { parseServiceSpec } from '../../src/model/validation/service.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../support/planner-fixtures.ts';
 import { readVectors } from '../support/shared-data.ts';
 

@@ -13,8 +13,8 @@ import {
   parseNetworkSpec,
   parseNodeSpec,
   parseSecretSpec,
-} from '../../src/model/validate-objects.ts';
-import { parseServiceSpec } from '../../src/model/validate-service.ts';
+} from '../../src/model/validation/objects.ts';
+import { parseServiceSpec } from '../../src/model/validation/service.ts';
 import { readVectors } from '../support/shared-data.ts';
 
 type Json = Record<string, unknown>;

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { callEngine, callEngineJson } from '../../examples/voting/lib/engine-api.ts';
 import { defaultTaskSpec } from '../../src/model/defaults.ts';
-import type { EndpointRecord } from '../../src/model/wire.ts';
+import type { EndpointRecord } from '../../src/model/session/messages.ts';
 import type { TaskNetworking } from '../../src/worker/types.ts';
 import { projectFolder } from '../support/imports.ts';
 import { endpoint, network, service } from '../support/routing.ts';

@@ -9,7 +9,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { slotsInChange } from '../support/fake-cluster.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { Service, Task, UpdateState } from '../../src/model/objects.ts';
-import { claimFits, offeredResources, resourceClaim, takeClaim } from '../../src/model/resource-claims.ts';
+import {
+  claimFits,
+  offeredResources,
+  resourceClaim,
+  takeClaim,
+} from '../../src/model/placement/resource-claims.ts';
 import { taskStateRank } from '../../src/model/task-state.ts';
 import { isMadeByUpdate, isUp } from '../../src/manager/orchestrator/slots.ts';
 import type { Change } from '../../src/manager/state/actions.ts';

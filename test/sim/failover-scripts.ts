@@ -1,6 +1,6 @@
 /** Failures of managers and the procedures of docs/OPERATIONS.md, as scripts for a {@link FailoverCluster}. */
 import type { NodeView } from '../../src/model/api.ts';
-import { reconnectBoundMs } from '../../src/model/reconnect.ts';
+import { reconnectBoundMs } from '../../src/model/session/reconnect.ts';
 import { FailoverCluster, type FailoverOptions } from './failover-cluster.ts';
 import type { ManagerHost } from './manager-host.ts';
 

@@ -7,7 +7,7 @@ import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { NodeId, TaskId } from '../../src/model/ids.ts';
 import type { NodeDescription } from '../../src/model/objects.ts';
-import type { ManagerPeer } from '../../src/model/wire.ts';
+import type { ManagerPeer } from '../../src/model/session/messages.ts';
 import type { PeerIdentity } from '../../src/rpc/types.ts';
 import { Agent } from '../../src/worker/agent.ts';
 import {

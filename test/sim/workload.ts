@@ -14,7 +14,7 @@ import {
 } from '../../src/model/defaults.ts';
 import { newId, type ServiceId } from '../../src/model/ids.ts';
 import type { Service } from '../../src/model/objects.ts';
-import { SHRINK_AFTER_MS_MIN } from '../../src/model/service-shape.ts';
+import { SHRINK_AFTER_MS_MIN } from '../../src/model/validation/service-schema.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import type { StateView } from '../../src/manager/state/view.ts';

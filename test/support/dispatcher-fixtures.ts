@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Action } from '../../src/manager/state/actions.ts';
 import { Store } from '../../src/manager/state/store.ts';
 import type { Task } from '../../src/model/objects.ts';
-import type { AssignmentItem } from '../../src/model/wire.ts';
+import type { AssignmentItem } from '../../src/model/session/messages.ts';
 import type { AssignmentMessage } from '../../src/worker/core/assignments.ts';
 import { aNode } from './builders.ts';
 

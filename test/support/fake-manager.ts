@@ -8,7 +8,7 @@ import type {
   SessionMessage,
   SessionRequest,
   StatusReport,
-} from '../../src/model/wire.ts';
+} from '../../src/model/session/messages.ts';
 import type { RpcConnection, RpcHandlers, RpcStream } from '../../src/rpc/types.ts';
 
 /** One session as the manager sees it. */

@@ -3,9 +3,9 @@
  *
  * Where several tasks have one address, it has the name of the first of them by name.
  */
-import { type IpPrefix, parseIpPrefix } from '../../src/model/ip-address.ts';
+import { type IpPrefix, parseIpPrefix } from '../../src/model/network/ip-address.ts';
 import type { NetworkAttachment } from '../../src/model/objects.ts';
-import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/wire.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/session/messages.ts';
 import {
   canonicalAddress,
   canonicalName,

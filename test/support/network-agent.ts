@@ -15,7 +15,7 @@ import { DnsServer } from '../../src/dns/server.ts';
 import { redirectsDns, TaskResolvers } from '../../src/network/task-resolvers.ts';
 import { IngressProxy } from '../../src/ingress/proxy.ts';
 import type { Task } from '../../src/model/objects.ts';
-import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/wire.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/session/messages.ts';
 import { type CommandRunner, systemCommands } from '../../src/network/commands.ts';
 import { OverlayNetworks } from '../../src/network/driver.ts';
 import { kernelNetworks } from '../../src/network/kernel-networks.ts';

@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import type { NodeId } from '../../src/model/ids.ts';
-import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/wire.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/session/messages.ts';
 import type { RoutingLists } from './network-agent.ts';
 import { endpoint, network, service } from './routing.ts';
 

@@ -2,7 +2,7 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/ids.ts';
 import type { PortMapping } from '../../src/model/objects.ts';
 import type { PortConfig } from '../../src/model/spec.ts';
-import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/wire.ts';
+import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/session/messages.ts';
 import type { RoutingState } from '../../src/worker/types.ts';
 
 /** A network whose gateway here is `.2` of its /24, with peers given as `[node address, gateway]`. */

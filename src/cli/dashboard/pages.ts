@@ -2,7 +2,7 @@
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
-import { resourceClaim } from '../../model/resource-claims.ts';
+import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { autoscaleText, type ScaledView } from '../autoscale-view.ts';
 import { bytesText, durationWords, naturalCompare } from '../output.ts';

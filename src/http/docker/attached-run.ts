@@ -14,7 +14,12 @@ import {
   NDOTS_LABEL,
   networksOf,
 } from '../../model/attached-container.ts';
-import { engineDnsOptions, ndotsOf, parseEngineDns, parseResolvConf } from '../../model/resolv-conf.ts';
+import {
+  engineDnsOptions,
+  ndotsOf,
+  parseEngineDns,
+  parseResolvConf,
+} from '../../model/network/resolv-conf.ts';
 import { connectWithNames } from '../client-attach.ts';
 import type { EngineDoor } from './engine.ts';
 import { DockerError } from './errors.ts';

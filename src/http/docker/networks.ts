@@ -2,7 +2,7 @@
 import { systemClock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { containerNames, type InspectedContainer } from '../../model/attached-container.ts';
-import { nodeNetwork } from '../../model/node-networks.ts';
+import { nodeNetwork } from '../../model/network/predefined-networks.ts';
 import type { Network } from '../../model/objects.ts';
 import { type NetworkDriver, type NetworkSpec } from '../../model/spec.ts';
 import { connectWithNames, networksChanged } from '../client-attach.ts';

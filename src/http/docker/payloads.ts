@@ -3,7 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { Config, Secret } from '../../model/objects.ts';
 import type { ConfigSpec } from '../../model/spec.ts';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
-import { FILE_OBJECT_NAME_LENGTH_MAX } from '../../model/names.ts';
+import { FILE_OBJECT_NAME_LENGTH_MAX } from '../../model/validation/names.ts';
 import { managerError } from './errors.ts';
 import { matchesLabels, matchesPrefix, parseFilters } from './filters.ts';
 import { payloadToDocker } from './objects.ts';

@@ -4,10 +4,10 @@
  * Invariant: these checks only come first. What they let pass is still checked by swarmd's own rules, which are
  * stricter; docs/DOCKER-COMPATIBILITY.md lists where.
  */
-import { parseConstraint } from '../../model/constraint.ts';
+import { parseConstraint } from '../../model/placement/constraint.ts';
 import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../../model/defaults.ts';
 import { imageReferenceProblem } from '../../model/image-reference.ts';
-import { NAME_LENGTH_MAX } from '../../model/names.ts';
+import { NAME_LENGTH_MAX } from '../../model/validation/names.ts';
 import type {
   EndpointSpec,
   HealthCheck,

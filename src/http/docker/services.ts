@@ -1,7 +1,7 @@
 /** `/services`. */
 import type { ServiceView } from '../../model/api.ts';
 import type { NetworkId } from '../../model/ids.ts';
-import { volumeAffinityWarning } from '../../model/local-volumes.ts';
+import { volumeAffinityWarning } from '../../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { withEcho } from './echo.ts';
 import type { EngineDoor } from './engine.ts';

@@ -1,6 +1,6 @@
 /** `/tasks`. */
 import type { ServiceView } from '../../model/api.ts';
-import { isMadeFrom } from '../../model/made-from.ts';
+import { isMadeFrom } from '../../model/task-currency.ts';
 import type { Task } from '../../model/objects.ts';
 import { DockerError } from './errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from './filters.ts';

@@ -3,7 +3,7 @@
  *
  * Invariants: an address is 0 .. 2^32-1; a block's `first` has no host bits set.
  */
-import { parseIpAddress, parseIpPrefix } from '../../model/ip-address.ts';
+import { parseIpAddress, parseIpPrefix } from '../../model/network/ip-address.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 
 /** A CIDR block. */

@@ -12,7 +12,7 @@ import {
   parseIpPrefix,
   prefixesOverlap,
   prefixStart,
-} from '../../model/ip-address.ts';
+} from '../../model/network/ip-address.ts';
 import type { Ipv4Block } from './ipv4.ts';
 
 /** Subnets that a cluster gives itself: /64s of its own unique local /48 (RFC 4193). */

@@ -5,7 +5,7 @@
  * tasks with an address may run on: a task whose node gets none would hold its own for ever, and never start.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
-import { type IpPrefix, parseIpPrefix } from '../../model/ip-address.ts';
+import { type IpPrefix, parseIpPrefix } from '../../model/network/ip-address.ts';
 import type { Network, NetworkAttachment } from '../../model/objects.ts';
 import type { NetworkAttachmentConfig } from '../../model/spec.ts';
 import type { StateView } from '../state/view.ts';

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
-import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/ip-address.ts';
+import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
 import type { AttachedContainer, ClusterNode } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import { type ApiContext, commitLatest } from './commit.ts';

@@ -14,7 +14,7 @@ import {
   type NodeResult,
   type VxlanRun,
 } from '../../model/doctor.ts';
-import { readExamination, readVxlanMeasurement } from '../../model/doctor-readers.ts';
+import { readExamination, readVxlanMeasurement } from '../../model/validation/doctor-schema.ts';
 import { newId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { findNode } from './lookup.ts';

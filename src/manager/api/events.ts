@@ -4,7 +4,7 @@
  * Invariant: a change that shows in no command is no event: addresses given to nodes, tasks placed, reports taken.
  */
 import type { ClusterEvent } from '../../model/api.ts';
-import { volumeName } from '../../model/local-volumes.ts';
+import { volumeName } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, VolumeLocation } from '../../model/objects.ts';
 import type { Change } from '../state/actions.ts';
 

@@ -1,7 +1,7 @@
 /** The methods of the API, by name. The leader runs them; other managers forward. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
-import { methodShapes, parseParams } from '../../model/api-shape.ts';
+import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { Claims } from '../turns.ts';
 import { atMostOnce, type CallKey, callKey } from './once.ts';

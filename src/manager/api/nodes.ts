@@ -12,7 +12,7 @@ import type {
 } from '../../model/api.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
-import { parseClusterSpec, parseNodeSpec } from '../../model/validate-objects.ts';
+import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
 import { nodeCertificateLifeMs } from '../../pki/certificate-authority.ts';

@@ -3,7 +3,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { type NetworkId, newId } from '../../model/ids.ts';
 import { STACK_LABEL, type Network, type Service } from '../../model/objects.ts';
-import { parseNetworkSpec } from '../../model/validate-objects.ts';
+import { parseNetworkSpec } from '../../model/validation/objects.ts';
 import { networkRefusal } from '../allocator/network-allocation.ts';
 import { isEncrypted } from '../../model/defaults.ts';
 import type { NetworkSpec } from '../../model/spec.ts';

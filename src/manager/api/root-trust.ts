@@ -7,7 +7,7 @@
  * Invariant: at every moment, any two nodes of the cluster believe each other.
  */
 import type { Cluster, ClusterNode } from '../../model/objects.ts';
-import type { SessionMessage } from '../../model/wire.ts';
+import type { SessionMessage } from '../../model/session/messages.ts';
 import type { CertificateAuthority } from '../../pki/certificate-authority.ts';
 import type { StateView } from '../state/view.ts';
 

@@ -8,7 +8,7 @@ import { STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
-import { parseServiceSpec } from '../../model/validate-service.ts';
+import { parseServiceSpec } from '../../model/validation/service.ts';
 import { runningState } from '../orchestrator/restart.ts';
 import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
 import { startRollback, startUpdate } from '../update/start.ts';

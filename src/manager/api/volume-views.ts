@@ -1,6 +1,6 @@
 /** PURE: what the API shows of the records of volumes. */
 import type { RemovedNode } from '../../model/api.ts';
-import { localVolumes, volumeName } from '../../model/local-volumes.ts';
+import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
 import { warningNote } from '../../model/task-warnings.ts';
 import { currentHolder, reportsVolume } from '../scheduler/volume-index.ts';

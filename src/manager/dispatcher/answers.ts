@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, NodeStatus } from '../../model/objects.ts';
-import type { SessionMessage } from '../../model/wire.ts';
+import type { SessionMessage } from '../../model/session/messages.ts';
 import type { RpcContext } from '../../rpc/types.ts';
 
 /** The node's status, with the time it entered its state. */

@@ -4,7 +4,7 @@
  * Data owned: the newest value of each object that some session has not been told of yet. Invariants: numbers of news
  * only rise; sessions that were told the same so far get the very same lists, so that they can be encoded once.
  */
-import type { AssignmentItem, AssignmentKind, SessionMessage } from '../../model/wire.ts';
+import type { AssignmentItem, AssignmentKind, SessionMessage } from '../../model/session/messages.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 

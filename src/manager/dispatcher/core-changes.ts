@@ -3,7 +3,7 @@ import { sameData } from '../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
-import { type AssignmentItem, awaitsUnrouting } from '../../model/wire.ts';
+import { type AssignmentItem, awaitsUnrouting } from '../../model/session/messages.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import type { OwnKind } from './core-session.ts';

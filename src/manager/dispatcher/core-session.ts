@@ -1,7 +1,7 @@
 /** PURE: what the leader keeps of one node's session, and the differences that are that node's alone. */
-import type { Contact } from '../../model/contact.ts';
+import type { Contact } from '../../model/session/liveness.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
-import type { AssignmentItem } from '../../model/wire.ts';
+import type { AssignmentItem } from '../../model/session/messages.ts';
 import type { StateView } from '../state/view.ts';
 import type { Part } from './core-broadcasts.ts';
 import type { Silence } from './core-silence.ts';

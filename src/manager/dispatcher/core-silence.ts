@@ -1,12 +1,12 @@
 /** PURE: how long a leader waits for a node that it does not hear. */
-import { type Contact, heardUntil } from '../../model/contact.ts';
+import { type Contact, heardUntil } from '../../model/session/liveness.ts';
 import { HEARTBEATS_MISSED_MAX } from '../../model/defaults.ts';
 import {
   CONNECT_TIMEOUT_MS,
   heartbeatTimeoutMs,
   noticeDelayMs,
   noticeTransitMs,
-} from '../../model/reconnect.ts';
+} from '../../model/session/reconnect.ts';
 
 /** What a leader knows of a node that is silent. */
 export interface Silence {

@@ -9,11 +9,11 @@
  * 4. A node of which nothing was heard for `heartbeatMs * HEARTBEATS_MISSED_MAX` is expired, once. While a watch stands
  *    its heartbeats may be further apart (core-beats.ts); the loss of one expires nobody before a heartbeat was asked for.
  *    While a crowd of nodes arrives, none expires (core-silence.ts). One that restarts has `RESTART_PERIODS_MAX`.
- *    A new leader, and one that stalled, waits for the slowest possible reconnect (model/reconnect.ts).
+ *    A new leader, and one that stalled, waits for the slowest possible reconnect (model/session/reconnect.ts).
  *    No node expires before its liveness notice could arrive through a follower, and one that sent it may reconnect (ADR 34).
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
-import { withoutWatch } from '../../model/contact.ts';
+import { withoutWatch } from '../../model/session/liveness.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import {
@@ -21,8 +21,8 @@ import {
   NOTICE_INTERVAL_MS,
   reconnectBoundMs,
   WELCOME_TIMEOUT_MS,
-} from '../../model/reconnect.ts';
-import type { AssignmentItem, SessionMessage } from '../../model/wire.ts';
+} from '../../model/session/reconnect.ts';
+import type { AssignmentItem, SessionMessage } from '../../model/session/messages.ts';
 import type { Change } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import {

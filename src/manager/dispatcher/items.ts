@@ -4,15 +4,15 @@
  * Invariants: a task is assigned to exactly the node it names; an endpoint exists exactly while its task runs,
  * is healthy, is wanted and its node is not down; a network is assigned to exactly the nodes attached to it.
  */
-import { endpointNames } from '../../model/endpoint-names.ts';
-import { containersOn, withPeers } from '../../model/network-peers.ts';
+import { endpointNames } from '../../model/network/endpoint-names.ts';
+import { containersOn, withPeers } from '../../model/network/peers.ts';
 import { containersOf } from '../../model/pod.ts';
-import { recordPorts } from '../../model/port-addresses.ts';
+import { recordPorts } from '../../model/network/port-addresses.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
 import { isEncrypted } from '../../model/defaults.ts';
 import type { NetworkId, NodeId } from '../../model/ids.ts';
 import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../model/objects.ts';
-import { configIdsOf, secretIdsOf } from '../../model/config-uses.ts';
+import { configIdsOf, secretIdsOf } from '../../model/file-references.ts';
 import type {
   AssignedFile,
   AssignmentItem,
@@ -23,7 +23,7 @@ import type {
   PeerRecord,
   ServiceRecord,
   SessionMessage,
-} from '../../model/wire.ts';
+} from '../../model/session/messages.ts';
 import { PartsWriter } from '../../model/shared-parts.ts';
 import type { StateView } from '../state/view.ts';
 import { withDefaultUser } from './default-user.ts';

@@ -16,7 +16,7 @@ import type {
 } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import { isTaskState, taskStateOwner } from '../../model/task-state.ts';
-import type { SessionRequest } from '../../model/wire.ts';
+import type { SessionRequest } from '../../model/session/messages.ts';
 import type { Action } from '../state/actions.ts';
 
 /** Characters kept of a status message or error; the task's own logs have the rest. */

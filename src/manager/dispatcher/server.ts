@@ -11,11 +11,16 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { randomBase36, type Random } from '../../base/random.ts';
-import { silenceOf } from '../../model/contact.ts';
+import { silenceOf } from '../../model/session/liveness.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
-import type { HeartbeatAnswer, ManagerPeer, SessionMessage, SessionRequest } from '../../model/wire.ts';
+import type {
+  HeartbeatAnswer,
+  ManagerPeer,
+  SessionMessage,
+  SessionRequest,
+} from '../../model/session/messages.ts';
 import { encodeOnce } from '../../rpc/message-pack.ts';
 import type { RpcConnection, RpcContext, RpcStream, Watch } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';

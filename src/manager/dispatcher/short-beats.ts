@@ -7,7 +7,7 @@
  * the node then sends a whole heartbeat.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { SHORT_BEATS_MAX } from '../../model/contact.ts';
+import { SHORT_BEATS_MAX } from '../../model/session/liveness.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Watch } from '../../rpc/types.ts';
 

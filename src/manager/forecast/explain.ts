@@ -5,7 +5,7 @@
  * explanation cannot differ from what the scheduler does; nothing is changed.
  */
 import { assertNever } from '../../base/assert.ts';
-import { spreadValue } from '../../model/constraint.ts';
+import { spreadValue } from '../../model/placement/constraint.ts';
 import type {
   NodeExplanation,
   NodeRefusal,
@@ -14,9 +14,9 @@ import type {
   TaskPlacementExplanation,
 } from '../../model/forecast.ts';
 import type { TaskId } from '../../model/ids.ts';
-import { localVolumes } from '../../model/local-volumes.ts';
+import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
-import { resourceClaim } from '../../model/resource-claims.ts';
+import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { taskStateRank } from '../../model/task-state.ts';
 import { byCreation, isGlobal, isJob, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline, type Filter } from '../scheduler/filters.ts';

@@ -4,7 +4,7 @@
  * Invariants: only the observed state is set, never what is desired, because replacing is the orchestrators' work;
  * paused and drained nodes are left alone; where resources shrank, the oldest tasks stay, the same ones each time.
  */
-import { constraintsHold, parseConstraints } from '../../model/constraint.ts';
+import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import {
   claimFits,
@@ -13,7 +13,7 @@ import {
   resourceClaim,
   takeClaim,
   type AvailableResources,
-} from '../../model/resource-claims.ts';
+} from '../../model/placement/resource-claims.ts';
 import { isTerminalState, NODE_CHANGED, taskStateRank } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';

@@ -1,7 +1,7 @@
 /** PURE: what orchestrators ask about a node. */
-import { constraintsHold, parseConstraints } from '../../model/constraint.ts';
+import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import type { ClusterNode } from '../../model/objects.ts';
-import { platformMatches } from '../../model/platform.ts';
+import { platformMatches } from '../../model/placement/platform.ts';
 import type { Placement } from '../../model/spec.ts';
 
 /** Whether nothing of the node can be relied on any more: DOWN, or removed. */

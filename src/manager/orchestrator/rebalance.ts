@@ -12,7 +12,7 @@
  *    waits as long. Both follow from stored times, so a new leader goes on where the old one stopped.
  * 5. A task with a local volume is never moved.
  */
-import { spreadValue } from '../../model/constraint.ts';
+import { spreadValue } from '../../model/placement/constraint.ts';
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { RebalanceConfig } from '../../model/spec.ts';

@@ -12,7 +12,7 @@
  *    even be prepared is not tried again and again at full speed.
  */
 import { STOP_WAIT_MS, WINDOW_RESTARTS_MAX } from '../../model/defaults.ts';
-import { sharesLocalVolume } from '../../model/local-volumes.ts';
+import { sharesLocalVolume } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, RestartHistory, Service, Task } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';

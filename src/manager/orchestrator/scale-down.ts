@@ -4,7 +4,7 @@
  * Invariants: what has no node yet, and what has ended, goes first; what stays is as the scheduler would have spread it: over the
  * branches of each preference, then over nodes, or on the fullest nodes where the service is packed.
  */
-import { spreadValue } from '../../model/constraint.ts';
+import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';

@@ -5,7 +5,7 @@
  * affinity to one's own service binds from the second task on; a required anti-affinity holds both ways, so neither
  * service comes beside the other; a task that runs is never moved for a term.
  */
-import { spreadValue } from '../../model/constraint.ts';
+import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { AffinityTerm } from '../../model/spec.ts';

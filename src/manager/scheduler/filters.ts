@@ -4,13 +4,13 @@
  * Invariants: filters are tried in the order of {@link filters}, and a node counts for the first one it fails;
  * `prepare` returns null when the filter has nothing to ask of this task.
  */
-import { type Constraint, constraintsHold, parseConstraints } from '../../model/constraint.ts';
-import { engineNeeds, unmetNeed } from '../../model/engine-needs.ts';
+import { type Constraint, constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
+import { engineNeeds, unmetNeed } from '../../model/placement/engine-requirements.ts';
 import type { Task } from '../../model/objects.ts';
-import { platformMatches } from '../../model/platform.ts';
+import { platformMatches } from '../../model/placement/platform.ts';
 import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
-import { HOST_IPS_LEVEL, isBound } from '../../model/port-addresses.ts';
-import { claimFits, isEmptyClaim, resourceClaim } from '../../model/resource-claims.ts';
+import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
+import { claimFits, isEmptyClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { prepareTerms, type PreparedTerm, type Surroundings } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';

@@ -12,7 +12,7 @@ import {
   resourceClaim,
   takeClaim,
   type AvailableResources,
-} from '../../model/resource-claims.ts';
+} from '../../model/placement/resource-claims.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 
 /** Time in which failures of a service version on a node count against the node. */

@@ -5,7 +5,7 @@
  * Data owned: a copy of what each node is ordered by. Invariant: after `classes()` it is what would be computed from the
  * nodes anew; until the next call, or `forget`, it stands still, whatever is placed meanwhile.
  */
-import type { ResourceClaim } from '../../model/resource-claims.ts';
+import type { ResourceClaim } from '../../model/placement/resource-claims.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 import { compareIds, loadScore, type NodeInfo, reservationScore } from './node-info.ts';
 

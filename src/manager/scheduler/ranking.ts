@@ -7,7 +7,7 @@
  * usable or not. Nodes compare by: failures of this version from FAILURES_MIN on, wishes not met, what the strategy
  * says, lowest id.
  */
-import { spreadValue } from '../../model/constraint.ts';
+import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ServiceId } from '../../model/ids.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 import {

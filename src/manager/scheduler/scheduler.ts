@@ -6,7 +6,7 @@
  * its reason, rewritten only when the reason changes (counts alone at most once in REASON_REFRESH_MS).
  */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
-import { localVolumes } from '../../model/local-volumes.ts';
+import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import {

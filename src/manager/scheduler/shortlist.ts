@@ -6,7 +6,7 @@
  * Invariant: ranking the shortlist gives the same places as ranking all nodes.
  */
 import type { Task } from '../../model/objects.ts';
-import { resourceClaim } from '../../model/resource-claims.ts';
+import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { constraintsOf, type Pipeline } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { rankAll, type RankedGroup, type Ranking, rankSome, type Shortlist } from './ranking.ts';

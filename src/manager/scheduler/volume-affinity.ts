@@ -4,14 +4,14 @@
  * Invariants: a node that has the task's data and can take the task gets it; the wait counts from the task's creation, so a new
  * leader continues it; the affinity is read from the service, so a change applies to tasks that already wait.
  */
-import { constraintsHold } from '../../model/constraint.ts';
+import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
   type LocalVolume,
   localVolumes,
   locationId,
   sharesLocalVolume,
   VOLUME_WAIT_MS,
-} from '../../model/local-volumes.ts';
+} from '../../model/placement/local-volumes.ts';
 import type { Task, VolumeLocation } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';

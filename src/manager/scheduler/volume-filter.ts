@@ -1,5 +1,5 @@
 /** A task that is bound by its local volumes goes where their data is, and nowhere else (volume-affinity.ts). */
-import { localVolumes } from '../../model/local-volumes.ts';
+import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { Filter } from './filters.ts';
 
 export const volumeFilter: Filter = {

@@ -4,7 +4,7 @@
  * Invariant: it equals what would be computed from the view again.
  */
 import type { NodeId } from '../../model/ids.ts';
-import { volumeName } from '../../model/local-volumes.ts';
+import { volumeName } from '../../model/placement/local-volumes.ts';
 import { type ClusterNode, isNodeUp, type VolumeLocation } from '../../model/objects.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';

@@ -11,7 +11,7 @@ import {
   localVolumeSources,
   REPORTED_VOLUMES_MAX,
   volumeName,
-} from '../../model/local-volumes.ts';
+} from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task, VolumeLocation } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import { type Plan, type PlanContext, servicesOf } from '../state/planner.ts';

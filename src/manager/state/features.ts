@@ -1,6 +1,6 @@
 /** PURE: the uses of existing kinds of objects that need a higher feature level. Released entries never change. */
 import type { Service } from '../../model/objects.ts';
-import { HOST_IPS_LEVEL, isBound } from '../../model/port-addresses.ts';
+import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import type { Action } from './actions.ts';
 
 /** A use of an existing kind of object that older managers would mishandle, such as a new field of a spec. */

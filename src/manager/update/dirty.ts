@@ -7,7 +7,7 @@
 import { sameData } from '../../base/deep-equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
-import { taskEndpoint } from '../../model/made-from.ts';
+import { taskEndpoint } from '../../model/task-currency.ts';
 import type { StateView } from '../state/view.ts';
 import { placementCheck } from '../orchestrator/node-fit.ts';
 import type { Slot } from '../orchestrator/slots.ts';

@@ -9,7 +9,7 @@
 import { ok, type Result, refuse } from '../../base/result.ts';
 import { sameData } from '../../base/deep-equal.ts';
 import type { TaskId } from '../../model/ids.ts';
-import { withPeers } from '../../model/network-peers.ts';
+import { withPeers } from '../../model/network/peers.ts';
 import type { Credential, Task } from '../../model/objects.ts';
 import { containersOf } from '../../model/pod.ts';
 import type {
@@ -21,7 +21,7 @@ import type {
   PeerRecord,
   ServiceRecord,
   SessionMessage,
-} from '../../model/wire.ts';
+} from '../../model/session/messages.ts';
 import type { Needs } from '../types.ts';
 
 export type AssignmentMessage = Extract<SessionMessage, { readonly kind: 'assignments' }>;

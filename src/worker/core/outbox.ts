@@ -6,7 +6,7 @@
  * task is forgotten. Bounded by the number of tasks on the node.
  */
 import type { TaskId } from '../../model/ids.ts';
-import type { StatusReport } from '../../model/wire.ts';
+import type { StatusReport } from '../../model/session/messages.ts';
 import type { TaskStatus } from '../../model/objects.ts';
 
 export type Outbox = ReadonlyMap<TaskId, TaskStatus>;

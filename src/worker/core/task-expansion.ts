@@ -11,7 +11,7 @@ import type { Task } from '../../model/objects.ts';
 import type { ContainerSpec, FileReference } from '../../model/spec.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
 import { expandTemplate, type TaskTemplateData } from '../../model/task-template.ts';
-import type { AssignedFile } from '../../model/wire.ts';
+import type { AssignedFile } from '../../model/session/messages.ts';
 
 function filled(result: Result<string>, what: string): string {
   if (result.ok) return result.value;

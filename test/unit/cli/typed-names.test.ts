@@ -1,8 +1,8 @@
 /** Refusals of the managers name what the user typed: flags on the command line, keys in compose files. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { parseServiceSpec } from '../../../src/model/validate-service.ts';
-import { parseClusterSpec } from '../../../src/model/validate-objects.ts';
+import { parseServiceSpec } from '../../../src/model/validation/service.ts';
+import { parseClusterSpec } from '../../../src/model/validation/objects.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { TestCli } from '../../support/cli.ts';
 

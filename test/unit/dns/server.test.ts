@@ -13,7 +13,7 @@ import type { DnsListenerStatus } from '../../../src/dns/binding.ts';
 import { type DnsClient, type DnsFacts, NO_DNS_FACTS } from '../../../src/dns/facts.ts';
 import { ASKERS_MAX, DnsForwarder } from '../../../src/dns/forwarder.ts';
 import { type DnsDependencies, type DnsOptions, DnsServer } from '../../../src/dns/server.ts';
-import type { AssignedNetwork } from '../../../src/model/wire.ts';
+import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { dnsGateways } from '../../../src/network/plan-resolvers.ts';
 import { freePort } from '../../support/free-port.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { type Names, type NameScope, NameTable, type NameTarget } from '../../../src/dns/table.ts';
-import type { EndpointRecord, ServiceRecord } from '../../../src/model/wire.ts';
+import type { EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { buildNames } from '../../support/name-table-model.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';

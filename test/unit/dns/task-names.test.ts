@@ -5,7 +5,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
 import { NameTable } from '../../../src/dns/table.ts';
 import type { NetworkId, NodeId } from '../../../src/model/ids.ts';
-import { withPeers } from '../../../src/model/network-peers.ts';
+import { withPeers } from '../../../src/model/network/peers.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';
 
 const own = network('My.App', 4097, {

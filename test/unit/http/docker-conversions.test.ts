@@ -17,7 +17,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from '../../../src/model/spec.ts';
-import { parseServiceSpec } from '../../../src/model/validate-service.ts';
+import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 
 const word = fc.stringMatching(/^[a-z][a-z0-9]{1,7}$/);
 const words = fc.array(word, { minLength: 1, maxLength: 3 });

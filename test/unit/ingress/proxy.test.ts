@@ -10,7 +10,7 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { type IngressDependencies, type IngressOptions, IngressProxy } from '../../../src/ingress/proxy.ts';
 import { nodeSockets, type TcpSockets } from '../../../src/ingress/tcp-sockets.ts';
-import type { EndpointRecord } from '../../../src/model/wire.ts';
+import type { EndpointRecord } from '../../../src/model/session/messages.ts';
 import { freePort } from '../../support/free-port.ts';
 import { endpoint, routing, service } from '../../support/routing.ts';
 import { socketWays } from '../../support/socket-ways.ts';

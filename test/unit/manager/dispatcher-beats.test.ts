@@ -11,7 +11,7 @@ import {
 } from '../../../src/manager/dispatcher/core-beats.ts';
 import { DispatcherCore } from '../../../src/manager/dispatcher/core.ts';
 import { Store } from '../../../src/manager/state/store.ts';
-import { type Contact, heardUntil, withoutWatch } from '../../../src/model/contact.ts';
+import { type Contact, heardUntil, withoutWatch } from '../../../src/model/session/liveness.ts';
 import { CUT_OFF_HEARTBEATS } from '../../../src/model/defaults.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import { aNode } from '../../support/builders.ts';

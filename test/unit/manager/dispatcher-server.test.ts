@@ -6,7 +6,7 @@ import { RESTART_PERIODS_MAX } from '../../../src/manager/dispatcher/core-silenc
 import { DispatcherServer } from '../../../src/manager/dispatcher/server.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { SessionMessage } from '../../../src/model/wire.ts';
+import type { SessionMessage } from '../../../src/model/session/messages.ts';
 import { encodeValue } from '../../../src/rpc/message-pack.ts';
 import { aCluster, aNode, aTask, aService } from '../../support/builders.ts';
 import {

@@ -12,7 +12,7 @@ import { firstActions } from '../../../src/manager/first-state.ts';
 import { Manager, type ManagerOptions } from '../../../src/manager/manager.ts';
 import type { NodeView, ServiceView } from '../../../src/model/api.ts';
 import { type ClusterId, newId, type NodeId } from '../../../src/model/ids.ts';
-import type { JoinAnswer } from '../../../src/model/wire.ts';
+import type { JoinAnswer } from '../../../src/model/session/messages.ts';
 import { createCertificateAuthority, issueNodeCertificate } from '../../../src/pki/certificate-authority.ts';
 import { parseJoinToken } from '../../../src/pki/join-token.ts';
 import { generatePrivateKey } from '../../../src/pki/key-pair.ts';

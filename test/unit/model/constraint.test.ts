@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { constraintKeys, parseConstraint, spreadValue } from '../../../src/model/constraint.ts';
+import { constraintKeys, parseConstraint, spreadValue } from '../../../src/model/placement/constraint.ts';
 import type { ClusterNode } from '../../../src/model/objects.ts';
 import { makeNode, type NodeOptions } from '../../support/planner-fixtures.ts';
 

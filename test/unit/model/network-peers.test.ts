@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withPeers } from '../../../src/model/network-peers.ts';
-import type { NetworkRecord, PeerRecord } from '../../../src/model/wire.ts';
+import { withPeers } from '../../../src/model/network/peers.ts';
+import type { NetworkRecord, PeerRecord } from '../../../src/model/session/messages.ts';
 
 const network = { id: 'app' } as NetworkRecord;
 const node = (nodeId: string, host: number, down?: true) =>

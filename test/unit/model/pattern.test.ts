@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
-import { compilePattern } from '../../../src/model/pattern.ts';
+import { compilePattern } from '../../../src/model/placement/pattern.ts';
 
 function matches(pattern: string, text: string): boolean {
   const compiled = compilePattern(pattern);

@@ -6,7 +6,7 @@ import {
   parseNetworkSpec,
   parseNodeSpec,
   parseSecretSpec,
-} from '../../../src/model/validate-objects.ts';
+} from '../../../src/model/validation/objects.ts';
 import type { Result } from '../../../src/base/result.ts';
 
 function refused(result: Result<unknown>, reason: RegExp): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { defaultServiceSpec, defaultTaskSpec } from '../../../src/model/defaults.ts';
-import { parseServiceSpec, validateServiceSpec } from '../../../src/model/validate-service.ts';
+import { parseServiceSpec, validateServiceSpec } from '../../../src/model/validation/service.ts';
 
 type Json = Record<string, unknown>;
 

@@ -5,7 +5,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { defaultTaskSpec } from '../../../src/model/defaults.ts';
 import type { Task } from '../../../src/model/objects.ts';
-import type { AssignedNetwork } from '../../../src/model/wire.ts';
+import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { type CommandRunner, systemCommands } from '../../../src/network/commands.ts';
 import { type OverlayOptions, OverlayNetworks } from '../../../src/network/driver.ts';
 import type { KernelEvent } from '../../../src/network/kernel-watch.ts';

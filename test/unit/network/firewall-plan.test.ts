@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { recordPorts } from '../../../src/model/port-addresses.ts';
+import { recordPorts } from '../../../src/model/network/port-addresses.ts';
 import type { PortConfig } from '../../../src/model/spec.ts';
 import { engineRules, restoreEngineRules } from '../../../src/network/plan-engine-rules.ts';
 import { type FirewallNeeds, firewallNeeds, planIptables } from '../../../src/network/plan-iptables.ts';

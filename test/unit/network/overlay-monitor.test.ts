@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { ManualClock } from '../../../src/base/clock.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
-import type { AssignedNetwork } from '../../../src/model/wire.ts';
+import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { OverlayMonitor, PROBE_INTERVAL_MS } from '../../../src/network/overlay-monitor.ts';
 import {
   arpProbe,

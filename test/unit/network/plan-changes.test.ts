@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { EndpointRecord } from '../../../src/model/wire.ts';
+import type { EndpointRecord } from '../../../src/model/session/messages.ts';
 import { desiredNetworks, planForwarding } from '../../../src/network/plan.ts';
 import { lostTargets, planRules, type RulePlan } from '../../../src/network/plan-services.ts';
 import { groupTasks, type TaskGroups } from '../../../src/network/plan-tasks.ts';

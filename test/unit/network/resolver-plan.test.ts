@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterNode, Task } from '../../../src/model/objects.ts';
-import { endpointNames } from '../../../src/model/endpoint-names.ts';
+import { endpointNames } from '../../../src/model/network/endpoint-names.ts';
 import {
   editEngineResolvConf,
   parseEngineDns,
   parseResolvConf,
   type ResolverConfig,
-} from '../../../src/model/resolv-conf.ts';
-import type { AssignedNetwork } from '../../../src/model/wire.ts';
+} from '../../../src/model/network/resolv-conf.ts';
+import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { dnsClients, dnsGateways, withResolverConfig } from '../../../src/network/plan-resolvers.ts';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
 import { resolvConfFiles } from '../../../src/worker/docker-resolv-conf.ts';

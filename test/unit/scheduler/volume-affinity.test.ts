@@ -9,7 +9,7 @@ import { forecastNodes } from '../../../src/manager/forecast/forecast.ts';
 import { planRebalancing } from '../../../src/manager/orchestrator/rebalance.ts';
 import { removeNodeVolumes, volumeWarnings } from '../../../src/manager/scheduler/volume-records.ts';
 import { defaultServiceSpec } from '../../../src/model/defaults.ts';
-import { VOLUME_WAIT_MS } from '../../../src/model/local-volumes.ts';
+import { VOLUME_WAIT_MS } from '../../../src/model/placement/local-volumes.ts';
 import type { NodeVolumes, Task } from '../../../src/model/objects.ts';
 import type { Mount, Placement, ServiceSpec, TaskSpec } from '../../../src/model/spec.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';

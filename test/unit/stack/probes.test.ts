@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseProbe } from '../../../src/cli/probe-flag.ts';
 import type { Probe, Probes } from '../../../src/model/spec.ts';
-import { parseServiceSpec } from '../../../src/model/validate-service.ts';
+import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 import { TestCli } from '../../support/cli.ts';
 import { load } from '../../support/stack-files.ts';
 

@@ -5,7 +5,7 @@ import { sameData } from '../../../src/base/deep-equal.ts';
 import { dirtyCheck } from '../../../src/manager/update/dirty.ts';
 import { automaticRollback, startRollback, startUpdate } from '../../../src/manager/update/start.ts';
 import type { Service, UpdateState } from '../../../src/model/objects.ts';
-import { isMadeFrom } from '../../../src/model/made-from.ts';
+import { isMadeFrom } from '../../../src/model/task-currency.ts';
 import type { PortConfig, ServiceSpec, TaskSpec } from '../../../src/model/spec.ts';
 import { withImage } from '../../support/fake-cluster.ts';
 import { makeNode, makeService, makeStore, makeTask, NOW_MS } from '../../support/planner-fixtures.ts';

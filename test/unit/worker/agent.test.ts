@@ -9,7 +9,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import type { NodeId, SecretId, ServiceId, TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
-import type { ManagerPeer, ServiceRecord } from '../../../src/model/wire.ts';
+import type { ManagerPeer, ServiceRecord } from '../../../src/model/session/messages.ts';
 import type { LogRecord } from '../../../src/model/task-io.ts';
 import { Agent } from '../../../src/worker/agent.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';

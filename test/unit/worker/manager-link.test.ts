@@ -9,7 +9,7 @@ import {
   LIVENESS_METHOD,
   RECONNECT_CAP_MS,
   type RelayRequest,
-} from '../../../src/model/reconnect.ts';
+} from '../../../src/model/session/reconnect.ts';
 import { ManagerLink, type ManagerLinkDependencies } from '../../../src/worker/manager-link.ts';
 import { FakeManager } from '../../support/fake-manager.ts';
 import { plainDescription } from '../../support/worker-fixtures.ts';

@@ -20,7 +20,7 @@ import { signalName } from '../../../src/worker/signal-name.ts';
 import { cutLines, LOG_LINE_BYTES_MAX } from '../../../src/worker/log-lines.ts';
 import { timeAt } from '../../../src/worker/process-logs.ts';
 import { resolveUser } from '../../../src/worker/process-user.ts';
-import { readLogSelection } from '../../../src/model/task-io-readers.ts';
+import { readLogSelection } from '../../../src/model/validation/task-io-schema.ts';
 import { parseSessionMessage } from '../../../src/worker/session-message.ts';
 import { WorkerStore } from '../../../src/worker/worker-store.ts';
 import { freshTaskId, makeTask } from '../../support/worker-fixtures.ts';

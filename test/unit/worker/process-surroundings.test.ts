@@ -13,7 +13,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { systemRandom } from '../../../src/base/random.ts';
 import type { ConfigId, SecretId } from '../../../src/model/ids.ts';
 import type { Artifact, ContainerSpec, TaskSpec } from '../../../src/model/spec.ts';
-import { parseServiceSpec } from '../../../src/model/validate-service.ts';
+import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 import { ProcessRuntime } from '../../../src/worker/process-runtime.ts';
 import { eachRecord, makeTask, plainSetup } from '../../support/worker-fixtures.ts';
 

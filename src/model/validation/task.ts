@@ -3,13 +3,13 @@
  *
  * Invariant: each check only adds problems that name the field and what to write; none changes the spec.
  */
-import { parseConstraint, spreadKeyProblem } from './constraint.ts';
-import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from './defaults.ts';
+import { parseConstraint, spreadKeyProblem } from '../placement/constraint.ts';
+import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../defaults.ts';
 import type { Problems } from './field-reader.ts';
-import { imageReferenceProblem } from './image-reference.ts';
-import { parseIpAddress } from './ip-address.ts';
+import { imageReferenceProblem } from '../image-reference.ts';
+import { parseIpAddress } from '../network/ip-address.ts';
 import { checkDnsName, checkLabels } from './names.ts';
-import { isPod, POD_CONTAINERS_MAX, podLists, sharedMount } from './pod.ts';
+import { isPod, POD_CONTAINERS_MAX, podLists, sharedMount } from '../pod.ts';
 import type {
   ContainerSpec,
   FileReference,
@@ -18,12 +18,12 @@ import type {
   Placement,
   ResourceAmount,
   TaskSpec,
-} from './spec.ts';
-import type { ConfigId, SecretId } from './ids.ts';
-import { checkProbes } from './validate-probes.ts';
-import { checkProcessSpec } from './validate-process.ts';
-import { isTemplate, templateProblem } from './task-template.ts';
-import { checkEngineSettings, checkMountDetails, checkSwap } from './validate-engine-settings.ts';
+} from '../spec.ts';
+import type { ConfigId, SecretId } from '../ids.ts';
+import { checkProbes } from './probes.ts';
+import { checkProcessSpec } from './process.ts';
+import { isTemplate, templateProblem } from '../task-template.ts';
+import { checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 
 /** Adds what is wrong with the task spec. `path` names it in the problems. */
 export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems): void {

@@ -1,5 +1,5 @@
 /** Validates what nodes return to `swarmd doctor`. Fields that a newer version adds are ignored. */
-import { SwarmdError } from '../base/errors.ts';
+import { SwarmdError } from '../../base/errors.ts';
 import type {
   Check,
   ConnectionProbe,
@@ -7,7 +7,7 @@ import type {
   NodeExamination,
   OverlayProbe,
   VxlanMeasurement,
-} from './doctor.ts';
+} from '../doctor.ts';
 import {
   boolean,
   integer,

@@ -1,7 +1,7 @@
 /**
  * Platform names, compared the way users expect: kernels, images and Docker name the same machine differently.
  */
-import type { Platform } from './objects.ts';
+import type { Platform } from '../objects.ts';
 
 /** Names of one architecture, all mapped to the name images use. */
 const architectureAliases: Readonly<Record<string, string>> = {

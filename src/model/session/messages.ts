@@ -6,8 +6,8 @@
  * Invariants: assignment sequences count up by one within a session, the first is `complete`; a worker refuses
  * an incremental that does not follow the last one it took and opens a new session.
  */
-import type { EndpointSpec, Labels, NetworkDriver, NodeSpec, PortConfig } from './spec.ts';
-import type { NetworkId, NodeId, ServiceId, TaskId, SecretId, ConfigId } from './ids.ts';
+import type { EndpointSpec, Labels, NetworkDriver, NodeSpec, PortConfig } from '../spec.ts';
+import type { NetworkId, NodeId, ServiceId, TaskId, SecretId, ConfigId } from '../ids.ts';
 import type {
   AttachedContainer,
   Credential,
@@ -16,8 +16,8 @@ import type {
   PortMapping,
   Task,
   TaskStatus,
-} from './objects.ts';
-import { taskStateRank } from './task-state.ts';
+} from '../objects.ts';
+import { taskStateRank } from '../task-state.ts';
 
 export interface SessionRequest {
   readonly description: NodeDescription;

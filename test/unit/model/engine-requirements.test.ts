@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultContainerSpec, defaultTaskSpec } from '../../../src/model/defaults.ts';
-import { engineNeeds, unmetNeed } from '../../../src/model/engine-needs.ts';
+import { engineNeeds, unmetNeed } from '../../../src/model/placement/engine-requirements.ts';
 import type { ContainerSpec } from '../../../src/model/spec.ts';
 
 const needs = (container: Partial<ContainerSpec>) =>

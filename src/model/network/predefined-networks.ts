@@ -2,7 +2,7 @@
  * Networks that every node has of its own. One object of the cluster stands for each, so that services can name it; it
  * belongs to no stack and is made when a service first asks.
  */
-import type { NetworkDriver, NetworkSpec } from './spec.ts';
+import type { NetworkDriver, NetworkSpec } from '../spec.ts';
 
 const drivers: ReadonlyMap<string, NetworkDriver> = new Map([
   ['host', 'host'],

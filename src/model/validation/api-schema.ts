@@ -2,17 +2,11 @@
  * Every method of swarmd's own API: what it does, its parameters, what it answers. One table, from which parameters are
  * checked and the API's description is made; the compiler holds it to the types in api.ts.
  */
-import { SwarmdError } from '../base/errors.ts';
-import type { ApiMethod, ApiMethods, ApiParams } from './api.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import type { ApiMethod, ApiMethods, ApiParams } from '../api.ts';
 import { type JsonSchema, schemaOf } from './field-reader.ts';
-import { readServiceSpec } from './service-shape.ts';
-import {
-  readClusterSpec,
-  readConfigSpec,
-  readNetworkSpec,
-  readNodeSpec,
-  readSecretSpec,
-} from './validate-objects.ts';
+import { readServiceSpec } from './service-schema.ts';
+import { readClusterSpec, readConfigSpec, readNetworkSpec, readNodeSpec, readSecretSpec } from './objects.ts';
 
 type ParameterType = 'string' | 'number' | 'boolean' | 'null' | 'object' | 'array';
 

@@ -4,7 +4,7 @@
  * Invariant: a claim is taken and given back with the same numbers, so amounts return exactly; amounts may be
  * negative only where a node shrank below what already runs on it.
  */
-import type { ClusterNode, Task } from './objects.ts';
+import type { ClusterNode, Task } from '../objects.ts';
 
 /** Amounts left on a node. Mutable: planners keep one per node while they plan. */
 export interface AvailableResources {

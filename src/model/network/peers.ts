@@ -1,6 +1,6 @@
 /** PURE: who else is on a network. */
-import type { AttachedContainer } from './objects.ts';
-import type { AssignedNetwork, ContainerRecord, NetworkRecord, PeerRecord } from './wire.ts';
+import type { AttachedContainer } from '../objects.ts';
+import type { AssignedNetwork, ContainerRecord, NetworkRecord, PeerRecord } from '../session/messages.ts';
 
 /** Those of a node's attached containers that have an address on the network. */
 export function containersOn(id: string, containers: readonly AttachedContainer[] = []): ContainerRecord[] {

@@ -4,7 +4,7 @@
  * Invariant: each check only adds problems that name the field and what to write; none changes the spec.
  */
 import type { Problems } from './field-reader.ts';
-import { imageReferenceProblem } from './image-reference.ts';
+import { imageReferenceProblem } from '../image-reference.ts';
 import type {
   ContainerSpec,
   DeviceMapping,
@@ -12,7 +12,7 @@ import type {
   Mount,
   Privileges,
   ResourceAmount,
-} from './spec.ts';
+} from '../spec.ts';
 
 const ENGINE_ONLY = [
   'privileges',

@@ -4,7 +4,7 @@
  * Invariants: a reader never throws; every problem names its field by path; a reader that found a problem returns a
  * stand-in, so reading goes on and the caller sees all problems at once, but must not use the value.
  */
-import { ok, refuse, type Result } from '../base/result.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
 
 /** Problems of one read: `path: what is wrong and what to write`. */
 export type Problems = string[];

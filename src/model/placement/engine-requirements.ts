@@ -3,8 +3,8 @@
  *
  * The scheduler leaves nodes with older engines out, and a worker refuses such a task: nothing is dropped unseen.
  */
-import { containersOf } from './pod.ts';
-import type { ContainerSpec, Mount, TaskSpec } from './spec.ts';
+import { containersOf } from '../pod.ts';
+import type { ContainerSpec, Mount, TaskSpec } from '../spec.ts';
 
 export interface EngineNeed {
   /** What is asked for, in words. */

@@ -1,7 +1,7 @@
 /** PURE: the DNS names of a task that cannot be derived from its service, slot and id. */
-import type { ClusterNode, Task } from './objects.ts';
-import { expandTemplate, taskTemplateData } from './task-template.ts';
-import type { EndpointRecord } from './wire.ts';
+import type { ClusterNode, Task } from '../objects.ts';
+import { expandTemplate, taskTemplateData } from '../task-template.ts';
+import type { EndpointRecord } from '../session/messages.ts';
 
 /** The task's host name, if the service sets one, and the short id of its container, which is the default host name. */
 export function endpointNames(task: Task, node: ClusterNode): Pick<EndpointRecord, 'names'> {

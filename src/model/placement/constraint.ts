@@ -12,9 +12,9 @@
  * Invariants: a key that no node can have is refused when the spec is written, with the valid ones named; label
  * keys are compared exactly, all else without case; a missing label is the empty text; matching takes bounded time.
  */
-import { ok, refuse, type Result } from '../base/result.ts';
-import { parseIpAddress, parseIpPrefix, prefixContains } from './ip-address.ts';
-import type { ClusterNode } from './objects.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
+import { parseIpAddress, parseIpPrefix, prefixContains } from '../network/ip-address.ts';
+import type { ClusterNode } from '../objects.ts';
 import { compilePattern } from './pattern.ts';
 import { normalArchitecture } from './platform.ts';
 

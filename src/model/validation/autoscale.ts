@@ -1,7 +1,7 @@
 /** Rules of services that find their number of tasks by what these use. */
-import { limitOf, type ScaledResource, scaledResources, targetAmount } from './autoscale.ts';
+import { limitOf, type ScaledResource, scaledResources, targetAmount } from '../autoscale.ts';
 import type { Problems } from './field-reader.ts';
-import type { AutoscaleConfig, ResourceRequirements, ServiceSpec, UseTarget } from './spec.ts';
+import type { AutoscaleConfig, ResourceRequirements, ServiceSpec, UseTarget } from '../spec.ts';
 
 /**
  * Highest target, as a percentage of what a task may use.

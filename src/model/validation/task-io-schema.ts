@@ -1,5 +1,5 @@
 /** Checks requests for a task's output, channels and statistics where they come in. */
-import type { Result } from '../base/result.ts';
+import type { Result } from '../../base/result.ts';
 import {
   boolean,
   described,
@@ -20,8 +20,8 @@ import {
   text,
   withDefault,
 } from './field-reader.ts';
-import { isId, type TaskId } from './ids.ts';
-import type { ServiceLogsParams, TaskChannelParams } from './api.ts';
+import { isId, type TaskId } from '../ids.ts';
+import type { ServiceLogsParams, TaskChannelParams } from '../api.ts';
 import type {
   ChannelFrame,
   ChannelPurpose,
@@ -30,7 +30,7 @@ import type {
   LogSelection,
   LogWish,
   TerminalSize,
-} from './task-io.ts';
+} from '../task-io.ts';
 
 function read<T>(reader: Reader<T>, value: unknown): Result<T> {
   const problems: Problems = [];

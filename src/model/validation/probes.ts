@@ -1,6 +1,6 @@
 /** Rules of probes across their fields. */
 import type { Problems } from './field-reader.ts';
-import type { Probe, Probes } from './spec.ts';
+import type { Probe, Probes } from '../spec.ts';
 
 /** Time between two runs of a probe, milliseconds: less would keep the node busy with asking. */
 export const PROBE_INTERVAL_MIN_MS = 100;

@@ -5,7 +5,7 @@
  * at once, one character after the other. Supported: literals, `.`, classes, `\d \w \s` and their opposites, groups,
  * `|`, `* + ?`, `{n,m}`, `^` and `$`. Not: references back, look-around. Case does not count.
  */
-import { ok, refuse, type Result } from '../base/result.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
 
 /** Steps of one compiled pattern; `{n,m}` multiplies what it repeats. */
 const STEPS_MAX = 1_000;

@@ -1,8 +1,8 @@
 /**
  * The shape of a service spec: every field with its type, range and default, for values that come from outside.
  *
- * Invariant: the readers check one field at a time; what fields mean together is in validate-service.ts and
- * validate-task.ts.
+ * Invariant: the readers check one field at a time; what fields mean together is in service.ts and
+ * task.ts.
  */
 import {
   defaultAutoscaleConfig,
@@ -15,7 +15,7 @@ import {
   defaultServiceSpec,
   defaultTaskSpec,
   defaultUpdateConfig,
-} from './defaults.ts';
+} from '../defaults.ts';
 import {
   boolean,
   described,
@@ -35,7 +35,7 @@ import {
   type Problems,
   type Reader,
 } from './field-reader.ts';
-import type { ConfigId, NetworkId, SecretId } from './ids.ts';
+import type { ConfigId, NetworkId, SecretId } from '../ids.ts';
 import type {
   AffinityTerm,
   Artifact,
@@ -66,7 +66,7 @@ import type {
   TaskSpec,
   UpdateConfig,
   UseTarget,
-} from './spec.ts';
+} from '../spec.ts';
 
 /** Most tasks one service may ask for: a typo must not fill the cluster. */
 export const REPLICAS_MAX = 100_000;

@@ -1,6 +1,6 @@
 /** PURE: generic resources a node offers, as operators write them: `ssd=3` for a number, `gpu=UUID1` for each name. */
-import { ok, refuse, type Result } from '../base/result.ts';
-import type { NodeDescription } from './objects.ts';
+import { ok, refuse, type Result } from '../../base/result.ts';
+import type { NodeDescription } from '../objects.ts';
 
 /** Resources by kind: how many, and which where they have names. */
 export type GenericResources = Pick<NodeDescription['resources'], 'generic' | 'genericNames'>;

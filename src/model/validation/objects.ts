@@ -4,7 +4,7 @@
  * Invariant: a refusal names each field that is wrong and what to do; payloads never appear in one.
  */
 import { Buffer } from 'node:buffer';
-import type { Result } from '../base/result.ts';
+import type { Result } from '../../base/result.ts';
 import {
   CERTIFICATE_LIFE_MS_MAX,
   CERTIFICATE_LIFE_MS_MIN,
@@ -15,7 +15,7 @@ import {
   HEARTBEAT_MS_MIN,
   MTU_OPTION,
   SECRET_BYTES_MAX,
-} from './defaults.ts';
+} from '../defaults.ts';
 import {
   boolean,
   described,
@@ -32,12 +32,12 @@ import {
   type Problems,
   type Reader,
 } from './field-reader.ts';
-import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from './ip-address.ts';
+import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
-import { nodeNetwork } from './node-networks.ts';
-import { logDriver, placementStrategy } from './service-shape.ts';
-import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from './spec.ts';
-import { payloadTemplateProblem } from './task-template.ts';
+import { nodeNetwork } from '../network/predefined-networks.ts';
+import { logDriver, placementStrategy } from './service-schema.ts';
+import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from '../spec.ts';
+import { payloadTemplateProblem } from '../task-template.ts';
 
 /** Prefix lengths a network's own subnet may have. */
 const SUBNET_PREFIX_MIN = 8;

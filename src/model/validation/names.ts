@@ -1,6 +1,6 @@
 /** Names users give to objects, and the texts that explain what is wrong with one. */
 import type { Problems } from './field-reader.ts';
-import type { Labels } from './spec.ts';
+import type { Labels } from '../spec.ts';
 
 /** Longest name of a service or network: one DNS label. */
 export const NAME_LENGTH_MAX = 63;

@@ -1,8 +1,8 @@
 /** Rules of schedules. */
-import { nearestName } from '../base/nearest-name.ts';
-import { isTimeZone, parseCron } from './cron.ts';
+import { nearestName } from '../../base/nearest-name.ts';
+import { isTimeZone, parseCron } from '../cron.ts';
 import type { Problems } from './field-reader.ts';
-import type { ScheduleConfig } from './spec.ts';
+import type { ScheduleConfig } from '../spec.ts';
 
 /** Shortest time that a run may be late, milliseconds: the next leader must be able to begin it. */
 export const START_DEADLINE_MIN_MS = 10_000;

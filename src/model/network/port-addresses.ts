@@ -1,8 +1,8 @@
 /** Published ports that answer on some addresses of a node only, such as `127.0.0.1:8080:80`. See docs/FIREWALL.md. */
 import { formatIpAddress, parseIpAddress } from './ip-address.ts';
-import type { PortMapping } from './objects.ts';
-import type { PortConfig } from './spec.ts';
-import type { ServiceRecord } from './wire.ts';
+import type { PortMapping } from '../objects.ts';
+import type { PortConfig } from '../spec.ts';
+import type { ServiceRecord } from '../session/messages.ts';
 
 /** The feature level from which managers store `hostIps` and workers honour it. */
 export const HOST_IPS_LEVEL = 2;

@@ -3,16 +3,16 @@
  *
  * Invariant: a spec that passes can be stored and planned; a refusal names each field that is wrong and what to do.
  */
-import type { Result } from '../base/result.ts';
-import { defaultUpdateConfig } from './defaults.ts';
+import type { Result } from '../../base/result.ts';
+import { defaultUpdateConfig } from '../defaults.ts';
 import { resultOf, type Problems } from './field-reader.ts';
 import { checkDnsName, checkLabels } from './names.ts';
-import { canonicalHostIp } from './port-addresses.ts';
-import { readServiceSpec } from './service-shape.ts';
-import type { EndpointSpec, Placement, ServiceSpec, UpdateConfig } from './spec.ts';
-import { checkAutoscale } from './validate-autoscale.ts';
-import { checkSchedule } from './validate-schedule.ts';
-import { checkTaskSpec } from './validate-task.ts';
+import { canonicalHostIp } from '../network/port-addresses.ts';
+import { readServiceSpec } from './service-schema.ts';
+import type { EndpointSpec, Placement, ServiceSpec, UpdateConfig } from '../spec.ts';
+import { checkAutoscale } from './autoscale.ts';
+import { checkSchedule } from './schedule.ts';
+import { checkTaskSpec } from './task.ts';
 
 /** Reads a value from outside as a service spec. Network targets and file ids may still be names. */
 export function parseServiceSpec(value: unknown): Result<ServiceSpec> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { heardUntil, withoutWatch } from '../../../src/model/contact.ts';
+import { heardUntil, withoutWatch } from '../../../src/model/session/liveness.ts';
 
 it('a lost watch counts for as long as its machine answered, and not beyond the next heartbeat', () => {
   const contact = { heardMs: 1_000, restMs: 7_000 };

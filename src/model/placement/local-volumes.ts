@@ -5,11 +5,11 @@
  * volume on each node, so its location is recorded for each slot of each service.
  */
 import { parseConstraints } from './constraint.ts';
-import type { VolumeId } from './ids.ts';
-import type { Task, VolumeLocation } from './objects.ts';
-import { containersOf, isPod } from './pod.ts';
-import type { Mount, ServiceSpec, TaskSpec } from './spec.ts';
-import { expandTemplate, taskTemplateData } from './task-template.ts';
+import type { VolumeId } from '../ids.ts';
+import type { Task, VolumeLocation } from '../objects.ts';
+import { containersOf, isPod } from '../pod.ts';
+import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
+import { expandTemplate, taskTemplateData } from '../task-template.ts';
 
 /** How long a task waits for the node that has its data, unless its affinity is `required`. */
 export const VOLUME_WAIT_MS = 5 * 60_000;
