@@ -1,7 +1,7 @@
 /** Starts a data-plane process that outlives its parent: the daemon, or the process that it replaces. */
 import { spawn } from 'node:child_process';
 import { SwarmdError } from '../base/errors.ts';
-import type { Offer } from '../system/inheritance.ts';
+import type { Offer } from '../system/inherited-fds.ts';
 import type { PlaneCommand } from './protocol.ts';
 
 /** Names of the inherited descriptors, as a JSON array. The first one is {@link FIRST_INHERITED_FD}. */

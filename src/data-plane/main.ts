@@ -1,8 +1,8 @@
 /** Entry point of `swarmd data-plane DIRECTORY`, which only the daemon runs. It loads nothing of the CLI or the daemon. */
 import { flushCompileCache } from 'node:module';
 import { errorMessage } from '../base/errors.ts';
-import { keepMemoryLow } from '../system/free-memory.ts';
-import { setInherited } from '../system/inheritance.ts';
+import { keepMemoryLow } from '../system/trim-memory.ts';
+import { setInherited } from '../system/inherited-fds.ts';
 import { FIRST_INHERITED_FD, INHERITED_VARIABLE } from './launch.ts';
 import { PlaneProcess } from './plane-process.ts';
 

@@ -10,7 +10,7 @@ import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { systemClock } from '../base/clock.ts';
 import { errorMessage, systemErrorCode, toSwarmdError } from '../base/errors.ts';
-import { closeUnclaimed, currentOffers } from '../system/inheritance.ts';
+import { closeUnclaimed, currentOffers } from '../system/inherited-fds.ts';
 import { executable } from '../system/program.ts';
 import { CONTROL_SOCKET, initialSocket, PID_FILE, readOrEmpty, withSocketPath } from './files.ts';
 import { readLines, sendLine } from './json-lines.ts';

@@ -19,7 +19,7 @@ import { SYSTEM_ENVIRONMENT, systemCommands } from '../network/commands.ts';
 import { record, text } from '../network/plan-json.ts';
 import { signingRootOf } from '../pki/node-certificate.ts';
 import { defaultPort } from '../rpc/address.ts';
-import { systemLibrary } from '../system/library.ts';
+import { systemLibrary } from '../system/libc.ts';
 import type { CertificateFacts, DiskFacts, EngineFacts, HostFacts } from './core/host-facts.ts';
 import { suspectFirewalls } from './core/judge-firewall.ts';
 import { judgeHost, TOOL_PACKAGES } from './core/judge-host.ts';

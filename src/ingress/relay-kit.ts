@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { Slots } from '../base/slab.ts';
-import { SOL_SOCKET, type SystemLibrary } from '../system/library.ts';
+import { SOL_SOCKET, type SystemLibrary } from '../system/libc.ts';
 import type { Ring } from '../system/ring.ts';
 import {
   type AddressFamily,
@@ -13,7 +13,7 @@ import {
   SOCKET_ADDRESS_BYTES,
   writeSocketAddress,
 } from '../system/socket-address.ts';
-import { Watcher } from '../system/watcher.ts';
+import { Watcher } from '../system/epoll.ts';
 import type { End } from './proxy-protocol.ts';
 import { KEEP_ALIVE_S, type TcpSocket } from './tcp-sockets.ts';
 

@@ -17,18 +17,10 @@
  * watcher, whoever has them, the pipes of a socket with it; work for one event is bounded.
  */
 import { getSystemErrorName } from 'node:util';
-import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, EAGAIN, SOL_SOCKET } from '../system/library.ts';
+import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, EAGAIN, SOL_SOCKET } from '../system/libc.ts';
 import { type Ring, RING_BUFFER_BYTES, type RingSocket } from '../system/ring.ts';
 import { socketAddressBytes } from '../system/socket-address.ts';
-import {
-  EPOLLERR,
-  EPOLLET,
-  EPOLLHUP,
-  EPOLLIN,
-  EPOLLOUT,
-  EPOLLRDHUP,
-  type Watched,
-} from '../system/watcher.ts';
+import { EPOLLERR, EPOLLET, EPOLLHUP, EPOLLIN, EPOLLOUT, EPOLLRDHUP, type Watched } from '../system/epoll.ts';
 import type { End } from './proxy-protocol.ts';
 import {
   BUFFER_BYTES,

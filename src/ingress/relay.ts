@@ -4,7 +4,7 @@
 import { lookup } from 'node:dns';
 import { getSystemErrorName } from 'node:util';
 import type { Clock, Timer } from '../base/clock.ts';
-import { inherit, offer } from '../system/inheritance.ts';
+import { inherit, offer } from '../system/inherited-fds.ts';
 import {
   AF_INET6,
   EAGAIN,
@@ -13,10 +13,10 @@ import {
   SOCK_STREAM,
   SOL_SOCKET,
   type SystemLibrary,
-} from '../system/library.ts';
+} from '../system/libc.ts';
 import type { Ring } from '../system/ring.ts';
 import { socketAddressBytes } from '../system/socket-address.ts';
-import { EPOLLIN, type Watched } from '../system/watcher.ts';
+import { EPOLLIN, type Watched } from '../system/epoll.ts';
 import type { End } from './proxy-protocol.ts';
 import {
   createKit,

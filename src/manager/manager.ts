@@ -17,7 +17,7 @@ import type { RaftNode } from '../raft/node.ts';
 import { openOnDisk } from '../raft/open-on-disk.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions, RaftStatus } from '../raft/types.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
-import { isListening } from '../rpc/listening.ts';
+import { isListening } from '../rpc/port-probe.ts';
 import type { PeerIdentity, RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
 import {
   ANNOUNCE_FORWARDED_METHOD,

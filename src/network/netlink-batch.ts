@@ -10,7 +10,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { SwarmdError } from '../base/errors.ts';
 import { parseIpAddress } from '../model/network/ip-address.ts';
-import { systemLibrary } from '../system/library.ts';
+import { systemLibrary } from '../system/libc.ts';
 import {
   NETLINK_ROUTE,
   NetlinkSocket,

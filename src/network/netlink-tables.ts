@@ -8,7 +8,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import { parseIpAddress } from '../model/network/ip-address.ts';
-import { systemLibrary } from '../system/library.ts';
+import { systemLibrary } from '../system/libc.ts';
 import {
   NETLINK_NETFILTER,
   NetlinkSocket,

@@ -7,7 +7,7 @@
  * @see linux/include/uapi/linux/if_link.h, rtnetlink.h, neighbour.h, fib_rules.h, netfilter/nf_tables.h
  */
 import { readFile } from 'node:fs/promises';
-import { systemLibrary, type SystemLibrary } from '../system/library.ts';
+import { systemLibrary, type SystemLibrary } from '../system/libc.ts';
 import {
   NETLINK_NETFILTER,
   NETLINK_ROUTE,

@@ -5,7 +5,7 @@
  *
  * @see linux/include/uapi/linux/rtnetlink.h, netfilter/nfnetlink.h
  */
-import { systemLibrary } from '../system/library.ts';
+import { systemLibrary } from '../system/libc.ts';
 import {
   NETLINK_NETFILTER,
   NETLINK_ROUTE,

@@ -3,7 +3,7 @@
  * therefore below the host's firewall. They need root and the C library.
  */
 import { SwarmdError } from '../base/errors.ts';
-import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET, systemLibrary } from '../system/library.ts';
+import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET, systemLibrary } from '../system/libc.ts';
 
 /** An open socket. It receives from every device. */
 export interface PacketSocket {

@@ -20,7 +20,7 @@ import type { FromDriver, ToDriver } from '../raft/messages.ts';
 import type { LogKeys } from '../raft/sealing.ts';
 import { RpcServer } from '../rpc/server.ts';
 import type { PeerIdentity, RpcHandlers } from '../rpc/types.ts';
-import { kernelKeptLimits } from '../rpc/unanswered.ts';
+import { kernelKeptLimits } from '../rpc/tcp-keepalive.ts';
 import type { ConsensusSettings, FromConsensus, ToConsensus } from './consensus-messages.ts';
 import { PeerLinks, RAFT_METHOD } from './peer-links.ts';
 

@@ -16,7 +16,7 @@ import { HttpServer, type HttpServerOptions } from '../http/server.ts';
 import { isDuplicate } from '../manager/node-claims.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
 import { parseParams } from '../model/validation/api-schema.ts';
-import { releaseRegularly } from '../system/free-memory.ts';
+import { releaseRegularly } from '../system/trim-memory.ts';
 import { abandonMembership } from './abandon.ts';
 import { ApiListener } from './api-listener.ts';
 import { DUPLICATE_EXIT_CODE } from './duplicates.ts';

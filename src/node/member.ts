@@ -24,7 +24,7 @@ import type { ManagerPeer } from '../model/session/messages.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
 import { defaultPort, formatAddress, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
-import { openWatch } from '../rpc/watch.ts';
+import { openWatch } from '../rpc/keepalive-connection.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { createRpcCounters } from '../rpc/counters.ts';
 import { RpcServer } from '../rpc/server.ts';

@@ -15,9 +15,9 @@ import type { RaftMember } from '../raft/types.ts';
 import { formatAddress, parseAddress } from '../rpc/address.ts';
 import { Backoff } from '../rpc/backoff.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
-import { isDeserted } from '../rpc/listening.ts';
+import { isDeserted } from '../rpc/port-probe.ts';
 import type { ClientCredentials, RpcConnection } from '../rpc/types.ts';
-import { kernelKeptLimits } from '../rpc/unanswered.ts';
+import { kernelKeptLimits } from '../rpc/tcp-keepalive.ts';
 
 /** Notification with a frame of consensus. */
 export const RAFT_METHOD = 'raft';

@@ -14,9 +14,9 @@ import { frameBytesMax, PeerConnection } from './connection.ts';
 import { createRpcCounters, type RpcCounters } from './counters.ts';
 import { connectTimeoutMs, defaultLimits, refusalBytesMax, type RpcLimits } from './limits.ts';
 import { verifyServer } from './peer-verification.ts';
-import { ticksOf } from './ticks.ts';
+import { ticksOf } from './shared-timer.ts';
 import type { ClientCredentials, PeerIdentity, RpcConnection, RpcHandlers } from './types.ts';
-import { closeWhenUnanswered } from './unanswered.ts';
+import { closeWhenUnanswered } from './tcp-keepalive.ts';
 import { cancelled } from './wire-error.ts';
 
 /** The path of the upgrade request; a new protocol version gets a new one. */

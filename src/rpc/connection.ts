@@ -21,9 +21,9 @@ import {
   type RpcRecord,
 } from './frame.ts';
 import { anonymousLimits, batchBytes, type RpcLimits } from './limits.ts';
-import { Outbox } from './outbox.ts';
+import { Outbox } from './send-queue.ts';
 import { type StreamTableLink, StreamTable } from './streams.ts';
-import type { Ticks } from './ticks.ts';
+import type { Ticks } from './shared-timer.ts';
 import type {
   PeerIdentity,
   RpcCallOptions,
@@ -32,7 +32,7 @@ import type {
   RpcHandlers,
   RpcStream,
 } from './types.ts';
-import { closeWhenUnanswered } from './unanswered.ts';
+import { closeWhenUnanswered } from './tcp-keepalive.ts';
 import { escalateAssertion } from './wire-error.ts';
 
 /** What a connection is made of. */

@@ -33,9 +33,9 @@ import {
   type ServerLimits,
 } from './limits.ts';
 import { verifyClient } from './peer-verification.ts';
-import { type Ticks, ticksOf } from './ticks.ts';
+import { type Ticks, ticksOf } from './shared-timer.ts';
 import type { PeerIdentity, RpcConnection, RpcHandlers, ServerCredentials, Watch } from './types.ts';
-import { takeWatch, watchTokenOf } from './watch.ts';
+import { takeWatch, watchTokenOf } from './keepalive-connection.ts';
 
 /** Where to listen, as whom, and what to serve. */
 export interface ListenOptions {

@@ -50,7 +50,7 @@ export interface RpcConnection {
   readonly closed: Promise<string>;
 }
 
-/** A connection that the kernels at both ends keep an eye on (watch.ts). */
+/** A connection that the kernels at both ends keep an eye on (keepalive-connection.ts). */
 export interface Watch {
   /** Resolves when it is over, with the milliseconds for which the peer's machine had not answered by then. */
   readonly lost: Promise<number>;

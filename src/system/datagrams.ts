@@ -9,7 +9,7 @@
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import { getSystemErrorName } from 'node:util';
-import { inherit, offer } from './inheritance.ts';
+import { inherit, offer } from './inherited-fds.ts';
 import {
   AF_INET,
   AF_INET6,
@@ -19,7 +19,7 @@ import {
   SOCK_NONBLOCK,
   type SystemLibrary,
   systemLibrary,
-} from './library.ts';
+} from './libc.ts';
 import { bindUdp } from './listeners.ts';
 
 /** Longest datagram that is taken, bytes; longer ones are dropped. */

@@ -1,8 +1,8 @@
-/** Node's listening sockets, inherited from a predecessor and offered to a successor (see inheritance.ts). */
+/** Node's listening sockets, inherited from a predecessor and offered to a successor (see inherited-fds.ts). */
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
 import type { ListenOptions, Server } from 'node:net';
-import { inherit, offer } from './inheritance.ts';
+import { inherit, offer } from './inherited-fds.ts';
 
 /** What Node keeps of a socket. It has no public way to the descriptor; without one, the socket is not offered. */
 interface Handle {

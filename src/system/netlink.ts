@@ -15,7 +15,7 @@ import {
   SOCK_RAW,
   SOL_SOCKET,
   type SystemLibrary,
-} from './library.ts';
+} from './libc.ts';
 
 /** Protocols: routing with links and neighbours, and netfilter. */
 export const NETLINK_ROUTE = 0;

@@ -13,7 +13,7 @@ import {
   SOCK_STREAM,
   type SystemLibrary,
   systemLibrary,
-} from './library.ts';
+} from './libc.ts';
 
 const CLONE_NEWNET = 0x4000_0000n;
 const SYSCALLS = process.arch === 'arm64' ? { unshare: 97n, setns: 268n } : { unshare: 272n, setns: 308n };

@@ -8,7 +8,7 @@
 import { openSync, readFileSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';
 import { workerData } from 'node:worker_threads';
-import { foreignFunctions, systemLibrary } from './library.ts';
+import { foreignFunctions, systemLibrary } from './libc.ts';
 import type { Remount } from './remount.ts';
 
 /** From the headers of Linux; the same on x86-64 and arm64. */

@@ -9,7 +9,7 @@
  * @see io_uring(7), io_uring_setup(2), io_uring_enter(2)
  */
 import { Slots } from '../base/slab.ts';
-import { MSG_DONTWAIT, type SystemLibrary } from './library.ts';
+import { MSG_DONTWAIT, type SystemLibrary } from './libc.ts';
 import { SOCKET_ADDRESS_BYTES } from './socket-address.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.

@@ -3,7 +3,7 @@
  *
  * Invariant: text is as Node writes it: `::ffff:10.0.0.1` for IPv4 on an IPv6 socket.
  */
-import { AF_INET, AF_INET6, type SystemLibrary } from './library.ts';
+import { AF_INET, AF_INET6, type SystemLibrary } from './libc.ts';
 
 /** One end of a connection. */
 export interface SocketEnd {

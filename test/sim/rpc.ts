@@ -6,7 +6,7 @@
  */
 import { SwarmdError, toSwarmdError } from '../../src/base/errors.ts';
 import { connectTimeoutMs } from '../../src/rpc/limits.ts';
-import { ACCEPT_TIMEOUT_MS } from '../../src/rpc/listening.ts';
+import { ACCEPT_TIMEOUT_MS } from '../../src/rpc/port-probe.ts';
 import { decodeValue, encodeValue } from '../../src/rpc/message-pack.ts';
 import type {
   PeerIdentity,

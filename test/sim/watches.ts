@@ -1,12 +1,12 @@
 /**
- * Watches between simulated nodes: what the kernels at both ends do for them (src/rpc/watch.ts).
+ * Watches between simulated nodes: what the kernels at both ends do for them (src/rpc/keepalive-connection.ts).
  *
  * Invariants: a kernel runs while its process is paused; it asks once a second whether the other machine is there, but not
  * while it waits for something it sent to be acknowledged; one question that is lost ends the watch at that end.
  */
 import { SwarmdError } from '../../src/base/errors.ts';
 import type { Watch } from '../../src/rpc/types.ts';
-import { WATCH_SILENCE_MS } from '../../src/rpc/watch.ts';
+import { WATCH_SILENCE_MS } from '../../src/rpc/keepalive-connection.ts';
 import type { Network } from './network.ts';
 import { keepOpen, type Served } from './rpc.ts';
 import type { Process } from './virtual-time.ts';

@@ -40,7 +40,7 @@ export const importRules: readonly ImportRule[] = [
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['pki/**'], mayImport: ['base/**'] },
-  { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/library.ts'] },
+  { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts'] },
   { files: ['raft/**'], mayImport: ['base/**'] },
   { files: ['raft/core/**'], mayImport: ['base/**'], pure: true },
   {

@@ -2,7 +2,7 @@
 import { systemClock } from '../../src/base/clock.ts';
 import { Relay } from '../../src/ingress/relay.ts';
 import { nodeSockets, type TcpSockets } from '../../src/ingress/tcp-sockets.ts';
-import { systemLibrary } from '../../src/system/library.ts';
+import { systemLibrary } from '../../src/system/libc.ts';
 import { openRing } from '../../src/system/ring.ts';
 
 const library = systemLibrary();

@@ -1,7 +1,7 @@
 /**
  * PURE: until when one end of a session knows that the other is there.
  *
- * Heartbeats show it. Between them a watch may (rpc/watch.ts), and while it stands they may be further apart. Both ends
+ * Heartbeats show it. Between them a watch may (rpc/keepalive-connection.ts), and while it stands they may be further apart. Both ends
  * count by the same rule: the leader until it takes a node for lost, the node until it takes itself for cut off.
  * Invariant: a watch vouches for the other end until the next heartbeat is due and no longer, since the machine of a
  * daemon that hangs answers all the same.

@@ -193,7 +193,7 @@ export interface HeartbeatAnswer {
   readonly nextMs: number;
   /** So many of the next ones may be questions over the watch: they are answered within a period. */
   readonly shortBeats?: number;
-  /** Present: the node is to open a watch (rpc/watch.ts) to this manager, with this token. */
+  /** Present: the node is to open a watch (rpc/keepalive-connection.ts) to this manager, with this token. */
   readonly watch?: string;
 }
 

@@ -27,7 +27,7 @@ export const LIVENESS_METHOD = 'dispatcher.alive';
 export const NOTICE_INTERVAL_MS = 5_000;
 /**
  * Longest time from the last keepalive response that a leader saw until the node's kernel reports the loss of the path.
- * The path worked for up to 1 s more, and the kernel needs 2 s (rpc/watch.ts).
+ * The path worked for up to 1 s more, and the kernel needs 2 s (rpc/keepalive-connection.ts).
  */
 export const KEEPALIVE_LAG_MS = 3_000;
 

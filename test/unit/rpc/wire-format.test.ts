@@ -13,7 +13,7 @@ import {
 } from '../../../src/rpc/frame.ts';
 import { batchBytes, messageDepthMax } from '../../../src/rpc/limits.ts';
 import { decodeValue, encodeOnce, encodeValue } from '../../../src/rpc/message-pack.ts';
-import { Outbox } from '../../../src/rpc/outbox.ts';
+import { Outbox } from '../../../src/rpc/send-queue.ts';
 import { fromWireError, toWireError } from '../../../src/rpc/wire-error.ts';
 
 /** The decoder gives a member called `__proto__` another name: it must not become a prototype. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { systemLibrary } from '../../../src/system/library.ts';
+import { systemLibrary } from '../../../src/system/libc.ts';
 import {
   NETLINK_ROUTE,
   NetlinkSocket,

@@ -10,7 +10,7 @@ import {
   SOCK_STREAM,
   type SystemLibrary,
   systemLibrary,
-} from '../../../src/system/library.ts';
+} from '../../../src/system/libc.ts';
 import { openRing, type RingSocket } from '../../../src/system/ring.ts';
 import { writeSocketAddress } from '../../../src/system/socket-address.ts';
 import { waitFor } from '../../support/wait.ts';

@@ -6,7 +6,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { getRawAsset } from 'node:sea';
-import { foreignFunctions } from '../../../src/system/library.ts';
+import { foreignFunctions } from '../../../src/system/libc.ts';
 import { addonAsset } from '../assets.ts';
 
 const MFD_CLOEXEC = 1;

@@ -6,7 +6,7 @@
  * nobody. One turn takes a bounded number of events.
  */
 import { Slots } from '../base/slab.ts';
-import type { SystemLibrary } from './library.ts';
+import type { SystemLibrary } from './libc.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.
 export const EPOLLIN = 0x1;

@@ -5,7 +5,7 @@
  * connection, for as long as pings would wait. It cannot tell a process that hangs from one that is well.
  */
 import type { Socket } from 'node:net';
-import { IPPROTO_TCP, type SystemLibrary, systemLibrary, TCP_USER_TIMEOUT } from '../system/library.ts';
+import { IPPROTO_TCP, type SystemLibrary, systemLibrary, TCP_USER_TIMEOUT } from '../system/libc.ts';
 import { defaultLimits, type RpcLimits } from './limits.ts';
 
 const { pingIntervalMs: ASK_MS, pingTimeoutMs: SILENCE_MS } = defaultLimits;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { it } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
-import { isDeserted } from '../../../src/rpc/listening.ts';
+import { isDeserted } from '../../../src/rpc/port-probe.ts';
 import { soon } from './cluster.ts';
 
 it('a port is deserted when its machine says so, and not while somebody listens or nothing is known', async () => {

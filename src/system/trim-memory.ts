@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { foreignFunctions, systemLibrary } from './library.ts';
+import { foreignFunctions, systemLibrary } from './libc.ts';
 
 /** Time between two looks, milliseconds. */
 export const RELEASE_INTERVAL_MS = 300_000;

@@ -7,7 +7,7 @@ import { createRpcCounters } from '../../../src/rpc/counters.ts';
 import { defaultServerLimits } from '../../../src/rpc/limits.ts';
 import type { RpcServer } from '../../../src/rpc/server.ts';
 import type { ServerCredentials, Watch } from '../../../src/rpc/types.ts';
-import { openWatch, WATCH_SILENCE_MS, watchTokenOf } from '../../../src/rpc/watch.ts';
+import { openWatch, WATCH_SILENCE_MS, watchTokenOf } from '../../../src/rpc/keepalive-connection.ts';
 import { waitFor } from '../../support/wait.ts';
 import { asNode, createCluster, soon, TestNet } from './cluster.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SOCK_CLOEXEC, SOCK_NONBLOCK, systemLibrary } from '../../../src/system/library.ts';
+import { SOCK_CLOEXEC, SOCK_NONBLOCK, systemLibrary } from '../../../src/system/libc.ts';
 import { readSocketAddress, writeSocketAddress } from '../../../src/system/socket-address.ts';
-import { EPOLLET, EPOLLIN, type Watched, Watcher } from '../../../src/system/watcher.ts';
+import { EPOLLET, EPOLLIN, type Watched, Watcher } from '../../../src/system/epoll.ts';
 
 const library = systemLibrary();
 

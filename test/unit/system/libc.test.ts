@@ -12,7 +12,7 @@ import {
   SOCK_NONBLOCK,
   type SystemLibrary,
   systemLibrary,
-} from '../../../src/system/library.ts';
+} from '../../../src/system/libc.ts';
 
 /** A socket of the library on the loopback, with its port. */
 function boundSocket({ functions }: SystemLibrary): { readonly fd: number; readonly port: number } {
@@ -25,7 +25,7 @@ function boundSocket({ functions }: SystemLibrary): { readonly fd: number; reado
   return { fd, port: address.readUInt16BE(2) };
 }
 
-const modulePath = new URL('../../../src/system/library.ts', import.meta.url).pathname;
+const modulePath = new URL('../../../src/system/libc.ts', import.meta.url).pathname;
 
 function loadWith(...flags: string[]): string {
   const program = `import { systemLibrary } from ${JSON.stringify(modulePath)}; console.log(systemLibrary() !== null);`;

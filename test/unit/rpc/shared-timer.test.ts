@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { Ticks } from '../../../src/rpc/ticks.ts';
+import { Ticks } from '../../../src/rpc/shared-timer.ts';
 
 describe('ticks', () => {
   it('reach all who follow, and keep no timer once nobody does', () => {

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { systemLibrary } from '../../../src/system/library.ts';
+import { systemLibrary } from '../../../src/system/libc.ts';
 
 /** Tests of what uses the system's library, from this folder. */
 const users = ['./datagrams.test.ts', '../dns/server.test.ts'];

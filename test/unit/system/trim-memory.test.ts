@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { getHeapStatistics } from 'node:v8';
-import { releaseFreeMemory, shrinkHeap, unmapProgramPages } from '../../../src/system/free-memory.ts';
-import { systemLibrary } from '../../../src/system/library.ts';
+import { releaseFreeMemory, shrinkHeap, unmapProgramPages } from '../../../src/system/trim-memory.ts';
+import { systemLibrary } from '../../../src/system/libc.ts';
 
 test('what the C library keeps of freed memory goes back to the system', (t) => {
   const library = systemLibrary();

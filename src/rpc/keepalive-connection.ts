@@ -17,7 +17,7 @@ import type { Clock } from '../base/clock.ts';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { parseAddress } from './address.ts';
 import { connectTimeoutMs } from './limits.ts';
-import { SO_RCVLOWAT, SOL_SOCKET, type SystemLibrary, systemLibrary } from '../system/library.ts';
+import { SO_RCVLOWAT, SOL_SOCKET, type SystemLibrary, systemLibrary } from '../system/libc.ts';
 import type { Watch } from './types.ts';
 import { cancelled } from './wire-error.ts';
 
