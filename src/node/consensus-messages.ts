@@ -1,7 +1,7 @@
 /** What the daemon and its consensus thread say to each other. */
 import type { LogFields, LogLevel } from '../base/log.ts';
-import type { packError, PackedMessages } from '../raft/message-port.ts';
-import type { LogKeys } from '../raft/sealing.ts';
+import type { packError, PackedMessages } from '../raft/transport/thread-port.ts';
+import type { LogKeys } from '../raft/storage/encryption.ts';
 import type { RaftNodeOptions } from '../raft/types.ts';
 import type { ServerCredentials } from '../rpc/types.ts';
 

@@ -6,10 +6,10 @@
 import type { Worker } from 'node:worker_threads';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { MessageBatch, unpackError, unpackMessages } from '../raft/message-port.ts';
-import type { FromDriver } from '../raft/messages.ts';
+import { MessageBatch, unpackError, unpackMessages } from '../raft/transport/thread-port.ts';
+import type { FromDriver } from '../raft/transport/thread-messages.ts';
 import { RaftNode } from '../raft/node.ts';
-import type { LogKeys } from '../raft/sealing.ts';
+import type { LogKeys } from '../raft/storage/encryption.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
 import type { ServerCredentials } from '../rpc/types.ts';
 import { startThread } from '../system/program.ts';

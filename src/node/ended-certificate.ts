@@ -12,8 +12,8 @@ import type { Store } from '../manager/state/store.ts';
 import { issueNodeCertificate } from '../pki/certificate-authority.ts';
 import { verifyNodeCertificate } from '../pki/node-certificate.ts';
 import { createSigningRequest } from '../pki/signing-request.ts';
-import { LevelStorage } from '../raft/level-storage.ts';
-import { readSnapshotState } from '../raft/storage.ts';
+import { LevelStorage } from '../raft/storage/level-storage.ts';
+import { readSnapshotState } from '../raft/storage/interface.ts';
 import type { Known } from './identity.ts';
 import { logKeysOf } from './key-file.ts';
 

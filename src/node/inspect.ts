@@ -9,7 +9,7 @@ import { SwarmdError } from '../base/errors.ts';
 import type { Action } from '../manager/state/actions.ts';
 import { decodeBatch, decodeCheckpoint } from '../manager/state/codec.ts';
 import { type TableName, tableNames, type Tables } from '../model/objects.ts';
-import { type InspectedEntry, inspectLog, type LogInspection } from '../raft/log-inspection.ts';
+import { type InspectedEntry, inspectLog, type LogInspection } from '../raft/storage/log-inspection.ts';
 import { readIdentity } from './identity.ts';
 import { lockFolder } from './lock.ts';
 import { rejectNewerData } from './newer-data.ts';

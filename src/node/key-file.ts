@@ -6,7 +6,7 @@
  */
 import { FIRST_FORMAT, rejectNewerFormat } from '../base/stored-format.ts';
 import { lockText, unlockText } from '../pki/unlock-key.ts';
-import type { LogKeys } from '../raft/sealing.ts';
+import type { LogKeys } from '../raft/storage/encryption.ts';
 
 /** How a node keeps its keys. */
 export interface KeyLock {

@@ -9,17 +9,17 @@
 import { assert } from '../base/assert.ts';
 import { Durations } from '../base/duration-stats.ts';
 import type { Logger } from '../base/log.ts';
-import { catchUpLimits, compactionIndex, isBeingSent, keptBehind } from './compaction.ts';
+import { catchUpLimits, compactionIndex, isBeingSent, keptBehind } from './snapshot/compaction.ts';
 import { configChangeOf } from './core/config-codec.ts';
 import type { RaftCore } from './core/node.ts';
 import type { Progress } from './core/progress.ts';
 import type { StableLog } from './core/stable-log.ts';
 import { EMPTY_BYTES, type Entry, type Message, type Snapshot } from './core/types.ts';
 import type { MemberTable } from './members.ts';
-import type { CommittedEntry, FromDriver } from './messages.ts';
+import type { CommittedEntry, FromDriver } from './transport/thread-messages.ts';
 import type { ResolvedOptions } from './options.ts';
 import type { Proposals } from './proposals.ts';
-import { sizeOf } from './storage.ts';
+import { sizeOf } from './storage/interface.ts';
 import type { RaftFigures } from './types.ts';
 
 /** What the applier works with. */

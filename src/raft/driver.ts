@@ -4,7 +4,7 @@
  * Everything that happens (a proposal, a message, a tick, a finished write) changes the core at once and asks
  * for a turn; a turn takes one ready set and hands out its work. So what arrives together is written and sent
  * together, and the leader's write runs beside its sends. The state machine and everybody who uses it are on the
- * other side of the messages (see `messages.ts`), in the same thread or in another.
+ * other side of the messages (see `transport/thread-messages.ts`), in the same thread or in another.
  *
  * Invariants: the core is touched only from this thread; entries are sent to be applied once, in order; after a
  * failure of the disk or of an invariant nothing is acknowledged any more.
@@ -13,15 +13,21 @@ import { assert, assertNever } from '../base/assert.ts';
 import type { Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { Applier } from './applier.ts';
-import { decodeFrame, receiverOf, senderOf, type SnapshotChunk } from './codec.ts';
-import { Conditions } from './conditions.ts';
+import { decodeFrame, receiverOf, senderOf, type SnapshotChunk } from './transport/codec.ts';
+import { Conditions } from './waiters.ts';
 import { RaftCore, type Ready } from './core/node.ts';
 import { APPEND_THREAD, APPLY_THREAD, type Message, NOBODY } from './core/types.ts';
-import { LogWriter } from './log-writer.ts';
-import { Mail, transmit } from './mail.ts';
+import { LogWriter } from './storage/log-writer.ts';
+import { Mail, transmit } from './transport/message-sender.ts';
 import type { MemberTable } from './members.ts';
-import type { DriverStatus, GroupCall, NotCommitted, RefusedFrames, ToDriver } from './messages.ts';
-import { logNotes } from './notes.ts';
+import type {
+  DriverStatus,
+  GroupCall,
+  NotCommitted,
+  RefusedFrames,
+  ToDriver,
+} from './transport/thread-messages.ts';
+import { logNotes } from './core-log.ts';
 import { coreConfig, type ResolvedOptions, resolveOptions } from './options.ts';
 import { logFailed, Proposals } from './proposals.ts';
 import { noLeader, Reads } from './reads.ts';
@@ -32,10 +38,10 @@ import {
   removeMember,
   transferLeadership,
 } from './reconfiguration.ts';
-import { Succession } from './succession.ts';
-import { SnapshotReceiver, SnapshotSender } from './snapshot-transfer.ts';
+import { Succession } from './fast-failover.ts';
+import { SnapshotReceiver, SnapshotSender } from './snapshot/transfer.ts';
 import { prepareStorage, type Started } from './startup.ts';
-import type { RaftStorage } from './storage.ts';
+import type { RaftStorage } from './storage/interface.ts';
 import type { RaftDriverDependencies, RaftNodeOptions } from './types.ts';
 
 /** The consensus of one member: log, elections, peers. */

@@ -8,7 +8,7 @@
  */
 import { assert, assertNever } from '../base/assert.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { AbortWatch } from './abort-watch.ts';
+import { AbortWatch } from './abort-listeners.ts';
 import { RaftDriver } from './driver.ts';
 import type {
   CommittedEntry,
@@ -17,7 +17,7 @@ import type {
   GroupCall,
   RefusedFrames,
   ToDriver,
-} from './messages.ts';
+} from './transport/thread-messages.ts';
 import { logFailed } from './proposals.ts';
 import { noLeader } from './reads.ts';
 import type {

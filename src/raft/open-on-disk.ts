@@ -1,5 +1,5 @@
 /** A member of the consensus group with its driver in this thread and its log on the disk. */
-import { LevelStorage } from './level-storage.ts';
+import { LevelStorage } from './storage/level-storage.ts';
 import { RaftNode } from './node.ts';
 import type { RaftNodeDependencies, RaftNodeOptions } from './types.ts';
 

@@ -5,7 +5,7 @@
  * unless another entry took its place; the queue is bounded in number and bytes.
  */
 import { errorMessage } from '../base/errors.ts';
-import type { NotCommitted } from './messages.ts';
+import type { NotCommitted } from './transport/thread-messages.ts';
 import type { ProposeOutcome, RefusalReason } from './types.ts';
 
 interface Queued {

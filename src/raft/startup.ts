@@ -8,9 +8,9 @@ import { SwarmdError } from '../base/errors.ts';
 import { encodeConfigChange } from './core/config-codec.ts';
 import { StableLog } from './core/stable-log.ts';
 import type { Entry, HardState } from './core/types.ts';
-import { forcedStart, withBatch } from './forced-start.ts';
+import { forcedStart, withBatch } from './force-new-cluster.ts';
 import { encodeContacts, isMemberId, MemberTable } from './members.ts';
-import { type LogBatch, readSnapshotState, type StoredState } from './storage.ts';
+import { type LogBatch, readSnapshotState, type StoredState } from './storage/interface.ts';
 import type { RaftMember, RaftNodeOptions } from './types.ts';
 
 /** What a member starts with. */

@@ -8,8 +8,8 @@ import type { Clock } from '../base/clock.ts';
 import type { DurationCounts } from '../base/duration-stats.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
-import type { FromDriver } from './messages.ts';
-import type { RaftStorage } from './storage.ts';
+import type { FromDriver } from './transport/thread-messages.ts';
+import type { RaftStorage } from './storage/interface.ts';
 
 /** What the log drives: one replica of the replicated state. */
 export interface StateMachine {
@@ -125,7 +125,7 @@ export interface RaftDriverDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** Tells the node; see `messages.ts`. */
+  /** Tells the node; see `transport/thread-messages.ts`. */
   emit(message: FromDriver): void;
   /** Runs a function after the events at hand; `setImmediate` unless a simulator gives its own. */
   readonly defer?: (run: () => void) => void;

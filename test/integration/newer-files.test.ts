@@ -4,8 +4,8 @@ import { globSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { META_KEY } from '../../src/raft/keys.ts';
-import { openDatabase } from '../../src/raft/level-database.ts';
+import { META_KEY } from '../../src/raft/storage/keys.ts';
+import { openDatabase } from '../../src/raft/storage/level-database.ts';
 import { LocalCluster, NODE_FLAGS } from './lib/cluster.ts';
 
 const cluster = new LocalCluster();

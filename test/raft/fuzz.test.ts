@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { randomBelow } from '../../src/base/random.ts';
-import { decodeFrame, encodeMessage } from '../../src/raft/codec.ts';
+import { decodeFrame, encodeMessage } from '../../src/raft/transport/codec.ts';
 import { bytes } from './network.ts';
 import { SimCluster } from './cluster.ts';
 

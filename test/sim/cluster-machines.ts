@@ -7,7 +7,7 @@
 import { newId, type NodeId, type TaskId } from '../../src/model/ids.ts';
 import { encodeBatch } from '../../src/manager/state/codec.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
-import { forcedStart } from '../../src/raft/forced-start.ts';
+import { forcedStart } from '../../src/raft/force-new-cluster.ts';
 import { lastIndexOf } from './disk.ts';
 import { ballast, clusterActions, createNode } from './first-objects.ts';
 import type { Machines } from './group-trouble.ts';

@@ -4,10 +4,16 @@
  * Invariant: damage is noticed when the log is opened, or makes no difference. Nothing else is accepted.
  */
 import { errorMessage, SwarmdError } from '../../src/base/errors.ts';
-import { entryIndexOf, entryKey, HARD_STATE_KEY, META_KEY, SNAPSHOT_KEY } from '../../src/raft/keys.ts';
-import type { LogDatabase } from '../../src/raft/level-database.ts';
-import { LevelStorage } from '../../src/raft/level-storage.ts';
-import type { MemoryDisk } from '../../src/raft/memory-storage.ts';
+import {
+  entryIndexOf,
+  entryKey,
+  HARD_STATE_KEY,
+  META_KEY,
+  SNAPSHOT_KEY,
+} from '../../src/raft/storage/keys.ts';
+import type { LogDatabase } from '../../src/raft/storage/level-database.ts';
+import { LevelStorage } from '../../src/raft/storage/level-storage.ts';
+import type { MemoryDisk } from '../../src/raft/storage/memory-storage.ts';
 import {
   CRC_BYTES,
   encodeChunkRecord,
@@ -16,9 +22,14 @@ import {
   encodeMeta,
   encodeSnapshotRecord,
   isChunkWhole,
-} from '../../src/raft/records.ts';
-import type { SnapshotStates } from '../../src/raft/snapshot-files.ts';
-import { chunkCount, chunkOf, readSnapshotState, type StoredState } from '../../src/raft/storage.ts';
+} from '../../src/raft/storage/records.ts';
+import type { SnapshotStates } from '../../src/raft/snapshot/files.ts';
+import {
+  chunkCount,
+  chunkOf,
+  readSnapshotState,
+  type StoredState,
+} from '../../src/raft/storage/interface.ts';
 
 /** What happened to the records. */
 export interface Damage {

@@ -12,12 +12,12 @@
 import { silentLogger } from '../../src/base/log.ts';
 import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
 import { StoreStateMachine } from '../../src/manager/state-machine.ts';
-import { decodeFrame } from '../../src/raft/codec.ts';
+import { decodeFrame } from '../../src/raft/transport/codec.ts';
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import type { Entry, HardState, Message, Snapshot } from '../../src/raft/core/types.ts';
 import { proposalLimits } from '../../src/raft/proposals.ts';
 import type { RaftStatus } from '../../src/raft/types.ts';
-import type { MemoryDisk } from '../../src/raft/memory-storage.ts';
+import type { MemoryDisk } from '../../src/raft/storage/memory-storage.ts';
 import { lastIndexOf } from './disk.ts';
 import type { ManagerHost } from './manager-host.ts';
 

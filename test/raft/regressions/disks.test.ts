@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Level } from 'level';
 import { EMPTY_CONFIG, type Entry, type Snapshot } from '../../../src/raft/core/types.ts';
-import { entryKey } from '../../../src/raft/keys.ts';
-import { LevelStorage } from '../../../src/raft/level-storage.ts';
-import { readSnapshotState, SNAPSHOT_CHUNK_BYTES } from '../../../src/raft/storage.ts';
+import { entryKey } from '../../../src/raft/storage/keys.ts';
+import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
+import { readSnapshotState, SNAPSHOT_CHUNK_BYTES } from '../../../src/raft/storage/interface.ts';
 import { SimCluster } from '../cluster.ts';
 import { bytes, entry, group } from '../network.ts';
 

@@ -1,7 +1,7 @@
 /** Named regressions of snapshots on a follower. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { encodeChunk, encodeMessage } from '../../../src/raft/codec.ts';
+import { encodeChunk, encodeMessage } from '../../../src/raft/transport/codec.ts';
 import { encodeConfigChange } from '../../../src/raft/core/config-codec.ts';
 import type { ConfigChangeStep } from '../../../src/raft/core/membership.ts';
 import { StableLog } from '../../../src/raft/core/stable-log.ts';
@@ -12,9 +12,9 @@ import {
   message,
   type Snapshot,
 } from '../../../src/raft/core/types.ts';
-import { LogWriter } from '../../../src/raft/log-writer.ts';
+import { LogWriter } from '../../../src/raft/storage/log-writer.ts';
 import { encodeContacts } from '../../../src/raft/members.ts';
-import { MemoryDisk, MemoryStorage } from '../../../src/raft/memory-storage.ts';
+import { MemoryDisk, MemoryStorage } from '../../../src/raft/storage/memory-storage.ts';
 import { ListMachine, SimCluster } from '../cluster.ts';
 import { entry, from, group, Network, voters } from '../network.ts';
 import { ask, logOf } from '../paper/scenes.ts';

@@ -25,10 +25,10 @@ import {
 import { createCertificateAuthority } from '../../../src/pki/certificate-authority.ts';
 import { encodeConfigChange } from '../../../src/raft/core/config-codec.ts';
 import type { Entry } from '../../../src/raft/core/types.ts';
-import { entryKey } from '../../../src/raft/keys.ts';
-import { LevelStorage } from '../../../src/raft/level-storage.ts';
+import { entryKey } from '../../../src/raft/storage/keys.ts';
+import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
 import { encodeContacts } from '../../../src/raft/members.ts';
-import { readSnapshotState } from '../../../src/raft/storage.ts';
+import { readSnapshotState } from '../../../src/raft/storage/interface.ts';
 import { TestCli } from '../../support/cli.ts';
 
 const random = systemRandom();

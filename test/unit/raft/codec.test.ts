@@ -8,7 +8,7 @@ import {
   encodeChunk,
   encodeContactList,
   encodeMessage,
-} from '../../../src/raft/codec.ts';
+} from '../../../src/raft/transport/codec.ts';
 import {
   configChangeOf,
   decodeConfigChange,
@@ -23,7 +23,7 @@ import {
   encodeEntry,
   encodeHardState,
   encodeSnapshotRecord,
-} from '../../../src/raft/records.ts';
+} from '../../../src/raft/storage/records.ts';
 
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> =>
   fc.record(model, { noNullPrototype: true });

@@ -1,7 +1,7 @@
 /** A leader that writes all the time: whoever joins or returns must catch up with it nevertheless. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { compactionIndex, isBeingSent } from '../../../src/raft/compaction.ts';
+import { compactionIndex, isBeingSent } from '../../../src/raft/snapshot/compaction.ts';
 import { newProgress, type Progress } from '../../../src/raft/core/progress.ts';
 import { StableLog } from '../../../src/raft/core/stable-log.ts';
 import { SimCluster } from '../../raft/cluster.ts';

@@ -9,10 +9,10 @@ import { promisify } from 'node:util';
 import { Level } from 'level';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { EMPTY_CONFIG, type Entry } from '../../../src/raft/core/types.ts';
-import { entryKey, HARD_STATE_KEY, META_KEY, SNAPSHOT_KEY } from '../../../src/raft/keys.ts';
-import { LevelStorage } from '../../../src/raft/level-storage.ts';
-import { readSnapshotState } from '../../../src/raft/storage.ts';
-import { openError, storageError } from '../../../src/raft/storage-error.ts';
+import { entryKey, HARD_STATE_KEY, META_KEY, SNAPSHOT_KEY } from '../../../src/raft/storage/keys.ts';
+import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
+import { readSnapshotState } from '../../../src/raft/storage/interface.ts';
+import { openError, storageError } from '../../../src/raft/storage/storage-error.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const entry = (index: number, term = 1): Entry => ({
@@ -248,7 +248,7 @@ describe('the folder', () => {
   test('is locked against a second process', async () => {
     await inFolder(async (folder) => {
       const storage = await LevelStorage.open(folder);
-      const source = resolve(import.meta.dirname, '../../../src/raft/level-storage.ts');
+      const source = resolve(import.meta.dirname, '../../../src/raft/storage/level-storage.ts');
       const program = `import { LevelStorage } from ${JSON.stringify(source)};
         LevelStorage.open(${JSON.stringify(folder)}).catch((error) => console.log(error.code, error.message));`;
       const args = ['--input-type=module-typescript', '-e', program];

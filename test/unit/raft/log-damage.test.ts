@@ -10,10 +10,10 @@ import { after, before, describe, test } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { EMPTY_CONFIG, type Entry } from '../../../src/raft/core/types.ts';
-import { LevelStorage } from '../../../src/raft/level-storage.ts';
-import { inspectLog } from '../../../src/raft/log-inspection.ts';
-import { crc32c, tableDamage } from '../../../src/raft/table-check.ts';
-import { readSnapshotState, type StoredState } from '../../../src/raft/storage.ts';
+import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
+import { inspectLog } from '../../../src/raft/storage/log-inspection.ts';
+import { crc32c, tableDamage } from '../../../src/raft/storage/table-check.ts';
+import { readSnapshotState, type StoredState } from '../../../src/raft/storage/interface.ts';
 
 const CASES = 60;
 const SNAPSHOT = { index: 20, term: 1, config: EMPTY_CONFIG, data: new Uint8Array(0) };

@@ -5,9 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { EMPTY_CONFIG, type Entry, type Snapshot } from '../../../src/raft/core/types.ts';
-import { LevelStorage } from '../../../src/raft/level-storage.ts';
-import { MemoryDisk, MemoryStorage } from '../../../src/raft/memory-storage.ts';
-import { type RaftStorage, readSnapshotState, SNAPSHOT_CHUNK_BYTES } from '../../../src/raft/storage.ts';
+import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
+import { MemoryDisk, MemoryStorage } from '../../../src/raft/storage/memory-storage.ts';
+import {
+  type RaftStorage,
+  readSnapshotState,
+  SNAPSHOT_CHUNK_BYTES,
+} from '../../../src/raft/storage/interface.ts';
 
 /** Something that keeps what storages opened on it write. */
 interface Place {

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { EMPTY_CONFIG, type Entry } from '../../../src/raft/core/types.ts';
-import { LevelStorage } from '../../../src/raft/level-storage.ts';
-import { inspectLog } from '../../../src/raft/log-inspection.ts';
-import { type LogKeys, Sealer } from '../../../src/raft/sealing.ts';
-import { readSnapshotState } from '../../../src/raft/storage.ts';
+import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
+import { inspectLog } from '../../../src/raft/storage/log-inspection.ts';
+import { type LogKeys, Sealer } from '../../../src/raft/storage/encryption.ts';
+import { readSnapshotState } from '../../../src/raft/storage/interface.ts';
 
 const SECRET = 'the-secret-of-the-cluster';
 const entry = (index: number): Entry => ({

@@ -4,14 +4,14 @@
  * Unlike opening a member, this goes on after damage, names it, and changes no record (the database may replay its
  * own journal, as every opening of it does).
  */
-import { configChangeOf, decodeConfigChange } from './core/config-codec.ts';
-import type { ConfigChange } from './core/membership.ts';
-import type { Entry, HardState } from './core/types.ts';
-import { committedGroup } from './forced-start.ts';
+import { configChangeOf, decodeConfigChange } from '../core/config-codec.ts';
+import type { ConfigChange } from '../core/membership.ts';
+import type { Entry, HardState } from '../core/types.ts';
+import { committedGroup } from '../force-new-cluster.ts';
 import { entriesFrom, entryIndexOf, HARD_STATE_KEY, META_KEY, SNAPSHOT_KEY } from './keys.ts';
 import { type LogRecords, openRecords } from './level-database.ts';
-import { type Contact, parseContacts } from './members.ts';
-import { lossSince, readWitness } from './log-witness.ts';
+import { type Contact, parseContacts } from '../members.ts';
+import { lossSince, readWitness } from './write-watermark.ts';
 import {
   decodeEntry,
   decodeHardState,
@@ -21,9 +21,9 @@ import {
   termProblem,
   type WitnessRecord,
 } from './records.ts';
-import { SnapshotFiles } from './snapshot-files.ts';
+import { SnapshotFiles } from '../snapshot/files.ts';
 import { requireReadableFormat } from './storage-error.ts';
-import type { RaftMember } from './types.ts';
+import type { RaftMember } from '../types.ts';
 
 /** An entry as it is listed. */
 export interface InspectedEntry {

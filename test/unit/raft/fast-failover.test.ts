@@ -4,7 +4,7 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import type { Role } from '../../../src/raft/core/types.ts';
-import { Succession } from '../../../src/raft/succession.ts';
+import { Succession } from '../../../src/raft/fast-failover.ts';
 
 /** A member that follows 1; `campaigns` holds when it campaigned. */
 function aFollower(onCampaign: (state: { role: Role; leader: number }) => void = () => {}) {

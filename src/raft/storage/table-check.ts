@@ -8,7 +8,7 @@
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { systemErrorCode } from '../base/errors.ts';
+import { systemErrorCode } from '../../base/errors.ts';
 
 const FOOTER_BYTES = 48;
 const TRAILER_BYTES = 5;

@@ -8,11 +8,11 @@
  * decoded payloads are copies, so that a received buffer may be reused.
  */
 import { crc32 } from 'node:zlib';
-import { ByteReader, ByteWriter, Malformed, U48_BYTES } from './bytes.ts';
-import { decodeConfigChange } from './core/config-codec.ts';
-import { type Entry, type Message, message, type WireMessageType } from './core/types.ts';
-import { type Contact, encodeContacts, parseContacts } from './members.ts';
-import { readSnapshot, snapshotBytes, writeSnapshot } from './snapshot-codec.ts';
+import { ByteReader, ByteWriter, Malformed, U48_BYTES } from '../bytes.ts';
+import { decodeConfigChange } from '../core/config-codec.ts';
+import { type Entry, type Message, message, type WireMessageType } from '../core/types.ts';
+import { type Contact, encodeContacts, parseContacts } from '../members.ts';
+import { readSnapshot, snapshotBytes, writeSnapshot } from '../snapshot/codec.ts';
 
 /** Chunks of a snapshot's state on their way to a follower. */
 export interface SnapshotChunk {

@@ -5,8 +5,8 @@
  * it (or lacks while it answers) is not dropped before it got it; otherwise a follower would never catch up with a
  * leader that writes faster than it receives. Both are bounded: a follower that takes too long is sent a newer one.
  */
-import type { Progress } from './core/progress.ts';
-import type { LogReader } from './core/stable-log.ts';
+import type { Progress } from '../core/progress.ts';
+import type { LogReader } from '../core/stable-log.ts';
 
 /** Bounds of what is kept for followers that are catching up. */
 export const catchUpLimits = {

@@ -5,11 +5,11 @@
  * becomes a transfer; a receiver that may not know how to answer is told the members' addresses first.
  */
 import { encodeContactList, encodeMessage } from './codec.ts';
-import type { Core } from './core/state.ts';
-import type { Message } from './core/types.ts';
-import type { MemberTable } from './members.ts';
-import type { SnapshotSender } from './snapshot-transfer.ts';
-import type { RaftTransport } from './types.ts';
+import type { Core } from '../core/state.ts';
+import type { Message } from '../core/types.ts';
+import type { MemberTable } from '../members.ts';
+import type { SnapshotSender } from '../snapshot/transfer.ts';
+import type { RaftTransport } from '../types.ts';
 
 /** Hands frames for `to` to the transport; without an address they are lost, like any message may be. */
 export function transmit(

@@ -9,10 +9,10 @@
  */
 import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { systemErrorCode } from '../base/errors.ts';
-import { SEAL_BYTES, Sealer } from './sealing.ts';
-import { CHUNK_RECORD_BYTES_MAX, CRC_BYTES, encodeChunkRecord, isChunkWhole } from './records.ts';
-import { chunksOf } from './storage.ts';
+import { systemErrorCode } from '../../base/errors.ts';
+import { SEAL_BYTES, Sealer } from '../storage/encryption.ts';
+import { CHUNK_RECORD_BYTES_MAX, CRC_BYTES, encodeChunkRecord, isChunkWhole } from '../storage/records.ts';
+import { chunksOf } from '../storage/interface.ts';
 
 /** Where the states of snapshots are kept, by the snapshot's id. */
 export interface SnapshotStates {

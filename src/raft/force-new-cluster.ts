@@ -17,7 +17,7 @@ import { applyChange, type ChangeState, type ConfigChange, restoreConfig } from 
 import { configState, isJoint } from './core/tracker.ts';
 import { type ConfigState, EMPTY_CONFIG, type Entry, type HardState } from './core/types.ts';
 import { type Contact, decodeContacts, encodeContacts, MemberTable } from './members.ts';
-import type { LogBatch, StoredState } from './storage.ts';
+import type { LogBatch, StoredState } from './storage/interface.ts';
 
 /** How far the term leaps: an election a second takes others twelve days to catch up. */
 export const FORCED_TERM_LEAP = 2 ** 20;

@@ -1,7 +1,7 @@
 /** Entries as a log writes them where it seals: only their data, so that terms and changes of the group stay readable. */
-import type { Entry } from './core/types.ts';
+import type { Entry } from '../core/types.ts';
 import { decodeEntry, encodeEntry } from './records.ts';
-import type { Sealer } from './sealing.ts';
+import type { Sealer } from './encryption.ts';
 
 /** The record of an entry. Changes of the group hold addresses alone, and are looked at while the keys are locked. */
 export function entryRecord(sealer: Sealer, entry: Entry, previousTerm: number): Uint8Array {

@@ -5,7 +5,7 @@
  * opens nowhere else; without a key to seal with, everything is written as it is.
  */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
-import { SwarmdError } from '../base/errors.ts';
+import { SwarmdError } from '../../base/errors.ts';
 
 const CIPHER = 'aes-256-gcm';
 const KEY_ID_BYTES = 4;

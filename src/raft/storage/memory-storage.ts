@@ -5,8 +5,8 @@
  * the disk's `beforeStep` hook first, where a test may crash the node (a promise that never settles) or fail
  * the disk (throw).
  */
-import { SwarmdError } from '../base/errors.ts';
-import type { Entry, HardState, Snapshot } from './core/types.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import type { Entry, HardState, Snapshot } from '../core/types.ts';
 import {
   chunkCount,
   chunkOf,
@@ -14,7 +14,7 @@ import {
   type RaftStorage,
   type SnapshotSize,
   type StoredState,
-} from './storage.ts';
+} from './interface.ts';
 
 /** The step of a write that is about to become durable. */
 export type StorageStep =

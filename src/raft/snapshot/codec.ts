@@ -1,8 +1,8 @@
 /**
  * Snapshots' descriptions (index, term, members) as bytes, on the wire and on disk.
  */
-import { type ByteReader, type ByteWriter, Malformed, U48_BYTES } from './bytes.ts';
-import type { ConfigState, Snapshot } from './core/types.ts';
+import { type ByteReader, type ByteWriter, Malformed, U48_BYTES } from '../bytes.ts';
+import type { ConfigState, Snapshot } from '../core/types.ts';
 
 function configBytes(config: ConfigState): number {
   const ids =

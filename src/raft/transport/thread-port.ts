@@ -5,9 +5,9 @@
  * Invariants: order is kept; the sender's byte arrays are copied, never taken (they may be views into others),
  * but for a state to restore: it is large, nobody else's, and goes alone.
  */
-import { isErrorCode, SwarmdError } from '../base/errors.ts';
-import { AssertionError } from '../base/assert.ts';
-import type { CommittedEntry, FromDriver, ToDriver } from './messages.ts';
+import { isErrorCode, SwarmdError } from '../../base/errors.ts';
+import { AssertionError } from '../../base/assert.ts';
+import type { CommittedEntry, FromDriver, ToDriver } from './thread-messages.ts';
 
 type Message = ToDriver | FromDriver;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { withoutCovered } from '../../../src/raft/mail.ts';
+import { withoutCovered } from '../../../src/raft/transport/message-sender.ts';
 import { entry, from } from '../../raft/network.ts';
 
 const append = (to: number, index: number, fields: object = {}) =>

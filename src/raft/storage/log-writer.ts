@@ -7,11 +7,11 @@
  * write carries it (an entry is never durable without the commit index its leader sent along); after a failure
  * nothing is released.
  */
-import { assert } from '../base/assert.ts';
-import { Durations } from '../base/duration-stats.ts';
-import type { Entry, HardState, Message, Snapshot } from './core/types.ts';
-import type { StableLog } from './core/stable-log.ts';
-import type { RaftStorage } from './storage.ts';
+import { assert } from '../../base/assert.ts';
+import { Durations } from '../../base/duration-stats.ts';
+import type { Entry, HardState, Message, Snapshot } from '../core/types.ts';
+import type { StableLog } from '../core/stable-log.ts';
+import type { RaftStorage } from './interface.ts';
 
 /** What the writer tells its owner. */
 export interface LogWriterEvents {

@@ -13,8 +13,8 @@
  */
 import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { assert } from '../base/assert.ts';
-import { systemErrorCode } from '../base/errors.ts';
+import { assert } from '../../base/assert.ts';
+import { systemErrorCode } from '../../base/errors.ts';
 import { decodeWitness, encodeWitness, type WitnessRecord } from './records.ts';
 
 const NAME = 'witness';

@@ -5,7 +5,7 @@
  * it or nothing survives); writes survive in the order they were made. After a failed write the storage is not
  * used again: what is on the disk is unknown until it is opened anew.
  */
-import type { Entry, HardState, Snapshot } from './core/types.ts';
+import type { Entry, HardState, Snapshot } from '../core/types.ts';
 
 /** Bytes of the state in one chunk of a snapshot, on disk and on the wire. */
 export const SNAPSHOT_CHUNK_BYTES = 512 * 1024;

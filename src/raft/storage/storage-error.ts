@@ -1,8 +1,8 @@
 /**
  * What goes wrong with the raft folder, in words for the person who must repair it.
  */
-import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
-import { rejectNewerFormat } from '../base/stored-format.ts';
+import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
+import { rejectNewerFormat } from '../../base/stored-format.ts';
 import { NEWEST_FORMAT, OLDEST_FORMAT } from './records.ts';
 
 /** A file that the database's own records list is missing, or ends before what they say is in it. */

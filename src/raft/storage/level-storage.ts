@@ -5,12 +5,12 @@
  * Invariants: every batch is synced, and term, vote, new entries and the removal of replaced ones go in one
  * batch; a snapshot's state is durable before the record that names it; entries before the beginning of
  * the log are ignored. A batch that was cut short by a crash is dropped whole by the database; that nothing of it
- * was acknowledged, the witness says (`log-witness.ts`). Anything else missing or damaged makes this member refuse to
+ * was acknowledged, the witness says (`write-watermark.ts`). Anything else missing or damaged makes this member refuse to
  * start, because it may have voted or acknowledged what it no longer knows: the database itself skips damaged parts
  * of its journal in silence.
  */
-import type { SwarmdError } from '../base/errors.ts';
-import type { Entry, HardState, Snapshot } from './core/types.ts';
+import type { SwarmdError } from '../../base/errors.ts';
+import type { Entry, HardState, Snapshot } from '../core/types.ts';
 import {
   entriesBefore,
   entriesFrom,
@@ -27,7 +27,7 @@ import {
   type Operation,
   READ_AHEAD_BYTES,
 } from './level-database.ts';
-import { LogWitness, lossSince, readWitness } from './log-witness.ts';
+import { LogWitness, lossSince, readWitness } from './write-watermark.ts';
 import {
   decodeEntry,
   decodeHardState,
@@ -41,9 +41,9 @@ import {
   STORAGE_FORMAT,
   termProblem,
 } from './records.ts';
-import { entryRecord, openedEntry, resealedRecord } from './sealed-entries.ts';
-import { type LogKeys, Sealer } from './sealing.ts';
-import { SnapshotFiles, type SnapshotStates } from './snapshot-files.ts';
+import { entryRecord, openedEntry, resealedRecord } from './encrypted-entries.ts';
+import { type LogKeys, Sealer } from './encryption.ts';
+import { SnapshotFiles, type SnapshotStates } from '../snapshot/files.ts';
 import { damaged, openError, requireReadableFormat, storageError } from './storage-error.ts';
 import {
   type LogBatch,
@@ -52,7 +52,7 @@ import {
   type SnapshotSize,
   sizeOf,
   type StoredState,
-} from './storage.ts';
+} from './interface.ts';
 import { TermRuns } from './term-runs.ts';
 
 /** Keys removed in one batch: a removal must not hold up the writes of the log for long. */

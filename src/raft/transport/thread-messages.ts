@@ -5,7 +5,7 @@
  * Invariants: plain data, byte arrays and errors only, so that the halves can live in different threads; each
  * direction keeps its order. So an answer that follows an entry is taken after that entry was applied.
  */
-import type { ProposeOutcome, RaftFigures, RaftMember, RaftStatus } from './types.ts';
+import type { ProposeOutcome, RaftFigures, RaftMember, RaftStatus } from '../types.ts';
 
 /** A change of the group, or a handover; ends with `called`. */
 export type GroupCall =

@@ -5,10 +5,15 @@ import fc from 'fast-check';
 import { configChangeOf, encodeConfigChange } from '../../../src/raft/core/config-codec.ts';
 import type { ConfigChange } from '../../../src/raft/core/membership.ts';
 import { EMPTY_BYTES, EMPTY_CONFIG, type Entry } from '../../../src/raft/core/types.ts';
-import { committedGroup, FORCED_TERM_LEAP, forcedStart, withBatch } from '../../../src/raft/forced-start.ts';
+import {
+  committedGroup,
+  FORCED_TERM_LEAP,
+  forcedStart,
+  withBatch,
+} from '../../../src/raft/force-new-cluster.ts';
 import { decodeContacts, encodeContacts, MemberTable } from '../../../src/raft/members.ts';
-import type { StorageStep } from '../../../src/raft/memory-storage.ts';
-import type { StoredState } from '../../../src/raft/storage.ts';
+import type { StorageStep } from '../../../src/raft/storage/memory-storage.ts';
+import type { StoredState } from '../../../src/raft/storage/interface.ts';
 import { SimCluster } from '../../raft/cluster.ts';
 
 const forever = new AbortController().signal;

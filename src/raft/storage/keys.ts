@@ -7,7 +7,7 @@
  * | `l` + index (8 bytes) | one entry                                                        |
  * | `s`                   | the newest snapshot's description, and where the log begins      |
  *
- * A snapshot's state is in a file of its own (`snapshot-files.ts`). The configuration has no key of its own: it is
+ * A snapshot's state is in a file of its own (`snapshot/files.ts`). The configuration has no key of its own: it is
  * in the snapshot and in the entries after it, and what is kept once cannot disagree.
  */
 

@@ -5,9 +5,9 @@
  * core sees the snapshot message only after the whole state arrived. A lost chunk or answer is made good by
  * the sender's timer; a sender that makes no progress for long reports failure, and the core starts over.
  */
-import { encodeAck, encodeChunk, type SnapshotAck, type SnapshotChunk } from './codec.ts';
-import type { Message } from './core/types.ts';
-import { chunkCount, type RaftStorage, SNAPSHOT_CHUNK_BYTES } from './storage.ts';
+import { encodeAck, encodeChunk, type SnapshotAck, type SnapshotChunk } from '../transport/codec.ts';
+import type { Message } from '../core/types.ts';
+import { chunkCount, type RaftStorage, SNAPSHOT_CHUNK_BYTES } from '../storage/interface.ts';
 
 /** Bounds of a snapshot's transfer. */
 export const snapshotTransferLimits = {

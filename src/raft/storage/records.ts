@@ -6,11 +6,11 @@
  * missing between two others is noticed even where it replaced entries; decoding gives null for anything damaged.
  */
 import { crc32 } from 'node:zlib';
-import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
-import { ByteReader, ByteWriter, Malformed, U48_BYTES } from './bytes.ts';
-import type { Entry, HardState, Snapshot } from './core/types.ts';
-import { readSnapshot, snapshotBytes, writeSnapshot } from './snapshot-codec.ts';
-import { SNAPSHOT_CHUNK_BYTES } from './storage.ts';
+import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
+import { ByteReader, ByteWriter, Malformed, U48_BYTES } from '../bytes.ts';
+import type { Entry, HardState, Snapshot } from '../core/types.ts';
+import { readSnapshot, snapshotBytes, writeSnapshot } from '../snapshot/codec.ts';
+import { SNAPSHOT_CHUNK_BYTES } from './interface.ts';
 
 /** The format that swarmd 0.1.0 reads and writes. */
 export const OLDEST_FORMAT = 3;

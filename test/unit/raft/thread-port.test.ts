@@ -3,8 +3,8 @@ import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import { AssertionError } from '../../../src/base/assert.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { MessageBatch, packMessages, unpackMessages } from '../../../src/raft/message-port.ts';
-import type { FromDriver, ToDriver } from '../../../src/raft/messages.ts';
+import { MessageBatch, packMessages, unpackMessages } from '../../../src/raft/transport/thread-port.ts';
+import type { FromDriver, ToDriver } from '../../../src/raft/transport/thread-messages.ts';
 
 type Message = ToDriver | FromDriver;
 
