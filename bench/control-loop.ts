@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { seededRandom } from '../src/base/random.ts';
 import { planners } from '../src/manager/forecast/planner-chain.ts';
 import type { Action } from '../src/manager/state/actions.ts';
-import { attentionOf } from '../src/manager/state/attention.ts';
+import { attentionOf } from '../src/manager/state/dirty-set.ts';
 import type { Store } from '../src/manager/state/store.ts';
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../src/model/objects.ts';

@@ -5,7 +5,7 @@
  * the tasks waits for a node. What the runtimes of the leader's own tasks cost comes on top.
  */
 import { parseArgs } from 'node:util';
-import { clusterFigures, stateFigures } from '../src/manager/cluster-figures.ts';
+import { clusterFigures, stateFigures } from '../src/manager/cluster-metrics.ts';
 import { metricsText } from '../src/model/metrics-text.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../test/support/planner-fixtures.ts';
 import { print, printHeading, printTable } from './lib/figures.ts';

@@ -11,8 +11,8 @@ import type { LogFields, Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { Proposer } from './state/actions.ts';
 import type { NamedPlanner } from './forecast/planner-chain.ts';
-import { type Attention, attentionOf } from './state/attention.ts';
-import { byNode } from './state/by-node.ts';
+import { type Attention, attentionOf } from './state/dirty-set.ts';
+import { byNode } from './state/action-order.ts';
 import { proposeAll } from './api/propose-all.ts';
 import type { Step, Store } from './state/store.ts';
 

@@ -24,20 +24,20 @@ import {
   type AnnouncementContext,
   Announcer,
   takeAnnouncement,
-} from './announcer.ts';
-import { LeavingMembers } from './api/leaving.ts';
+} from './membership/address-announcer.ts';
+import { LeavingMembers } from './membership/pending-removals.ts';
 import { isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/nodes.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
-import { BlockedNodes, leaderRefusal, noLeaderError, REMOVED_NODE } from './group-refusals.ts';
-import { LeaderCalls } from './leader-calls.ts';
+import { BlockedNodes, leaderRefusal, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
+import { LeaderCalls } from './leader-forwarder.ts';
 import { ManagerMetrics } from './metrics.ts';
-import { Turns } from './turns.ts';
+import { Turns } from './keyed-lock.ts';
 import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './proposer.ts';
 import type { Action, Proposer } from './state/actions.ts';
-import { RAFT_METHOD, servedToNodes } from './served.ts';
+import { RAFT_METHOD, servedToNodes } from './rpc-handlers.ts';
 import { SessionRelay } from './session-relay.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
 import { TaskAccess } from './task-access.ts';

@@ -12,7 +12,7 @@ import type { ServiceId } from '../model/ids.ts';
 import type { Task } from '../model/objects.ts';
 import type { Figures, Sample } from '../model/metrics.ts';
 import type { ProposeOutcome, RaftFigures, RaftStatus } from '../raft/types.ts';
-import { clusterFigures, stateFigures } from './cluster-figures.ts';
+import { clusterFigures, stateFigures } from './cluster-metrics.ts';
 import type { Change } from './state/actions.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 

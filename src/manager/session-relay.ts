@@ -10,8 +10,8 @@ import { LIVENESS_METHOD, type RelayRequest } from '../model/session/reconnect.t
 import type { HeartbeatAnswer } from '../model/session/messages.ts';
 import type { RaftMember } from '../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../rpc/types.ts';
-import { requirePeer } from './dispatcher/answers.ts';
-import type { LeaderCalls } from './leader-calls.ts';
+import { requirePeer } from './dispatcher/responses.ts';
+import type { LeaderCalls } from './leader-forwarder.ts';
 
 /** Call and stream from the relaying manager to the leader. */
 export const RELAY_TO_LEADER = 'relay.leader';

@@ -13,10 +13,10 @@ import type { LinkRequest, TaskChannel } from '../model/task-io.ts';
 import type { RpcContext, RpcStream } from '../rpc/types.ts';
 import { serviceLogs } from './api/logs.ts';
 import { findReachableTask, originOf, requireContainer } from './api/task-lookup.ts';
-import type { LeaderCalls } from './leader-calls.ts';
+import type { LeaderCalls } from './leader-forwarder.ts';
 import type { Leadership } from './leadership.ts';
 import type { StoreStateMachine } from './state-machine.ts';
-import { WorkerLinks } from './worker-links.ts';
+import { WorkerLinks } from './reverse-connections.ts';
 
 export interface TaskAccessDependencies {
   readonly clock: Clock;

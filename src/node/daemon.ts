@@ -13,7 +13,7 @@ import { createLogger, type Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
 import { EventFeed } from '../http/docker/event-feed.ts';
 import { HttpServer, type HttpServerOptions } from '../http/server.ts';
-import { isDuplicate } from '../manager/node-claims.ts';
+import { isDuplicate } from '../manager/membership/node-claims.ts';
 import type { ApiParams, InfoView } from '../model/api.ts';
 import { parseParams } from '../model/validation/api-schema.ts';
 import { releaseRegularly } from '../system/trim-memory.ts';

@@ -16,7 +16,7 @@ import { ok } from '../base/result.ts';
 import type { EventFeed } from '../http/docker/event-feed.ts';
 import { eventsOf } from '../manager/api/events.ts';
 import { Manager } from '../manager/manager.ts';
-import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/own-containers.ts';
+import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/container-attachments.ts';
 import type { InfoView } from '../model/api.ts';
 import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
 import type { Figures } from '../model/metrics.ts';

@@ -1,5 +1,5 @@
 /** PURE: what is still wrong with a healed cluster; nothing, when it did what it was asked to. */
-import { endpointOf } from '../../src/manager/dispatcher/items.ts';
+import { endpointOf } from '../../src/manager/dispatcher/core/assignments.ts';
 import { isActive, isUp } from '../../src/manager/orchestrator/slots.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';

@@ -2,9 +2,9 @@
 import { seededRandom } from '../../src/base/random.ts';
 import type { LogFields, Logger, LogLevel } from '../../src/base/log.ts';
 import type { SwarmdError } from '../../src/base/errors.ts';
-import { LeavingMembers } from '../../src/manager/api/leaving.ts';
+import { LeavingMembers } from '../../src/manager/membership/pending-removals.ts';
 import type { NodeApiContext } from '../../src/manager/api/nodes.ts';
-import { Turns } from '../../src/manager/turns.ts';
+import { Turns } from '../../src/manager/keyed-lock.ts';
 import {
   type Action,
   BATCH_BYTES_MAX,

@@ -11,7 +11,7 @@ import type { Arrivals, PlanNote } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import type { NetworkPool } from './network-pools.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
-import { needsGateways, uncheckedNodes } from './unchecked-nodes.ts';
+import { needsGateways, uncheckedNodes } from './dirty-nodes.ts';
 
 /** Networks a node must gain, and the attachments it keeps. */
 export interface AttachmentNeed {

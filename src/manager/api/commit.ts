@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts';
 import { type Action, BATCH_BYTES_MAX, type Proposer, type Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { nameTaken } from './lookup.ts';
-import { AppliedBefore, type CallKey } from './once.ts';
+import { AppliedBefore, type CallKey } from './idempotency.ts';
 
 /** What the methods of the API work with. They run on the leader. */
 export interface ApiContext {

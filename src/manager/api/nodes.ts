@@ -1,7 +1,7 @@
 /** API methods of nodes and of the cluster. They run on the leader. */
 import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
-import type { Claims } from '../turns.ts';
+import type { Claims } from '../keyed-lock.ts';
 import type {
   ApiParams,
   ApiResult,
@@ -26,7 +26,7 @@ import { levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from './root-trust.ts';
 import type { StateView } from '../state/view.ts';
 import { type ApiContext, commit, commitLatest, outOfSequence } from './commit.ts';
-import type { LeavingMembers } from './leaving.ts';
+import type { LeavingMembers } from '../membership/pending-removals.ts';
 import { findNode } from './lookup.ts';
 import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';

@@ -13,7 +13,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import type { RaftMember } from '../../raft/types.ts';
-import { newRaftId } from '../raft-id.ts';
+import { newRaftId } from '../membership/raft-id.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { type ApiContext, commit, commitLatest } from './commit.ts';

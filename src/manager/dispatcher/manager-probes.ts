@@ -7,7 +7,7 @@
 import { type Clock, sleep } from '../../base/clock.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import type { StateView } from '../state/view.ts';
-import type { DispatcherCore } from './core.ts';
+import type { DispatcherCore } from './core/sessions.ts';
 
 /** Whether `HOST:PORT` accepts a TCP connection. It has its own timeout and never rejects. */
 export type ListenProbe = (address: string, signal: AbortSignal) => Promise<boolean>;

@@ -9,7 +9,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
-import { removed } from './answers.ts';
+import { removed } from './responses.ts';
 
 /** Times that a change is made anew because somebody else changed the node first. */
 const ATTEMPTS_MAX = 20;

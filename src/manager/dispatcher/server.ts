@@ -24,19 +24,19 @@ import type {
 import { encodeOnce } from '../../rpc/message-pack.ts';
 import type { RpcConnection, RpcContext, RpcStream, Watch } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
-import { refuseDuplicate } from '../node-claims.ts';
+import { refuseDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../state/actions.ts';
 import type { Store } from '../state/store.ts';
-import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './answers.ts';
-import { nextBeat } from './core-beats.ts';
-import { DispatcherCore } from './core.ts';
-import { LateTimer } from './late-timer.ts';
-import { managerPeers, sharingParts } from './items.ts';
+import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './responses.ts';
+import { nextBeat } from './core/heartbeat-period.ts';
+import { DispatcherCore } from './core/sessions.ts';
+import { LateTimer } from './stall-timer.ts';
+import { managerPeers, sharingParts } from './core/assignments.ts';
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
-import { TellPace } from './pace.ts';
-import { Reports } from './reports.ts';
-import { ShortBeats } from './short-beats.ts';
+import { TellPace } from './core/broadcast-pace.ts';
+import { Reports } from './status-batcher.ts';
+import { ShortBeats } from './keepalives.ts';
 import { Throttle } from './throttle.ts';
 import { parseReports, parseSessionRequest, sessionIdOf, withdrawalOf } from './requests.ts';
 

@@ -10,7 +10,7 @@ import type { ClusterNode, Service } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './draft.ts';
+import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './plan-builder.ts';
 import { isDrained, isLost, placementCheck } from './node-fit.ts';
 import { removeAllTasks } from './replicated.ts';
 import { superviseSlot } from './restart.ts';

@@ -18,7 +18,7 @@ import {
   raiseDesired,
   updateService,
   type Draft,
-} from './draft.ts';
+} from './plan-builder.ts';
 import { nodeVerdict } from './global.ts';
 import { removeAllTasks } from './replicated.ts';
 import { superviseSlot } from './restart.ts';

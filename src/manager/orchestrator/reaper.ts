@@ -11,7 +11,7 @@ import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
-import { finishPlan, newDraft, patchTask, raiseDesired, wakeBy, type Draft } from './draft.ts';
+import { finishPlan, newDraft, patchTask, raiseDesired, wakeBy, type Draft } from './plan-builder.ts';
 import { byCreation, isMadeByUpdate, isStopped, slotKey } from './slots.ts';
 
 /** Plans everything that can be dropped. */

@@ -25,7 +25,15 @@ import { homesOf } from '../scheduler/volume-affinity.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { isDue } from './deadline.ts';
-import { createTask, eachService, finishPlan, newDraft, raiseDesired, wakeBy, type Draft } from './draft.ts';
+import {
+  createTask,
+  eachService,
+  finishPlan,
+  newDraft,
+  raiseDesired,
+  wakeBy,
+  type Draft,
+} from './plan-builder.ts';
 import { isOccupied, isStopped, isUp, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
 

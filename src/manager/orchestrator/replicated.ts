@@ -7,7 +7,7 @@
 import type { Service, Task } from '../../model/objects.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './draft.ts';
+import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './plan-builder.ts';
 import { handingOver, handOver } from './drain.ts';
 import { superviseSlot } from './restart.ts';
 import { keepOrder } from './scale-down.ts';

@@ -27,8 +27,8 @@ import {
   raiseDesired,
   wakeBy,
   type Draft,
-} from './draft.ts';
-import { fenceMs, isFenced, lostSince } from './fence.ts';
+} from './plan-builder.ts';
+import { fenceMs, isFenced, lostSince } from './fencing.ts';
 import { isDrained, isLost } from './node-fit.ts';
 import { isGlobal, isStopped } from './slots.ts';
 import { newTask } from './task-factory.ts';

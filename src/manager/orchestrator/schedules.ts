@@ -12,7 +12,7 @@ import type { JobRun, ScheduleStatus, Service } from '../../model/objects.ts';
 import type { ScheduleConfig } from '../../model/spec.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { eachService, finishPlan, newDraft, updateService, wakeBy, type Draft } from './draft.ts';
+import { eachService, finishPlan, newDraft, updateService, wakeBy, type Draft } from './plan-builder.ts';
 
 /** Plans the runs of every service with a schedule. Comes after the jobs, which tell when a run is over. */
 export function planSchedules(view: StateView, context: PlanContext): Plan {

@@ -6,7 +6,7 @@
  */
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { TableName, Tables, Task, TaskStatus } from '../../model/objects.ts';
-import type { Outcome } from './outcomes.ts';
+import type { Outcome } from './idempotency-keys.ts';
 
 /** Fields of a task that managers change one by one, without touching what the worker reports. */
 export type TaskPatch = Partial<
@@ -79,7 +79,7 @@ export interface Batch {
   /** Wall-clock milliseconds, stamped by the leader. */
   readonly at: number;
   readonly actions: readonly Action[];
-  /** Key under which the batch applies at most once; see outcomes.ts. */
+  /** Key under which the batch applies at most once; see idempotency-keys.ts. */
   readonly once?: string;
 }
 

@@ -12,7 +12,7 @@ import { isNewerDataError } from '../../base/stored-format.ts';
 import { tableNames, type Task } from '../../model/objects.ts';
 import type { Action, Batch } from './actions.ts';
 import { type FeatureTable, featureTable, levelOf, rejectNewerLevel } from './feature-levels.ts';
-import { isOutcomeKey } from './outcomes.ts';
+import { isOutcomeKey } from './idempotency-keys.ts';
 import { payloadLength } from './payload-length.ts';
 import { readTask, type SparseTask } from '../../model/shared-parts.ts';
 import type { StoreContents } from './store.ts';

@@ -26,8 +26,8 @@ import {
   raiseRefusal,
   rewriteRefusal,
 } from './feature-levels.ts';
-import { netActions, type PatchAction, patchedTask } from './net-actions.ts';
-import { type Outcome, Outcomes } from './outcomes.ts';
+import { netActions, type PatchAction, patchedTask } from './coalesce-actions.ts';
+import { type Outcome, Outcomes } from './idempotency-keys.ts';
 import { type AnyObject, IndexedTables, nameOf, type Row } from './tables.ts';
 import type { Follower, NamedTable, StateView } from './view.ts';
 

@@ -6,7 +6,7 @@
  */
 import { type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
-import { Groups, type Link } from './groups.ts';
+import { Groups, type Link } from './multimap.ts';
 import type { NamedTable } from './view.ts';
 
 export type AnyObject = Tables[TableName];

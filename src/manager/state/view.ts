@@ -2,7 +2,7 @@
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { TableName, Tables, Task } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
-import type { Outcome } from './outcomes.ts';
+import type { Outcome } from './idempotency-keys.ts';
 
 export type NamedTable = 'service' | 'network' | 'secret' | 'config';
 

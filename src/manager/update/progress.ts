@@ -13,7 +13,7 @@ import type { UpdateConfig } from '../../model/spec.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
 import type { PlanContext } from '../state/planner.ts';
-import { patchTask, wakeBy, type Draft } from '../orchestrator/draft.ts';
+import { patchTask, wakeBy, type Draft } from '../orchestrator/plan-builder.ts';
 import { byCreation, isActive, isMadeByUpdate, isUp, slotKey } from '../orchestrator/slots.ts';
 
 /** What the updater decides by. */

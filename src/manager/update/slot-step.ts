@@ -7,7 +7,7 @@
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { createTask, raiseDesired, type Draft } from '../orchestrator/draft.ts';
+import { createTask, raiseDesired, type Draft } from '../orchestrator/plan-builder.ts';
 import { handingOver } from '../orchestrator/drain.ts';
 import { byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';

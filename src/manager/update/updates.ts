@@ -21,7 +21,7 @@ import {
   updateService,
   wakeBy,
   type Draft,
-} from '../orchestrator/draft.ts';
+} from '../orchestrator/plan-builder.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { isActive, isGlobal, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { diagnose, type LocalHost } from '../../../src/doctor/diagnose.ts';
-import { leaderRefusal } from '../../../src/manager/group-refusals.ts';
+import { leaderRefusal } from '../../../src/manager/membership/errors.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import type { Check } from '../../../src/model/doctor.ts';
 import { aNode } from '../../support/builders.ts';

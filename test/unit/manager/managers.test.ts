@@ -8,7 +8,7 @@ import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { systemRandom } from '../../../src/base/random.ts';
-import { firstActions } from '../../../src/manager/first-state.ts';
+import { firstActions } from '../../../src/manager/initial-state.ts';
 import { Manager, type ManagerOptions } from '../../../src/manager/manager.ts';
 import type { NodeView, ServiceView } from '../../../src/model/api.ts';
 import { type ClusterId, newId, type NodeId } from '../../../src/model/ids.ts';

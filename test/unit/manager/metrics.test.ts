@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { Durations } from '../../../src/base/duration-stats.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { clusterFigures, MEASURED_SERVICES_MAX, stateFigures } from '../../../src/manager/cluster-figures.ts';
+import { clusterFigures, MEASURED_SERVICES_MAX, stateFigures } from '../../../src/manager/cluster-metrics.ts';
 import { ManagerMetrics } from '../../../src/manager/metrics.ts';
 import { filters } from '../../../src/manager/scheduler/filters.ts';
 import { pendingReasons, reasonsIn } from '../../../src/manager/scheduler/reasons.ts';

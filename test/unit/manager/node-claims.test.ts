@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { DUPLICATE_METHOD, nodeFates, refuseDuplicate, RESTORED } from '../../../src/manager/node-claims.ts';
+import {
+  DUPLICATE_METHOD,
+  nodeFates,
+  refuseDuplicate,
+  RESTORED,
+} from '../../../src/manager/membership/node-claims.ts';
 import type { StateView } from '../../../src/manager/state/view.ts';
 import type { ClusterNode } from '../../../src/model/objects.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';

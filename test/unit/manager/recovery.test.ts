@@ -9,8 +9,8 @@ import {
   Announcer,
   parseAnnouncement,
   takeAnnouncement,
-} from '../../../src/manager/announcer.ts';
-import { retireExpelled } from '../../../src/manager/expelled-managers.ts';
+} from '../../../src/manager/membership/address-announcer.ts';
+import { retireExpelled } from '../../../src/manager/membership/force-removed.ts';
 import type { RaftMember, RaftStatus } from '../../../src/raft/types.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
 import { aNode } from '../../support/builders.ts';

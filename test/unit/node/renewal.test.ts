@@ -3,7 +3,7 @@ import { beforeEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { renewCertificate } from '../../../src/manager/joining.ts';
+import { renewCertificate } from '../../../src/manager/membership/join.ts';
 import type { Credentials } from '../../../src/node/identity.ts';
 import { CertificateRenewal } from '../../../src/node/renewal.ts';
 import {

@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import { Level } from 'level';
 import { systemRandom } from '../../../src/base/random.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { firstActions } from '../../../src/manager/first-state.ts';
+import { firstActions } from '../../../src/manager/initial-state.ts';
 import { decodeCheckpoint, encodeBatch, encodeCheckpoint } from '../../../src/manager/state/codec.ts';
 import { Store } from '../../../src/manager/state/store.ts';
 import { StoreStateMachine } from '../../../src/manager/state-machine.ts';

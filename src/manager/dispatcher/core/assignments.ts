@@ -1,0 +1,279 @@
+/**
+ * PURE: what one node should hold, read from the state.
+ *
+ * Invariants: a task is assigned to exactly the node it names; an endpoint exists exactly while its task runs,
+ * is healthy, is wanted and its node is not down; a network is assigned to exactly the nodes attached to it.
+ */
+import { endpointNames } from '../../../model/network/endpoint-names.ts';
+import { containersOn, withPeers } from '../../../model/network/peers.ts';
+import { containersOf } from '../../../model/pod.ts';
+import { recordPorts } from '../../../model/network/port-addresses.ts';
+import { compareTaskStates, taskStateRank } from '../../../model/task-state.ts';
+import { isEncrypted } from '../../../model/defaults.ts';
+import type { NetworkId, NodeId } from '../../../model/ids.ts';
+import { STACK_LABEL, type ClusterNode, type Service, type Task } from '../../../model/objects.ts';
+import { configIdsOf, secretIdsOf } from '../../../model/file-references.ts';
+import type {
+  AssignedFile,
+  AssignmentItem,
+  AssignmentKind,
+  EndpointRecord,
+  ManagerPeer,
+  NetworkRecord,
+  PeerRecord,
+  ServiceRecord,
+  SessionMessage,
+} from '../../../model/session/messages.ts';
+import { PartsWriter } from '../../../model/shared-parts.ts';
+import type { StateView } from '../../state/view.ts';
+import { withDefaultUser } from './default-user.ts';
+
+type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
+
+/** Whether the node should know of the task: placed on it, and its networks are up to receive it there. */
+export function isDispatchable(view: StateView, task: Task): boolean {
+  if (task.nodeId === '' || compareTaskStates(task.status.state, 'assigned') < 0) return false;
+  if (task.status.state === 'orphaned') return false;
+  const node = view.get('node', task.nodeId);
+  if (node === undefined) return false;
+  return task.networks.every((network) =>
+    node.attachments.some((own) => own.networkId === network.networkId),
+  );
+}
+
+/** Whether two versions of a task are the same work for its node (what the node itself reported is left out). */
+export function sameAssignment(a: Task, b: Task): boolean {
+  return (
+    a.desiredState === b.desiredState &&
+    a.nodeId === b.nodeId &&
+    a.spec === b.spec &&
+    a.networks === b.networks &&
+    a.endpointPorts === b.endpointPorts &&
+    a.genericResources === b.genericResources &&
+    a.genericNames === b.genericNames
+  );
+}
+
+/** The endpoint of a task, or null while it must not be reached. */
+export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
+  if (task.status.state !== 'running' || task.status.healthy === false) return null;
+  if (taskStateRank[task.desiredState] > taskStateRank.running || task.nodeId === '') return null;
+  const node = view.get('node', task.nodeId);
+  if (node === undefined || node.status.state === 'down') return null;
+  return {
+    taskId: task.id,
+    serviceId: task.serviceId,
+    slot: task.slot,
+    nodeId: task.nodeId,
+    nodeAddress: node.status.address,
+    // A process has addresses of its own only where its node can give them; elsewhere it is reached at the node.
+    networks:
+      task.spec.runtime === 'docker' || node.description.networkRung === 'overlay'
+        ? task.networks
+        : task.networks.map(({ networkId, aliases }) => ({ networkId, aliases, address: '' })),
+    ports: task.status.ports ?? [],
+    ...endpointNames(task, node),
+  };
+}
+
+export function serviceItem(service: Service): AssignmentItem {
+  return { kind: 'service', id: service.id, value: serviceRecordOf(service) };
+}
+
+/** A service as DNS and ingress see it. */
+function serviceRecordOf(service: Service): ServiceRecord {
+  const { sessionAffinity } = service.spec.endpoint;
+  return {
+    id: service.id,
+    name: service.spec.name,
+    stack: service.spec.labels[STACK_LABEL] ?? '',
+    mode: service.spec.endpoint.mode,
+    ...recordPorts(service.endpoint.ports),
+    virtualIps: service.endpoint.virtualIps,
+    ...(sessionAffinity === undefined ? {} : { sessionAffinity }),
+    images: imagesOf(service),
+  };
+}
+
+function imagesOf({ spec, previousSpec }: Service): readonly string[] {
+  const containers = [spec, previousSpec].flatMap((one) => (one === undefined ? [] : containersOf(one.task)));
+  const images = containers.flatMap(({ image, mounts }) => {
+    const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));
+    return [image, ...sources];
+  });
+  return [...new Set(images)].filter((image) => image !== '');
+}
+
+/** The node as those see it that share a network with it; null: it is on none, or cannot be reached. */
+export function peerOf(node: ClusterNode | null): PeerRecord | null {
+  if (node === null || node.attachments.length === 0 || node.status.address === '') return null;
+  const { wireguardKey } = node.description;
+  const { containers = [] } = node;
+  return {
+    nodeId: node.id,
+    address: node.status.address,
+    attachments: node.attachments,
+    ...(containers.length === 0 ? {} : { containers }),
+    ...(wireguardKey === undefined ? {} : { wireguardKey }),
+    ...(node.status.state === 'down' ? { down: true } : {}),
+  };
+}
+
+function peersOf(view: StateView): PeerRecord[] {
+  return [...view.all('node')].flatMap((node) => peerOf(node) ?? []);
+}
+
+/** The message for a worker that knows no items of the kind `peer`: its networks have their peers in them. */
+export function withPeersInside(
+  view: StateView,
+  nodeId: NodeId,
+  message: AssignmentMessage,
+): AssignmentMessage {
+  // Lists that many nodes get stay the same ones, to be encoded once.
+  if (![...message.put, ...message.remove].some(({ kind }) => kind === 'peer' || kind === 'network'))
+    return message;
+  const put = message.put
+    .filter(({ kind }) => kind !== 'peer')
+    .map((item) =>
+      item.kind === 'network' ? { ...item, value: withPeers(item.value, peersOf(view), nodeId) } : item,
+    );
+  return { ...message, put, remove: message.remove.filter(({ kind }) => kind !== 'peer') };
+}
+
+/** A network as `node` sees it, or null when the node is not attached to it. */
+export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterNode): NetworkRecord | null {
+  const network = view.get('network', id);
+  const own = node.attachments.find((attachment) => attachment.networkId === id);
+  if (network === undefined || own === undefined) return null;
+  const { driver, driverOptions } = network.spec;
+  const encrypted = isEncrypted(network.spec);
+  if (driver === 'overlay' && network.subnet === '') return null;
+  const containers = containersOn(id, node.containers);
+  return {
+    id,
+    name: network.spec.name,
+    subnet: network.subnet,
+    vni: network.vni,
+    internal: network.spec.internal,
+    ingress: network.spec.ingress,
+    ...(encrypted ? { encrypted: true as const } : {}),
+    // The way out of another network is a router of its own.
+    gateway: driver === 'overlay' ? own.address : (network.spec.gateway ?? ''),
+    ...(driver === 'overlay' ? {} : { driver }),
+    ...(Object.keys(driverOptions).length === 0 ? {} : { options: driverOptions }),
+    ...(network.subnet6 === undefined ? {} : { subnet6: network.subnet6 }),
+    ...(own.address6 === undefined ? {} : { gateway6: own.address6 }),
+    ...(containers.length === 0 ? {} : { containers }),
+  };
+}
+
+/** What is sent only to nodes that run a user of it, and kept there in memory. */
+type FileKind = 'secret' | 'config' | 'credential';
+
+/** A secret, config or credential as its users' nodes get it; null where it is gone. */
+function fileItem(view: StateView, kind: FileKind, id: string): AssignmentItem | null {
+  if (kind === 'credential') {
+    const object = view.get('credential', id);
+    return object === undefined ? null : { kind, id: object.id, value: { auths: object.auths } };
+  }
+  const object = view.get(kind, id);
+  if (object === undefined) return null;
+  const { name, data, templating } = object.spec;
+  const value: AssignedFile = { name, data, ...(templating === undefined ? {} : { templating }) };
+  return { kind, id: object.id, value } as AssignmentItem;
+}
+
+/** Versions of the secrets, configs and credentials that the live tasks of a node use, by `kind/id`. */
+export function sentFiles(view: StateView, nodeId: NodeId): ReadonlyMap<string, number> {
+  const files = new Map<string, number>();
+  const add = (kind: FileKind, id: string): void => {
+    const object = view.get(kind, id);
+    if (object !== undefined) files.set(`${kind}/${id}`, object.meta.version);
+  };
+  for (const task of view.tasksOfNode(nodeId)) {
+    if (taskStateRank[task.status.state] > taskStateRank.running || !isDispatchable(view, task)) continue;
+    for (const id of secretIdsOf(task.spec)) add('secret', id);
+    for (const id of configIdsOf(task.spec)) add('config', id);
+    add('credential', task.serviceId);
+  }
+  return files;
+}
+
+/** The services of the tasks in `items`. */
+export function servicesOf(view: StateView, items: readonly AssignmentItem[]): AssignmentItem[] {
+  const ids = new Set(items.flatMap((item) => (item.kind === 'task' ? [item.value.serviceId] : [])));
+  return [...ids].flatMap((id) => {
+    const service = view.get('service', id);
+    return service === undefined ? [] : [serviceItem(service)];
+  });
+}
+
+/** What a node is told that was sent the files `sent`, and is to have `next`; see {@link sentFiles}. */
+export function fileChanges(
+  view: StateView,
+  sent: ReadonlyMap<string, number>,
+  next: ReadonlyMap<string, number>,
+): {
+  readonly put: AssignmentItem[];
+  readonly remove: { kind: AssignmentKind; id: string }[];
+} {
+  const named = (key: string): { kind: FileKind; id: string } => {
+    const [kind, id] = key.split('/') as [FileKind, string];
+    return { kind, id };
+  };
+  const changed = [...next.keys()].filter((key) => sent.get(key) !== next.get(key)).map(named);
+  return {
+    put: changed.flatMap(({ kind, id }) => fileItem(view, kind, id) ?? []),
+    remove: [...sent.keys()].filter((key) => !next.has(key)).map(named),
+  };
+}
+
+/** Everything a node should hold: the content of a COMPLETE set. */
+export function completeSet(view: StateView, node: ClusterNode): AssignmentItem[] {
+  return [...commonSet(view), ...ownSet(view, node)];
+}
+
+/** What all nodes hold alike: nodes on networks, services, and the endpoints of their tasks. */
+export function commonSet(view: StateView): AssignmentItem[] {
+  const items: AssignmentItem[] = [];
+  for (const value of peersOf(view)) items.push({ kind: 'peer', id: value.nodeId, value });
+  for (const service of view.all('service')) items.push(serviceItem(service));
+  for (const task of view.all('task')) {
+    const endpoint = endpointOf(view, task);
+    if (endpoint !== null) items.push({ kind: 'endpoint', id: task.id, value: endpoint });
+  }
+  return items;
+}
+
+/** What is this node's own: files first, tasks last. */
+export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
+  const items = fileChanges(view, new Map(), sentFiles(view, node.id)).put;
+  for (const attachment of node.attachments) {
+    const network = assignedNetworkOf(view, attachment.networkId, node);
+    if (network !== null) items.push({ kind: 'network', id: network.id, value: network });
+  }
+  for (const task of view.tasksOfNode(node.id)) {
+    if (isDispatchable(view, task))
+      items.push({ kind: 'task', id: task.id, value: withDefaultUser(view, task) });
+  }
+  return items;
+}
+
+/** The managers workers may turn to, in a stable order. */
+export function managerPeers(view: StateView): ManagerPeer[] {
+  const peers: ManagerPeer[] = [];
+  for (const node of view.all('node')) {
+    if (node.manager !== undefined) peers.push({ nodeId: node.id, address: node.manager.address });
+  }
+  return peers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+}
+
+/** The same message with what its tasks have in common written once; itself where it has no tasks. */
+export function sharingParts(message: AssignmentMessage): AssignmentMessage {
+  if (!message.put.some(({ kind }) => kind === 'task')) return message;
+  const writer = new PartsWriter();
+  const put = message.put.map((item) =>
+    item.kind === 'task' ? ({ ...item, value: writer.write(item.value) } as unknown as AssignmentItem) : item,
+  );
+  return { ...message, put, parts: writer.parts };
+}

@@ -1,0 +1,145 @@
+/** PURE: which nodes a change of the state concerns, and what they are sent. */
+import { sameData } from '../../../base/deep-equal.ts';
+import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
+import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
+import { compareTaskStates, isTerminalState } from '../../../model/task-state.ts';
+import { type AssignmentItem, awaitsUnrouting } from '../../../model/session/messages.ts';
+import type { Change } from '../../state/actions.ts';
+import type { StateView } from '../../state/view.ts';
+import type { OwnKind } from './session.ts';
+import { withDefaultUser } from './default-user.ts';
+import {
+  assignedNetworkOf,
+  endpointOf,
+  isDispatchable,
+  peerOf,
+  sameAssignment,
+  serviceItem,
+} from './assignments.ts';
+
+/** Receives the effects of changes. A null item is a removal. */
+export interface ChangeSink {
+  /** An item for one node. */
+  mark(nodeId: NodeId, kind: OwnKind, id: string, item: AssignmentItem | null): void;
+  /** An item for all nodes. */
+  broadcast(key: string, item: AssignmentItem | null, isUrgent: boolean): void;
+  /** A task whose routes may have to be withdrawn. */
+  withdraw(task: Task): void;
+  memberChanged(id: NodeId, before: ClusterNode | null, after: ClusterNode | null): void;
+}
+
+/** Passes one applied batch to `sink`; `view` is the state after it. Returns the networks whose peers changed. */
+export function routeChanges(view: StateView, changes: readonly Change[], sink: ChangeSink): Set<NetworkId> {
+  const networks = new Set<NetworkId>();
+  for (const change of changes) {
+    switch (change.table) {
+      case 'task':
+        taskChanged(sink, view, change.before, change.after);
+        break;
+      case 'service':
+        serviceChanged(sink, change.id, change.before, change.after);
+        break;
+      case 'node':
+        nodeChanged(sink, view, change.before, change.after, networks);
+        break;
+      case 'network':
+        if (change.after !== null) networkChanged(sink, view, change.after.id);
+        break;
+      case 'credential':
+        // It goes along with tasks; those that still try to pull need it now.
+        for (const task of view.tasksOfService(change.id as ServiceId))
+          if (compareTaskStates(task.status.state, 'ready') < 0) taskChanged(sink, view, null, task);
+        break;
+      case 'cluster':
+      case 'secret':
+      case 'config':
+      case 'volume':
+        break;
+    }
+  }
+  return networks;
+}
+
+function serviceChanged(sink: ChangeSink, id: string, before: Service | null, after: Service | null): void {
+  const item = after && serviceItem(after);
+  // Nodes know little of a service: not its number of tasks, nor how far its update is.
+  if (sameData(before && serviceItem(before), item)) return;
+  sink.broadcast(`service/${id}`, item, before !== null);
+}
+
+function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, after: Task | null): void {
+  const id = (after ?? before)?.id;
+  if (id === undefined) return;
+  const oldNode = before?.nodeId ?? '';
+  const newNode = after?.nodeId ?? '';
+  if (oldNode !== '' && oldNode !== newNode) sink.mark(oldNode, 'task', id, null);
+  if (newNode !== '' && after !== null && isDispatchable(view, after)) {
+    const known = before !== null && oldNode === newNode && sameAssignment(before, after);
+    // A status below ASSIGNED was never sent, so the step to ASSIGNED is news even when nothing else changed.
+    const wasSent = known && before.status.state !== 'new' && before.status.state !== 'pending';
+    if (!wasSent)
+      sink.mark(newNode, 'task', id, { kind: 'task', id: after.id, value: withDefaultUser(view, after) });
+  }
+  if (after !== null && !(before !== null && isLeaving(before))) sink.withdraw(after);
+  const was = before === null ? null : endpointOf(view, before);
+  const is = after === null ? null : endpointOf(view, after);
+  // A deleted task is always withdrawn: its node may be gone from the view too.
+  if (after !== null && sameData(was, is)) return;
+  if (after === null && before?.status.state !== 'running') return;
+  endpointChanged(sink, view, id, after);
+}
+
+function endpointChanged(sink: ChangeSink, view: StateView, id: string, task: Task | null): void {
+  const endpoint = task === null ? null : endpointOf(view, task);
+  const item = endpoint && { kind: 'endpoint' as const, id: endpoint.taskId, value: endpoint };
+  sink.broadcast(`endpoint/${id}`, item, true);
+}
+
+function nodeChanged(
+  sink: ChangeSink,
+  view: StateView,
+  before: ClusterNode | null,
+  after: ClusterNode | null,
+  networks: Set<NetworkId>,
+): void {
+  const id = (after ?? before)?.id;
+  if (id === undefined) return;
+  sink.memberChanged(id, before, after);
+  const attachmentsChanged = !sameData(before?.attachments, after?.attachments);
+  const own = [...(before?.attachments ?? []), ...(after?.attachments ?? [])];
+  if (attachmentsChanged || !sameData(before?.containers, after?.containers))
+    for (const { networkId } of own) markNetwork(sink, view, id, networkId);
+  const peer = peerOf(after);
+  if (!sameData(peerOf(before), peer)) {
+    sink.broadcast(`peer/${id}`, peer && { kind: 'peer', id, value: peer }, true);
+    for (const { networkId } of own) networks.add(networkId);
+  }
+  const endpointsChanged =
+    before?.status.address !== after?.status.address ||
+    before?.description.networkRung !== after?.description.networkRung ||
+    (before?.status.state === 'down') !== (after?.status.state === 'down');
+  if (!attachmentsChanged && !endpointsChanged) return;
+  for (const task of view.tasksOfNode(id)) {
+    if (endpointsChanged) endpointChanged(sink, view, task.id, task);
+    // A task waits for its node's addresses; it may be complete now.
+    if (attachmentsChanged && isDispatchable(view, task)) {
+      sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: withDefaultUser(view, task) });
+    }
+  }
+}
+
+function networkChanged(sink: ChangeSink, view: StateView, id: NetworkId): void {
+  for (const node of view.all('node'))
+    if (node.attachments.some(({ networkId }) => networkId === id)) markNetwork(sink, view, node.id, id);
+}
+
+export function markNetwork(sink: ChangeSink, view: StateView, nodeId: NodeId, id: NetworkId): void {
+  const node = view.get('node', nodeId);
+  const network = node === undefined ? null : assignedNetworkOf(view, id, node);
+  sink.mark(nodeId, 'network', id, network && { kind: 'network', id, value: network });
+}
+
+/** Whether a task waits for its routes to be withdrawn. */
+export function isLeaving(task: Task): boolean {
+  return awaitsUnrouting(task) && !isTerminalState(task.status.state);
+}

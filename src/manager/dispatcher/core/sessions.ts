@@ -1,0 +1,443 @@
+/**
+ * PURE: sessions, heartbeats and per-node assignment differences of the leader.
+ *
+ * Data owned: one session per connected node, and what changed for it since its last message.
+ * Invariants:
+ * 1. A node has at most one session; a newer one ends the older.
+ * 2. The first message of a session is a COMPLETE set; each later one has the next sequence number.
+ * 3. Applying a session's messages in order gives exactly `completeSet` of the state they were made from.
+ * 4. A node of which nothing was heard for `heartbeatMs * HEARTBEATS_MISSED_MAX` is expired, once. While a watch stands
+ *    its heartbeats may be further apart (heartbeat-period.ts); the loss of one expires nobody before a heartbeat was asked for.
+ *    While a crowd of nodes arrives, none expires (grace-period.ts). One that restarts has `RESTART_PERIODS_MAX`.
+ *    A new leader, and one that stalled, waits for the slowest possible reconnect (model/session/reconnect.ts).
+ *    No node expires before its liveness notice could arrive through a follower, and one that sent it may reconnect (ADR 34).
+ * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
+ */
+import { withoutWatch } from '../../../model/session/liveness.ts';
+import type { NodeId } from '../../../model/ids.ts';
+import type { ClusterNode, Task } from '../../../model/objects.ts';
+import {
+  KEEPALIVE_LAG_MS,
+  NOTICE_INTERVAL_MS,
+  reconnectBoundMs,
+  WELCOME_TIMEOUT_MS,
+} from '../../../model/session/reconnect.ts';
+import type { AssignmentItem, SessionMessage } from '../../../model/session/messages.ts';
+import type { Change } from '../../state/actions.ts';
+import type { StateView } from '../../state/view.ts';
+import {
+  BEAT_PERIODS_MAX,
+  beatPeriods,
+  type NextBeat,
+  nextBeat,
+  plainBeat,
+  restOfWatched,
+  watchesHelp,
+  WatchOffers,
+} from './heartbeat-period.ts';
+import { Broadcasts, messages, partsOf } from './broadcasts.ts';
+import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './changes.ts';
+import { hasOwnNews, type OwnKind, type Session, takePending } from './session.ts';
+import {
+  afterPause,
+  expiryOf,
+  noticeDeadline,
+  patientUntil,
+  RESTART_PERIODS_MAX,
+  unreachableManagerMs,
+} from './grace-period.ts';
+import { type LeavingTask, Withdrawals } from './withdrawals.ts';
+import { commonSet, ownSet, sentFiles, servicesOf, withPeersInside } from './assignments.ts';
+
+type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
+
+export interface DispatcherCoreOptions {
+  readonly heartbeatMs: number;
+  readonly nowMs: number;
+  /** Heartbeats a second from which on nodes are to have watches; default {@link BEATS_A_SECOND}. */
+  readonly beatsASecond?: number | undefined;
+  /** The leader's own node: with it this leader is lost, too, so that it is heard of rarely. */
+  readonly ownNode?: NodeId | undefined;
+}
+
+/** The dispatcher's state. One for each term of leadership. */
+export class DispatcherCore {
+  readonly #sessions = new Map<NodeId, Session>();
+  /** Nodes that the next flush looks at, also where it does not tell all. */
+  readonly #due = new Set<NodeId>();
+  /** Nodes that are expected to open a session: when their grace period ends. */
+  readonly #awaited = new Map<NodeId, number>();
+  /** No node expires before. */
+  #patientUntilMs = 0;
+  #heartbeatMs: number;
+  #managers: number;
+  readonly #beatsASecond: number | undefined;
+  readonly #ownNode: NodeId | undefined;
+  readonly #withdrawals = new Withdrawals();
+  readonly #broadcasts = new Broadcasts();
+  /** Number of the latest news that cannot wait. */
+  #urgent = 0;
+  readonly #offers = new WatchOffers();
+  readonly #sink: ChangeSink = {
+    mark: (nodeId, kind, id, item) => this.#mark(nodeId, kind, id, item),
+    broadcast: (key, item, isUrgent) => this.#broadcast(key, item, isUrgent),
+    withdraw: (task) => this.#withdraw(task),
+    memberChanged: (id, before, after) => this.#memberChanged(id, before, after),
+  };
+
+  /** Whether something that nodes are told alike waits for a flush that tells all. */
+  isBehind = false;
+  /** Whether some node may lack more than new services without tasks, which nobody can reach yet. */
+  isUrgent = false;
+
+  /** `nowMs` is monotonic time here and in every method. */
+  constructor(view: StateView, options: DispatcherCoreOptions) {
+    this.#heartbeatMs = options.heartbeatMs;
+    this.#beatsASecond = options.beatsASecond;
+    this.#ownNode = options.ownNode;
+    const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
+    this.#managers = [...view.all('node')].filter(({ manager }) => manager !== undefined).length;
+    for (const node of nodes) {
+      const isManager = node.spec.role === 'manager';
+      const periods = isManager ? 1 : this.#beatPeriods(nodes.length);
+      let graceMs = this.#reconnectMs(node.description.dialsConcurrently === true, periods);
+      // The leader's own node is alive; on a slow machine its worker may still be starting.
+      if (node.status.state === 'disconnected' || node.id === options.ownNode)
+        graceMs = Math.max(graceMs, options.heartbeatMs * RESTART_PERIODS_MAX);
+      else if (isManager) graceMs = unreachableManagerMs(options.heartbeatMs);
+      this.#awaited.set(node.id, options.nowMs + graceMs);
+      this.#withdrawals.join(node.id);
+    }
+    // What the last leader had withdrawn some nodes may not have heard of.
+    for (const task of view.all('task')) this.#withdraw(task);
+    this.#withdrawals.seal();
+  }
+
+  /** Opens a session; its messages are the COMPLETE set. The node's older session, if any, is over. */
+  open(
+    view: StateView,
+    node: ClusterNode,
+    sessionId: string,
+    nowMs: number,
+    takesPeers = true,
+  ): AssignmentMessage[] {
+    const items = ownSet(view, node);
+    const files = sentFiles(view, node.id);
+    // One that only renews its session does not count: it could go on for ever.
+    if (this.#sessions.get(node.id)?.excusedMs !== 0)
+      this.#patientUntilMs = patientUntil(this.#patientUntilMs, nowMs, this.#heartbeatMs);
+    this.#awaited.delete(node.id);
+    this.#release(this.#withdrawals.seal());
+    this.#withdrawals.join(node.id);
+    const { version } = this.#withdrawals;
+    this.#sessions.set(node.id, {
+      id: sessionId,
+      nodeId: node.id,
+      takesPeers,
+      contact: { heardMs: nowMs, restMs: 0 },
+      isWatched: false,
+      keepalive: null,
+      isManager: node.spec.role === 'manager',
+      excusedMs: 0,
+      grace: null,
+      dialsConcurrently: node.description.dialsConcurrently === true,
+      heartbeatMs: this.#heartbeatMs,
+      sequence: 1,
+      told: this.#broadcasts.version,
+      pending: { network: new Map(), task: new Map() },
+      files,
+      withdrawal: version,
+      unrouted: [],
+    });
+    const unrouted = [...view.tasksOfNode(node.id)].flatMap((task) =>
+      isLeaving(task) && !this.#withdrawals.isWaiting(task.id) ? [task.id] : [],
+    );
+    const parts = [...this.#broadcasts.whole(() => commonSet(view)), ...partsOf(items, [])];
+    const list = messages('complete', 1, parts, { withdrawal: version, unrouted });
+    return takesPeers ? list : list.map((message) => withPeersInside(view, node.id, message));
+  }
+
+  get heartbeatMs(): number {
+    return this.#heartbeatMs;
+  }
+
+  /** Changes the time between heartbeats; each session keeps to its own until it was told, by its next heartbeat. */
+  setHeartbeat(heartbeatMs: number): void {
+    this.#heartbeatMs = heartbeatMs;
+  }
+
+  /** The node was heard of. Null: not in its current session. */
+  heartbeat(nodeId: NodeId, sessionId: string, nowMs: number): NextBeat | null {
+    const session = this.#sessions.get(nodeId);
+    if (session === undefined || session.id !== sessionId) return null;
+    const heartbeatMs = this.#heartbeatMs;
+    const periods = this.#periodsOf(session);
+    // Those of managers are as close as in a small cluster, but among many others they cost nothing over the watch.
+    const mayBeShort = session.isWatched && (periods > 1 || this.#beatPeriods(this.#sessions.size) > 1);
+    const plainMs = plainBeat(this.#sessions.size, heartbeatMs, this.#beatsASecond);
+    const nextMs = mayBeShort ? heartbeatMs * periods : nextBeat(nowMs, plainMs);
+    const restMs = session.isWatched ? restOfWatched(heartbeatMs) : Math.max(0, nextMs - heartbeatMs);
+    session.contact = { heardMs: nowMs, restMs };
+    session.keepalive = mayBeShort ? { everyMs: nextMs, dueMs: nowMs + nextMs } : null;
+    session.excusedMs = 0;
+    session.heartbeatMs = heartbeatMs;
+    const wantsWatch = watchesHelp(heartbeatMs) && !session.isWatched && this.#offers.take(nowMs);
+    return { nextMs, restMs, wantsWatch, mayBeShort };
+  }
+
+  /** The node was heard of over its watch. Returns the periods that its heartbeats are to be apart; 0 without a session. */
+  heard(nodeId: NodeId, nowMs: number): number {
+    const session = this.#sessions.get(nodeId);
+    if (session === undefined) return 0;
+    session.contact = { heardMs: nowMs, restMs: session.contact.restMs };
+    session.keepalive &&= { ...session.keepalive, dueMs: nowMs + session.keepalive.everyMs };
+    session.excusedMs = 0;
+    return this.#periodsOf(session);
+  }
+
+  #periodsOf({ nodeId, isManager }: Session): number {
+    if (nodeId === this.#ownNode) return watchesHelp(this.#heartbeatMs) ? BEAT_PERIODS_MAX : 1;
+    return isManager ? 1 : this.#beatPeriods(this.#sessions.size);
+  }
+
+  #beatPeriods(nodes: number): number {
+    return beatPeriods(nodes, this.#heartbeatMs, this.#beatsASecond);
+  }
+
+  #reconnectMs(dialsConcurrently: boolean, periodsApart: number): number {
+    const heartbeatMs = this.#heartbeatMs;
+    return reconnectBoundMs({ heartbeatMs, periodsApart, dialsConcurrently, managers: this.#managers });
+  }
+
+  /** Whether the node is expected to open a session. */
+  isAwaited(nodeId: NodeId): boolean {
+    return this.#awaited.has(nodeId);
+  }
+
+  /** The port of an awaited manager accepts connections, so it gets the time to reconnect that a worker has. */
+  managerListens(node: ClusterNode, nowMs: number): void {
+    const reconnectMs = this.#reconnectMs(node.description.dialsConcurrently === true, 1);
+    if (this.isAwaited(node.id)) this.#await(node.id, nowMs + reconnectMs);
+  }
+
+  /** The node requests a session. It is alive, however long this leader needs to write that and to open the session. */
+  requested(nodeId: NodeId, nowMs: number): void {
+    this.#await(nodeId, nowMs + WELCOME_TIMEOUT_MS + this.#reconnectMs(true, 0));
+  }
+
+  /** The node sent a liveness notice, and gets the time to reconnect. False: not in its current session. */
+  alive(nodeId: NodeId, sessionId: string, nowMs: number): boolean {
+    if (!this.isCurrent(nodeId, sessionId)) return false;
+    this.#await(nodeId, nowMs + NOTICE_INTERVAL_MS + this.#reconnectMs(true, 0));
+    return true;
+  }
+
+  #await(nodeId: NodeId, untilMs: number): void {
+    this.#awaited.set(nodeId, Math.max(untilMs, this.#awaited.get(nodeId) ?? 0));
+  }
+
+  /** The leader's own worker is slow at worst, so it has as long as one that restarts. */
+  #expiryOf(session: Session): number {
+    const ownMs = session.nodeId === this.#ownNode ? session.heartbeatMs * RESTART_PERIODS_MAX : 0;
+    const { keepalive, dialsConcurrently } = session;
+    // A notice needs another manager, and nodes of 0.1.0 send none.
+    const mayNotify = keepalive !== null && dialsConcurrently && this.#managers > 1;
+    const noticeMs = mayNotify ? noticeDeadline(session, keepalive.dueMs) : 0;
+    return Math.max(expiryOf(session), session.contact.heardMs + ownMs, noticeMs);
+  }
+
+  /** A watch of the node stands from now on. */
+  watched(nodeId: NodeId): void {
+    const session = this.#sessions.get(nodeId);
+    if (session !== undefined) session.isWatched = true;
+  }
+
+  /**
+   * The node's watch is lost; its machine answered last at `seenMs`. It has to be heard of, or expires.
+   * `isSilent`: the watch timed out and was not closed, so the node may not know yet.
+   */
+  unwatched(nodeId: NodeId, seenMs: number, isSilent = false): void {
+    const session = this.#sessions.get(nodeId);
+    if (session?.isWatched !== true) return;
+    session.isWatched = false;
+    session.contact = withoutWatch(session.contact, seenMs);
+    session.keepalive &&= isSilent
+      ? { ...session.keepalive, dueMs: Math.min(session.keepalive.dueMs, seenMs + KEEPALIVE_LAG_MS) }
+      : null;
+  }
+
+  /** The node's routes follow that withdrawal. True when it was the last one some task waited for: flush. */
+  confirm(nodeId: NodeId, withdrawal: number): boolean {
+    return this.#release(this.#withdrawals.confirm(nodeId, withdrawal));
+  }
+
+  /** Whether this is the node's current session. */
+  isCurrent(nodeId: NodeId, sessionId: string): boolean {
+    return this.#sessions.get(nodeId)?.id === sessionId;
+  }
+
+  /** The node's session ends with its daemon, which is waited for. Its routes stay as they are, so withdrawals wait for it, too. */
+  restarts(nodeId: NodeId, nowMs: number): void {
+    this.#sessions.delete(nodeId);
+    this.#awaited.set(nodeId, nowMs + this.#heartbeatMs * RESTART_PERIODS_MAX);
+  }
+
+  /** Ids of nodes whose time is over. Their sessions end; each is returned once. */
+  expire(nowMs: number): NodeId[] {
+    if (nowMs < this.#patientUntilMs) return [];
+    const gone: NodeId[] = [];
+    // A request that was abandoned says nothing about the session that the node has.
+    for (const [nodeId, until] of this.#awaited)
+      if (nowMs >= until && this.#sessions.has(nodeId)) this.#awaited.delete(nodeId);
+    for (const session of this.#sessions.values()) {
+      if (!this.#awaited.has(session.nodeId) && nowMs >= this.#expiryOf(session)) gone.push(session.nodeId);
+    }
+    for (const [nodeId, until] of this.#awaited) if (nowMs >= until) gone.push(nodeId);
+    for (const nodeId of gone) this.#forget(nodeId);
+    return gone;
+  }
+
+  /** This leader did not run for that long. */
+  excuse(pausedMs: number, nowMs: number): void {
+    for (const session of this.#sessions.values()) {
+      const reconnectMs = this.#reconnectMs(session.dialsConcurrently, 1);
+      Object.assign(session, afterPause(session, { pausedMs, nowMs }, reconnectMs));
+    }
+    for (const [nodeId, untilMs] of this.#awaited) this.#awaited.set(nodeId, untilMs + pausedMs);
+  }
+
+  /** Lets the node expire once more, after one heartbeat period: what its expiry asked for could not be done. */
+  expireAgain(nodeId: NodeId, nowMs: number): void {
+    if (!this.#sessions.has(nodeId)) this.#await(nodeId, nowMs + this.#heartbeatMs);
+  }
+
+  /** When `expire` should next be called; null while nothing is awaited. */
+  nextExpiryMs(nowMs: number): number | null {
+    let next: number | null = null;
+    for (const session of this.#sessions.values()) {
+      const at = this.#expiryOf(session);
+      if (!this.#awaited.has(session.nodeId) && (next === null || at < next)) next = at;
+    }
+    for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
+    // A patient leader still wakes up: only a timer that is late shows it that it did not run.
+    const patientMs = Math.min(this.#patientUntilMs, nowMs + this.#heartbeatMs / 4);
+    return next === null ? null : Math.max(next, patientMs);
+  }
+
+  /** Takes note of one applied batch. `view` is the state after it. */
+  changed(view: StateView, changes: readonly Change[]): void {
+    const networks = routeChanges(view, changes, this.#sink);
+    if (networks.size === 0) return;
+    for (const { nodeId, takesPeers } of this.#sessions.values())
+      if (!takesPeers) for (const id of networks) markNetwork(this.#sink, view, nodeId, id);
+  }
+
+  /**
+   * The messages that bring every changed node up to date; afterwards nothing is pending for them. Nodes that do not
+   * accept now are left out: their differences go on gathering, at most one an object, until {@link acceptsAgain}. Without
+   * `tellsAll` nodes hear only of differences of their own, and of the services of their tasks; others are not looked at.
+   */
+  flush(
+    view: StateView,
+    accepts: (nodeId: NodeId) => boolean = () => true,
+    tellsAll = true,
+  ): { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] {
+    const out: { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] = [];
+    this.#release(this.#withdrawals.seal());
+    let told = this.#broadcasts.version;
+    for (const nodeId of tellsAll ? this.#sessions.keys() : this.#due) {
+      const session = this.#sessions.get(nodeId);
+      if (session === undefined || !(hasOwnNews(session) || (tellsAll && !this.#knowsAll(session)))) continue;
+      if (!accepts(nodeId)) {
+        told = Math.min(told, session.told);
+        continue;
+      }
+      let list = this.#difference(view, session, tellsAll);
+      if (!session.takesPeers) list = list.map((message) => withPeersInside(view, nodeId, message));
+      out.push({ nodeId, sessionId: session.id, messages: list });
+    }
+    this.#due.clear();
+    if (tellsAll) {
+      this.#broadcasts.forget(told);
+      // What a node lacks that cannot be told anyway is no reason to tell the others sooner.
+      this.isBehind = this.isUrgent = false;
+    }
+    return out;
+  }
+
+  /** A node that may have been left out takes messages again. True when it lacks something: flush. */
+  acceptsAgain(nodeId: NodeId): boolean {
+    const session = this.#sessions.get(nodeId);
+    if (session === undefined) return false;
+    if (hasOwnNews(session)) this.#due.add(nodeId);
+    if (this.#knowsAll(session)) return hasOwnNews(session);
+    this.isBehind = true;
+    this.isUrgent ||= session.withdrawal !== this.#withdrawals.version || session.told < this.#urgent;
+    return true;
+  }
+
+  #knowsAll({ withdrawal, told }: Session): boolean {
+    return withdrawal === this.#withdrawals.version && told === this.#broadcasts.version;
+  }
+
+  /** What the node is told now; afterwards nothing of its own is pending. */
+  #difference(view: StateView, session: Session, tellsAll: boolean): AssignmentMessage[] {
+    const { put, remove } = takePending(view, session);
+    session.sequence += 1;
+    const { unrouted } = session;
+    session.unrouted = [];
+    const own = unrouted.length === 0 ? {} : { unrouted };
+    if (!tellsAll) {
+      const parts = partsOf([...servicesOf(view, put), ...put], remove);
+      return messages('incremental', session.sequence, parts, own);
+    }
+    const parts = [...this.#broadcasts.since(session.told), ...partsOf(put, remove)];
+    session.told = this.#broadcasts.version;
+    const { version } = this.#withdrawals;
+    const notes = session.withdrawal === version ? own : { withdrawal: version, ...own };
+    session.withdrawal = version;
+    return messages('incremental', session.sequence, parts, notes);
+  }
+
+  #broadcast(key: string, item: AssignmentItem | null, isUrgent: boolean): void {
+    this.#broadcasts.put(key, item);
+    this.isBehind = true;
+    if (!isUrgent) return;
+    this.#urgent = this.#broadcasts.version;
+    this.isUrgent = true;
+  }
+
+  #memberChanged(id: NodeId, before: ClusterNode | null, after: ClusterNode | null): void {
+    const session = this.#sessions.get(id);
+    this.#managers += Number(after?.manager !== undefined) - Number(before?.manager !== undefined);
+    if (after === null) this.#forget(id);
+    else if (session !== undefined) session.isManager = after.spec.role === 'manager';
+  }
+
+  #forget(nodeId: NodeId): void {
+    this.#sessions.delete(nodeId);
+    this.#awaited.delete(nodeId);
+    this.#release(this.#withdrawals.leave(nodeId));
+  }
+
+  /** Takes back the routes to a task that is to end. */
+  #withdraw(task: Task): void {
+    if (task.nodeId === '' || !isLeaving(task)) return;
+    this.#withdrawals.withdraw({ id: task.id, nodeId: task.nodeId });
+    this.isBehind = this.isUrgent = true;
+  }
+
+  /** Whether there was anything to tell. */
+  #release(tasks: readonly LeavingTask[]): boolean {
+    for (const { id, nodeId } of tasks) {
+      this.#sessions.get(nodeId)?.unrouted.push(id);
+      this.#due.add(nodeId);
+    }
+    return tasks.length > 0;
+  }
+
+  #mark(nodeId: NodeId, kind: OwnKind, id: string, item: AssignmentItem | null): void {
+    this.#sessions.get(nodeId)?.pending[kind].set(id, item);
+    this.#due.add(nodeId);
+  }
+}

@@ -1,0 +1,186 @@
+/** How the leader admits a new node: token in, certificate out. */
+import { createHash } from 'node:crypto';
+import { SwarmdError } from '../../base/errors.ts';
+import { BASE_FEATURE_LEVEL, parseFeatureLevel } from '../../base/feature-level.ts';
+import { newId, type NodeId } from '../../model/ids.ts';
+import type { ClusterNode, NodeDescription } from '../../model/objects.ts';
+import type { JoinAnswer, JoinRequest } from '../../model/session/messages.ts';
+import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
+import { describeJoinTokenRefusal, parseJoinToken, roleOfSecret, rootDigest } from '../../pki/join-token.ts';
+import { type ApiContext, commit } from '../api/commit.ts';
+import { AppliedBefore } from '../api/idempotency.ts';
+import { theCluster } from '../api/nodes.ts';
+import { managerPeers } from '../dispatcher/core/assignments.ts';
+import { newRaftId } from './raft-id.ts';
+import { signingAuthority, trustedRoots } from '../api/root-trust.ts';
+
+/** A description of a node that has not connected yet. */
+export function unknownDescription(hostname: string, featureLevel = BASE_FEATURE_LEVEL): NodeDescription {
+  return {
+    hostname,
+    platform: { os: '', architecture: '' },
+    resources: { nanoCpus: 0, memoryBytes: 0, generic: {} },
+    runtimes: [],
+    engineVersion: '',
+    engineLabels: {},
+    plugins: [],
+    swarmdVersion: '',
+    featureLevel,
+    networkRung: 'host-ports',
+  };
+}
+
+/** What an address of a node may look like: an IP address or a host name. */
+const ADDRESS = /^[0-9A-Za-z_.:%-]{0,255}$/;
+
+const availabilities = ['active', 'pause', 'drain'] as const;
+
+/** Reads what a stranger sent; INVALID_ARGUMENT names the field that is wrong. */
+export function parseJoinRequest(params: unknown): JoinRequest {
+  const {
+    token,
+    csrPem,
+    address,
+    port,
+    hostname,
+    availability = 'active',
+    featureLevel: reported = BASE_FEATURE_LEVEL,
+  } = (params ?? {}) as Readonly<Record<string, unknown>>;
+  const wrong = (field: string): SwarmdError =>
+    new SwarmdError('INVALID_ARGUMENT', `the join request has no valid ${field}`);
+  if (typeof token !== 'string') throw wrong('token');
+  if (typeof csrPem !== 'string') throw wrong('csrPem');
+  if (typeof address !== 'string' || !ADDRESS.test(address)) throw wrong('address');
+  if (typeof port !== 'number' || !Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port');
+  if (typeof hostname !== 'string') throw wrong('hostname');
+  const known = availabilities.find((one) => one === availability);
+  if (known === undefined) throw wrong('availability');
+  const featureLevel = parseFeatureLevel(reported);
+  if (featureLevel === undefined) throw wrong('featureLevel');
+  return {
+    token,
+    csrPem,
+    address,
+    port,
+    hostname: hostname.slice(0, 255),
+    availability: known,
+    featureLevel,
+  };
+}
+
+/**
+ * Admits a node; runs on the leader. Throws UNAUTHENTICATED for a token of the wrong secret or root,
+ * INVALID_ARGUMENT for a malformed request, FAILED_PRECONDITION for a manager below the cluster's feature level.
+ * Made again, it answers with the node that it made the first time.
+ * @param observedAddress the joiner's address as the manager it called saw it.
+ */
+export async function admitNode(
+  context: ApiContext,
+  request: JoinRequest,
+  observedAddress: string,
+  signal: AbortSignal,
+): Promise<JoinAnswer> {
+  const cluster = theCluster(context.view);
+  const token = parseJoinToken(request.token);
+  if (!token.ok) throw new SwarmdError('UNAUTHENTICATED', describeJoinTokenRefusal(token.reason));
+  if (token.value.digest !== rootDigest(cluster.rootCertificatePem)) {
+    throw new SwarmdError(
+      'UNAUTHENTICATED',
+      'A valid join token is necessary to join this cluster: this one belongs to another cluster; check the address',
+    );
+  }
+  const role = roleOfSecret(token.value.secret, cluster.joinSecrets);
+  if (role === null) {
+    throw new SwarmdError(
+      'UNAUTHENTICATED',
+      'A valid join token is necessary to join this cluster: this one is not valid (it may have been rotated); print the current one with "swarmd join-token worker" (or manager) on a manager',
+    );
+  }
+  const nodeId = newId<NodeId>(context.random);
+  const raftId = role === 'manager' ? newRaftId(context.random) : 0;
+  const address = request.address === '' ? observedAddress : request.address;
+  const certify = async ({ id, spec }: ClusterNode): Promise<string> => {
+    const certificate = await issueNodeCertificate(signingAuthority(cluster), {
+      csrPem: request.csrPem,
+      nodeId: id,
+      role: spec.role,
+      clusterId: cluster.id,
+      nowMs: context.nowMs(),
+      lifeMs: cluster.spec.certificateLifeMs,
+    });
+    if (certificate.ok) return certificate.value;
+    throw new SwarmdError('INVALID_ARGUMENT', `the join request is refused: ${certificate.reason}`);
+  };
+  const host = address.includes(':') ? `[${address}]` : address;
+  const fresh: ClusterNode = {
+    id: nodeId,
+    meta: { version: 0, createdAt: 0, updatedAt: 0 },
+    spec: { labels: {}, role, availability: request.availability ?? 'active' },
+    description: unknownDescription(request.hostname, request.featureLevel),
+    status: { state: 'unknown', message: 'joined, not connected yet', address },
+    rpcAddress: `${host}:${request.port}`,
+    ...(role === 'manager' ? { manager: { raftId, address: `${host}:${request.port}` } } : {}),
+    attachments: [],
+  };
+  const certificatePem = await certify(fresh);
+  const node = await addNode(context, fresh, request.csrPem, signal);
+  return {
+    nodeId: node.id,
+    role,
+    clusterId: cluster.id,
+    certificatePem: node === fresh ? certificatePem : await certify(node),
+    rootPem: trustedRoots(cluster),
+    observedAddress,
+    managers: managerPeers(context.view),
+    raftId: node.manager?.raftId ?? 0,
+    labels: {},
+  };
+}
+
+/** Adds the node, or finds the one that the same request made before: its key pair is what a joiner is known by. */
+async function addNode(
+  context: ApiContext,
+  node: ClusterNode,
+  csrPem: string,
+  signal: AbortSignal,
+): Promise<ClusterNode> {
+  const call = { key: createHash('sha256').update(csrPem).digest('hex'), used: false };
+  try {
+    await commit({ ...context, call }, [{ kind: 'create', table: 'node', object: node }], signal);
+    return node;
+  } catch (error) {
+    if (!(error instanceof AppliedBefore)) throw error;
+    const before = context.view.get('node', error.outcome.objectId);
+    if (before !== undefined) return before;
+    throw new SwarmdError('FAILED_PRECONDITION', 'the node was removed while it was joining; join again');
+  }
+}
+
+/**
+ * Signs a new certificate for a member; any manager can. Throws PERMISSION_DENIED for a node that is none any more.
+ */
+export async function renewCertificate(
+  context: Pick<ApiContext, 'view' | 'nowMs'>,
+  nodeId: string,
+  csrPem: unknown,
+): Promise<string> {
+  const cluster = theCluster(context.view);
+  const node = context.view.get('node', nodeId);
+  if (node === undefined) {
+    throw new SwarmdError(
+      'PERMISSION_DENIED',
+      `node ${nodeId} is not part of the cluster any more; join again`,
+    );
+  }
+  const certificate = await issueNodeCertificate(signingAuthority(cluster), {
+    csrPem: String(csrPem),
+    nodeId,
+    role: node.spec.role,
+    clusterId: cluster.id,
+    nowMs: context.nowMs(),
+    lifeMs: cluster.spec.certificateLifeMs,
+  });
+  if (!certificate.ok)
+    throw new SwarmdError('INVALID_ARGUMENT', `the renewal is refused: ${certificate.reason}`);
+  return certificate.value;
+}

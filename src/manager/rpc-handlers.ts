@@ -1,0 +1,180 @@
+/**
+ * What a manager serves to other nodes, and which of them may ask for it.
+ *
+ * Invariant: a node that was removed from the cluster is refused everything, whatever its certificate says.
+ */
+import { SwarmdError } from '../base/errors.ts';
+import type { JoinRequest } from '../model/session/messages.ts';
+import { LIVENESS_METHOD } from '../model/session/reconnect.ts';
+import type { RpcContext, RpcHandlers } from '../rpc/types.ts';
+import {
+  ANNOUNCE_FORWARDED_METHOD,
+  ANNOUNCE_METHOD,
+  type AnnouncementContext,
+  parseAnnouncement,
+  takeAnnouncement,
+} from './membership/address-announcer.ts';
+import type { NodeApiContext } from './api/nodes.ts';
+import { hostOf, requirePeer } from './dispatcher/responses.ts';
+import type { DispatcherServer } from './dispatcher/server.ts';
+import type { BlockedNodes } from './membership/errors.ts';
+import { admitNode, parseJoinRequest, renewCertificate } from './membership/join.ts';
+import type { LeaderCalls } from './leader-forwarder.ts';
+import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
+import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
+import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
+import type { TaskAccess } from './task-access.ts';
+
+/** Notification method of consensus messages. */
+export const RAFT_METHOD = 'raft';
+
+/** What the calls of other nodes need of their manager. */
+export interface Serving {
+  readonly blocked: BlockedNodes;
+  readonly calls: LeaderCalls;
+  readonly relay: SessionRelay;
+  readonly tasks: TaskAccess;
+  readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void };
+  api(): NodeApiContext;
+  announcement(): AnnouncementContext;
+  /** Serves an API call wherever it has to be. */
+  call(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
+  /** Serves one that another manager passed on. */
+  callHere(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
+  /** The dispatcher of this term. Throws where the leader is when it is not here. */
+  dispatcher(): DispatcherServer;
+}
+
+export function servedToNodes(own: Serving): RpcHandlers {
+  /** The node id of the manager that calls. */
+  const requireManager = ({ connection: { peer } }: RpcContext): string => {
+    if (peer?.role !== 'manager') throw new SwarmdError('PERMISSION_DENIED', 'only managers may do this');
+    own.blocked.refuse(peer);
+    return peer.nodeId;
+  };
+  const dispatcherFor = (context: RpcContext): DispatcherServer => {
+    own.blocked.refuse(context.connection.peer);
+    return own.dispatcher();
+  };
+  /** Serves a call of a node's session here, or passes it to the leader if this manager relays that session. */
+  const sessionCall = async (method: string, params: unknown, context: RpcContext): Promise<unknown> => {
+    if (own.relay.relays(context.connection)) return await own.relay.callLeader(method, params, context);
+    const dispatcher = dispatcherFor(context);
+    if (method === 'dispatcher.heartbeat') return dispatcher.heartbeat(params, context);
+    if (method === 'dispatcher.status') return await dispatcher.status(params, context);
+    if (method === 'dispatcher.restart') return await dispatcher.restart(params, context);
+    if (method === LIVENESS_METHOD) return dispatcher.alive(params, context);
+    throw new SwarmdError('NOT_FOUND', `there is no session method ${method}`);
+  };
+  return {
+    calls: {
+      'api.call': (params, context) => {
+        requireManager(context);
+        const { method, params: inner } = params as { method: string; params: unknown };
+        return own.callHere(method, inner, context.signal);
+      },
+      'api.link': (params, context) => {
+        requireManager(context);
+        return own.tasks.linkTask(params, context);
+      },
+      'manager.link': (_params, context) => {
+        own.blocked.refuse(context.connection.peer);
+        return own.tasks.links.accept(context);
+      },
+      'node.join': (params, context) => join(own, params, context),
+      'node.join.forwarded': (params, context) => {
+        requireManager(context);
+        const { request, observed } = params as { request: JoinRequest; observed: string };
+        return admitNode(own.api(), request, observed, context.signal);
+      },
+      [ANNOUNCE_METHOD]: (params, context) => {
+        const nodeId = requireManager(context);
+        return takeAnnouncement(own.announcement(), parseAnnouncement(nodeId, params), context.signal);
+      },
+      [ANNOUNCE_FORWARDED_METHOD]: (params, context) => {
+        requireManager(context);
+        const { nodeId } = (params ?? {}) as { readonly nodeId?: unknown };
+        // Passed on once: a leader that is none any more just notes it.
+        const here = { ...own.announcement(), tellLeader: async () => {} };
+        return takeAnnouncement(here, parseAnnouncement(nodeId, params), context.signal);
+      },
+      'node.renew': async (params, context) => {
+        const { peer } = context.connection;
+        if (peer === null)
+          throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed to renew it');
+        own.blocked.refuse(peer);
+        return await renewCertificate(own.api(), peer.nodeId, (params as { csrPem: unknown }).csrPem);
+      },
+      [HOLDER_METHOD]: async (_params, context) =>
+        await findHolder(dispatcherFor(context), own.api().view, context),
+      [FATES_METHOD]: async (params, context) => {
+        requirePeer(context);
+        own.blocked.refuse(context.connection.peer);
+        // Only the leader's state is certain to have every node.
+        const { signal } = context;
+        return await own.calls.atLeader<unknown>(signal, {
+          here: () => Promise.resolve(nodeFates(own.api().view, params)),
+          there: (connection) => connection.call(FATES_METHOD, params, { signal }),
+        });
+      },
+      [OWN_CONTAINERS_METHOD]: (params, context) => {
+        const { method, params: inner } = ownContainersCall(context.connection.peer, params);
+        return own.call(method, inner, context.signal);
+      },
+      [LIVENESS_METHOD]: async (params, context) => {
+        own.blocked.refuse(context.connection.peer);
+        if (await own.relay.passNotice(params, context)) return null;
+        return own.dispatcher().alive(params, context);
+      },
+      'dispatcher.heartbeat': (params, context) => sessionCall('dispatcher.heartbeat', params, context),
+      'dispatcher.restart': (params, context) => sessionCall('dispatcher.restart', params, context),
+      'dispatcher.status': (params, context) => sessionCall('dispatcher.status', params, context),
+      [RELAY_TO_LEADER]: async (envelope, context) => {
+        requireManager(context);
+        const relayed = unwrapRelayed(envelope, context);
+        return await sessionCall(relayed.method, relayed.params, relayed.context);
+      },
+      [RELAY_TO_NODE]: (envelope, context) => {
+        requireManager(context);
+        return own.relay.callNode(envelope, context);
+      },
+    },
+    streams: {
+      'dispatcher.session': async (params, stream, context) => {
+        own.blocked.refuse(context.connection.peer);
+        if (!(await own.relay.relay(params, stream, context)))
+          await own.dispatcher().session(params, stream, context);
+      },
+      [RELAY_TO_LEADER]: async (envelope, stream, context) => {
+        requireManager(context);
+        const relayed = unwrapRelayed(envelope, context);
+        await dispatcherFor(relayed.context).session(relayed.params, stream, relayed.context);
+      },
+      [RELAY_TO_NODE]: (envelope, stream, context) => {
+        requireManager(context);
+        return own.relay.streamNode(envelope, stream, context);
+      },
+      'api.logs': (params, stream, context) => {
+        requireManager(context);
+        return own.tasks.streamLogs(params, stream, context);
+      },
+    },
+    notifications: {
+      [RAFT_METHOD]: (data, context) => {
+        const { peer } = context.connection;
+        if (peer?.role === 'manager' && !own.blocked.has(peer.nodeId)) own.raft.receive(data);
+        else own.raft.refuseFrame();
+      },
+    },
+  };
+}
+
+async function join(own: Serving, params: unknown, context: RpcContext): Promise<unknown> {
+  const request = parseJoinRequest(params);
+  const observed = hostOf(context.connection.remoteAddress);
+  const { signal } = context;
+  return await own.calls.atLeader<unknown>(signal, {
+    here: () => admitNode(own.api(), request, observed, signal),
+    there: (connection) => connection.call('node.join.forwarded', { request, observed }, { signal }),
+  });
+}

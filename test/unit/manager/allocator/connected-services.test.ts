@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { connectedServices } from '../../../../src/manager/allocator/connected-services.ts';
+import type { Service } from '../../../../src/model/objects.ts';
+import type { PortConfig } from '../../../../src/model/spec.ts';
+import { aService, aServiceSpec, aTaskSpec } from '../../../support/builders.ts';
+import { applyAll, makeStore } from '../../../support/planner-fixtures.ts';
+
+const port: PortConfig = { protocol: 'tcp', publishedPort: 80, targetPort: 80, publishMode: 'ingress' };
+
+test('services with networks or ports are known, until both are gone from spec and endpoint', () => {
+  const store = makeStore({});
+  const known = (): string[] => [...store.derived(connectedServices).unchecked.keys()];
+  const networks = [{ target: 'net', aliases: [] }] as never;
+  const onNetwork = aService('a', { spec: aServiceSpec('a', { task: aTaskSpec({ networks }) }) });
+  const plain = aService('b');
+  assert.deepEqual(known(), []);
+  applyAll(
+    store,
+    [onNetwork, plain].map((object) => ({ kind: 'create', table: 'service', object }) as const),
+  );
+  assert.deepEqual(known(), ['a']);
+  const endpoint = { ...plain.endpoint, ports: [port] };
+  const change = (object: Service): void => {
+    const expect = store.get('service', object.id)?.meta.version as number;
+    applyAll(store, [{ kind: 'update', table: 'service', object, expect }]);
+  };
+  change({ ...plain, endpoint });
+  assert.deepEqual(known(), ['a', 'b']);
+  change(plain);
+  applyAll(store, [{ kind: 'delete', table: 'service', id: 'a', expect: null }]);
+  assert.deepEqual(known(), []);
+});

@@ -1,0 +1,193 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import {
+  BEAT_PERIODS_MAX,
+  BEATS_A_SECOND,
+  beatPeriods,
+  nextBeat,
+  plainBeat,
+  WatchOffers,
+} from '../../../../src/manager/dispatcher/core/heartbeat-period.ts';
+import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import { Store } from '../../../../src/manager/state/store.ts';
+import { type Contact, heardUntil, withoutWatch } from '../../../../src/model/session/liveness.ts';
+import { CUT_OFF_HEARTBEATS } from '../../../../src/model/defaults.ts';
+import type { NodeId } from '../../../../src/model/ids.ts';
+import { aNode } from '../../../support/builders.ts';
+
+const HEARTBEAT_MS = 1_000;
+
+describe('dispatcher: how often nodes are heard of', () => {
+  it('every period, until that is too many a second; never more than eight periods apart', () => {
+    const periods = (nodes: number): number => beatPeriods(nodes, HEARTBEAT_MS);
+    assert.deepEqual([0, 1, 100, 101, 300, 800, 100_000].map(periods), [1, 1, 1, 2, 3, 8, 8]);
+    assert.equal(beatPeriods(1_000, 5_000), 2);
+    assert.equal(beatPeriods(100_000, 999), 1, 'heartbeats see more than watches');
+  });
+
+  it('sooner where there are few nodes and the period is long', () => {
+    const beat = (nodes: number): number => plainBeat(nodes, HEARTBEAT_MS);
+    assert.deepEqual([1, 50, 51, 1_000].map(beat), [650, 650, 1_000, 1_000]);
+    assert.deepEqual([plainBeat(100, 5_000), plainBeat(1, 200)], [3_250, 200]);
+  });
+
+  it('brings heartbeats together, never further apart than was asked for', () => {
+    const next = (nowMs: number): number => nowMs + nextBeat(nowMs, HEARTBEAT_MS);
+    assert.deepEqual([2_001, 2_100, 2_249, 3_003].map(next), [3_000, 3_000, 3_000, 4_000]);
+    assert.equal(next(2_250), 3_250);
+  });
+
+  it('asks for a hundred watches a second, a second’s worth at once at most', () => {
+    const offers = new WatchOffers();
+    const taken = (nowMs: number): number =>
+      Array.from({ length: 1_000 }, () => offers.take(nowMs)).filter(Boolean).length;
+    assert.equal(taken(60_000), 101);
+    assert.equal(taken(60_000), 0);
+    assert.equal(taken(60_250), 25);
+  });
+});
+
+const n0 = 'n0' as NodeId;
+
+/** The leader of one node, which it wants to hear of every eighth period as if there were many. */
+function aLeader(
+  role: 'manager' | 'worker' = 'worker',
+  beatsASecond = 1 / BEAT_PERIODS_MAX,
+  ownNode?: NodeId,
+) {
+  const store = new Store();
+  const plain = aNode(n0);
+  const description = { ...plain.description, dialsConcurrently: true } as const;
+  const node = { ...plain, description, spec: { ...plain.spec, role } };
+  store.apply(1, { at: 1, actions: [{ kind: 'create', table: 'node', object: node }] });
+  const core = new DispatcherCore(store, { heartbeatMs: HEARTBEAT_MS, nowMs: 0, beatsASecond, ownNode });
+  return { core, open: () => core.open(store, node, 's', 0) };
+}
+
+/** The same once `n0` was heard of at 0, and has a watch if it should. */
+function aWatchingLeader(role: 'manager' | 'worker' = 'worker', beatsASecond?: number): DispatcherCore {
+  const { core, open } = aLeader(role, beatsASecond);
+  open();
+  if (core.heartbeat(n0, 's', 0)?.wantsWatch === true) core.watched(n0);
+  return core;
+}
+
+/** Asserts that `n0` is taken for lost at that time, and not a millisecond before. */
+function assertLostAt(core: DispatcherCore, atMs: number): void {
+  assert.equal(core.nextExpiryMs(0), atMs);
+  assert.deepEqual(core.expire(atMs - 1), []);
+  assert.deepEqual(core.expire(atMs), [n0]);
+}
+
+describe('dispatcher: nodes with a watch', () => {
+  it('are heard of every eighth period, and lost ten periods after the last heartbeat at most', () => {
+    const core = aWatchingLeader();
+    assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
+      nextMs: 8_000,
+      restMs: 7_000,
+      wantsWatch: false,
+      mayBeShort: true,
+    });
+    assertLostAt(core, 12_000);
+  });
+
+  it('are lost three periods after their machine answered last, unless they are heard of', () => {
+    const core = aWatchingLeader();
+    core.heartbeat(n0, 's', 2_000);
+    core.unwatched(n0, 4_000);
+    assert.equal(core.nextExpiryMs(0), 7_000);
+    assert.deepEqual(core.heartbeat(n0, 's', 6_010), {
+      nextMs: 990,
+      restMs: 0,
+      wantsWatch: true,
+      mayBeShort: false,
+    });
+    assertLostAt(core, 9_010);
+  });
+
+  it('managers are heard of every period all the same, and are no sooner lost', () => {
+    const core = aWatchingLeader('manager');
+    assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
+      nextMs: 1_000,
+      restMs: 7_000,
+      wantsWatch: false,
+      mayBeShort: true,
+    });
+    assertLostAt(core, 12_000);
+  });
+
+  it('the leader’s own node is heard of every eighth period in a cluster of any size', () => {
+    const { core, open } = aLeader('manager', BEATS_A_SECOND, n0);
+    open();
+    assert.equal(core.heartbeat(n0, 's', 0)?.wantsWatch, true);
+    core.watched(n0);
+    assert.equal(core.heartbeat(n0, 's', 2_000)?.nextMs, 8_000);
+    assertLostAt(core, 32_000);
+  });
+
+  it('in a small cluster: one whose daemon is starved is kept, one whose machine is gone is lost as soon as without', () => {
+    const core = aWatchingLeader('worker', BEATS_A_SECOND);
+    const next = core.heartbeat(n0, 's', 2_000);
+    assert.deepEqual([next?.nextMs, next?.mayBeShort], [600, false]);
+    assert.equal(core.nextExpiryMs(0), 12_000);
+    core.unwatched(n0, 2_500);
+    assertLostAt(core, 5_500);
+  });
+
+  it('a new leader waits until they must have noticed that the last one hangs; for managers five periods', () => {
+    assertLostAt(aLeader().core, 17_500);
+    assertLostAt(aLeader('manager').core, 5_000);
+  });
+
+  /** From the last answer of a machine that is gone until the kernel says so. */
+  const SILENCE_MS = 2_000;
+  const moment = fc.record({ afterMs: fc.integer({ min: 1, max: 20_000 }), isReset: fc.boolean() });
+  const question = fc.nat(1_000);
+
+  it('whatever was lost before: a node that is there is kept, and one that is gone is lost in time and stops in time', () => {
+    fc.assert(
+      fc.property(fc.array(moment), moment, question, question, (losses, end, askedByLeader, askedByNode) => {
+        const core = aWatchingLeader();
+        let nextMs = 0;
+        let isWatched = true;
+        let contact: Contact = { heardMs: 0, restMs: 0 };
+        const beat = (nowMs: number): void => {
+          assert.deepEqual(core.expire(nowMs), []);
+          const next = core.heartbeat(n0, 's', nowMs);
+          assert.ok(next !== null);
+          nextMs = nowMs + next.nextMs;
+          contact = { heardMs: nowMs, restMs: Math.max(0, next.nextMs - HEARTBEAT_MS) };
+          if (next.wantsWatch) core.watched(n0);
+          isWatched ||= next.wantsWatch;
+        };
+        const beatUntil = (atMs: number): void => {
+          while (nextMs < atMs) beat(nextMs);
+        };
+        let nowMs = 0;
+        for (const { afterMs, isReset } of losses) {
+          nowMs += afterMs;
+          beatUntil(nowMs);
+          core.unwatched(n0, nowMs - (isReset ? 0 : SILENCE_MS));
+          isWatched = false;
+          beat(nowMs);
+        }
+        const goneMs = nowMs + end.afterMs;
+        beatUntil(goneMs);
+        // Either its daemon hangs, or its machine is cut off, which both kernels notice by themselves.
+        const isCutOff = end.isReset;
+        if (isCutOff && isWatched) {
+          core.unwatched(n0, goneMs - askedByLeader);
+          contact = withoutWatch(contact, goneMs - askedByNode);
+        }
+        const lostMs = core.nextExpiryMs(0) ?? Number.NaN;
+        assert.ok(lostMs <= goneMs + (isCutOff ? 3 : BEAT_PERIODS_MAX + 2) * HEARTBEAT_MS);
+        // The leader waits for as long as this from then on, and longer, before it starts a fenced task elsewhere.
+        const fenceMs = CUT_OFF_HEARTBEATS * HEARTBEAT_MS;
+        const stopsMs = heardUntil(contact) + fenceMs;
+        assert.ok(stopsMs <= lostMs + fenceMs - 2 * HEARTBEAT_MS);
+      }),
+      { numRuns: 1_000 },
+    );
+  });
+});

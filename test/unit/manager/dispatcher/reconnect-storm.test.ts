@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
+import type { Action } from '../../../../src/manager/state/actions.ts';
+import type { NodeId } from '../../../../src/model/ids.ts';
+import type { ClusterNode } from '../../../../src/model/objects.ts';
+import { aNode, aService } from '../../../support/builders.ts';
+import { makeStore } from '../../../support/planner-fixtures.ts';
+
+describe('dispatcher: a crowd at a new leader', () => {
+  const crowd = (length: number) => {
+    const description = { ...aNode('').description, dialsConcurrently: true } as const;
+    const others = Array.from({ length }, (_, i) => aNode(`n${i}`, { description }));
+    // Without the crowd, a manager that cannot be reached is down after five periods.
+    const store = makeStore({ nodes: [aNode('lost', { spec: { role: 'manager' } }), ...others] });
+    const core = new DispatcherCore(store, { heartbeatMs: 1_000, nowMs: 0 });
+    const open = (i: number, nowMs: number) =>
+      core.open(store, store.get('node', `n${i}`) as ClusterNode, 's', nowMs);
+    return { store, core, open };
+  };
+
+  it('nobody is lost while it arrives, and who is missing soon after', () => {
+    const { core, open } = crowd(1_000);
+    for (let i = 0; i < 1_000; i++) {
+      assert.deepEqual(core.expire(i * 20), []);
+      open(i, i * 20);
+    }
+    const dueMs = 999 * 20 + 10_000;
+    assert.equal(core.nextExpiryMs(dueMs - 1), dueMs);
+    for (let i = 0; i < 1_000; i++) core.heartbeat(`n${i}` as NodeId, 's', dueMs - 1);
+    assert.deepEqual(core.expire(dueMs), ['lost']);
+  });
+
+  it('a pause of the leader while it is patient counts against nobody who had arrived', () => {
+    const { core, open } = crowd(200);
+    for (let i = 0; i < 200; i++) open(i, 0);
+    const lateMs = 10_300 - (core.nextExpiryMs(2_000) as number);
+    core.excuse(lateMs, 10_300);
+    assert.deepEqual(core.expire(5_000 + lateMs), ['lost']);
+  });
+
+  it('a node that opens one session after the other is none', () => {
+    const { core, open } = crowd(1);
+    for (let nowMs = 0; nowMs <= 5_000; nowMs += 10) open(0, nowMs);
+    assert.deepEqual(core.expire(5_000), ['lost']);
+  });
+
+  it('news between two sessions leaves most of their lists the same, to be encoded once', () => {
+    const { store, core, open } = crowd(2);
+    const apply = (actions: Action[]): void =>
+      core.changed(store, store.apply(store.index + 1, { at: 1, actions }).changes);
+    apply(
+      Array.from({ length: 1_000 }, (_, i) => ({
+        kind: 'create',
+        table: 'service',
+        object: aService(`s${i}`),
+      })),
+    );
+    const first = open(0, 0);
+    apply([{ kind: 'delete', table: 'service', id: 's0', expect: null }]);
+    const second = open(1, 0);
+    assert.deepEqual(
+      second.map(({ put }, at) => put === first[at]?.put),
+      [false, true, true, true],
+    );
+    assert.equal(second.flatMap(({ put }) => put).length, 999);
+  });
+});

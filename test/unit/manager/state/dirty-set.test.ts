@@ -1,0 +1,231 @@
+/** Turns that look only at what changed must find everything that a look at the whole state would find. */
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import fc from 'fast-check';
+import { seededRandom } from '../../../../src/base/random.ts';
+import { planners } from '../../../../src/manager/forecast/planner-chain.ts';
+import type { Action } from '../../../../src/manager/state/actions.ts';
+import { attentionOf } from '../../../../src/manager/state/dirty-set.ts';
+import type { PlanContext } from '../../../../src/manager/state/planner.ts';
+import type { Store } from '../../../../src/manager/state/store.ts';
+import type { NetworkId, NodeId, ServiceId } from '../../../../src/model/ids.ts';
+import type { ClusterNode, Service } from '../../../../src/model/objects.ts';
+import type { ServiceMode, ServiceSpec } from '../../../../src/model/spec.ts';
+import { taskStateRank, type TaskState } from '../../../../src/model/task-state.ts';
+import { defaultScheduleConfig } from '../../../../src/model/defaults.ts';
+import { scheduled } from '../../../../src/manager/orchestrator/schedules.ts';
+import { startUpdate } from '../../../../src/manager/update/start.ts';
+import {
+  applyAll,
+  makeNetwork,
+  makeNode,
+  makeService,
+  makeStore,
+  makeTask,
+  makeTaskSpec,
+  NOW_MS,
+} from '../../../support/planner-fixtures.ts';
+
+const random = seededRandom(7);
+
+function turn(store: Store, nowMs: number, isWhole: boolean): Action[] {
+  const attention = store.derived(attentionOf);
+  return store.tentatively(nowMs, (apply, conclude) => {
+    const scope = isWhole ? undefined : attention.begin(nowMs);
+    const context: PlanContext = scope === undefined ? { nowMs, random } : { nowMs, random, scope };
+    for (const planner of planners) {
+      const plan = planner.plan(store, context);
+      if (!isWhole) attention.wake(plan.wakes ?? (plan.wakeAt === null ? [] : [['', plan.wakeAt]]));
+      const step = planner.concludes ? conclude : apply;
+      assert.equal(plan.actions.length === 0 ? null : step(plan.actions), null, planner.name);
+    }
+    if (!isWhole) attention.end();
+  });
+}
+
+/** Turns as the control loop takes them, until nothing is left to do now. */
+function settle(store: Store, nowMs: number): void {
+  for (let turns = 0; turns < 60; turns++) {
+    const actions = turn(store, nowMs, false);
+    if (actions.length === 0) return;
+    applyAll(store, actions, nowMs);
+  }
+  assert.fail('the planners did not come to rest');
+}
+
+const modes: readonly ServiceMode[] = [
+  { kind: 'replicated', replicas: 3 },
+  { kind: 'global' },
+  { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 2 },
+  { kind: 'global-job' },
+];
+
+const step = fc.record({
+  kind: fc.constantFrom(
+    'create',
+    'update',
+    'remove',
+    'scale',
+    'report',
+    'report',
+    'fail',
+    'node',
+    'label',
+    'wait',
+  ),
+  service: fc.integer({ min: 0, max: 3 }),
+  node: fc.integer({ min: 0, max: 3 }),
+  amount: fc.integer({ min: 0, max: 4 }),
+});
+type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
+
+function specOf({ service, amount }: Step): ServiceSpec {
+  const { spec } = makeService(`s${service}`, {
+    spec: {
+      mode: modes[service] as ServiceMode,
+      ...(service === 0 && amount % 2 === 0
+        ? { rebalance: { maxMoves: 2, margin: 2, cooldownMs: 10_000 } }
+        : {}),
+      ...(service > 1 && amount % 2 === 0
+        ? { schedule: { ...defaultScheduleConfig, cron: '* * * * *' } }
+        : {}),
+      task: makeTaskSpec({
+        networks: amount > 2 ? [{ target: 'app' as NetworkId, aliases: [] }] : [],
+        resources: { reservations: { nanoCpus: amount * 1e9 } },
+        placement: { constraints: amount === 1 ? ['node.labels.zone==a'] : [] },
+      }),
+    },
+  });
+  return spec;
+}
+
+function reports(store: Store, nodeId: string, state: 'running' | 'failed' | 'complete'): Action[] {
+  return [...store.tasksOfNode(nodeId as NodeId)].flatMap((task): Action[] => {
+    const isTold = taskStateRank[task.status.state] >= taskStateRank.assigned;
+    if (!isTold || taskStateRank[task.status.state] > taskStateRank.running) return [];
+    const isStopping = taskStateRank[task.desiredState] > taskStateRank.complete;
+    const isJob = task.desiredState === 'complete';
+    const next: TaskState = isStopping ? 'shutdown' : state === 'running' && isJob ? 'complete' : state;
+    const status = { ...task.status, state: next, message: '', error: '' };
+    return [{ kind: 'report-task', id: task.id, nodeId: nodeId as NodeId, status }];
+  });
+}
+
+function changeNode(node: ClusterNode, { amount }: Step): ClusterNode {
+  const { spec, status } = node;
+  if (amount === 0)
+    return { ...node, status: { ...status, state: status.state === 'ready' ? 'down' : 'ready' } };
+  const availability = (['active', 'pause', 'drain', 'active'] as const)[amount - 1] ?? 'active';
+  return { ...node, spec: { ...spec, availability } };
+}
+
+function madeService(id: string, spec: ServiceSpec, nowMs: number): Service {
+  const { schedule } = spec;
+  const status = schedule === undefined ? {} : { scheduleStatus: scheduled(schedule, null, nowMs) };
+  return { ...makeService(id, status), spec };
+}
+
+function actionsOf(store: Store, step: Step, nowMs: number): Action[] {
+  const nodeId = `n${step.node}`;
+  const service = store.get('service', `s${step.service}` as ServiceId);
+  const node = store.get('node', nodeId);
+  const update = (object: Service): Action[] => [
+    { kind: 'update', table: 'service', object, expect: object.meta.version },
+  ];
+  switch (step.kind) {
+    case 'create':
+      if (service !== undefined) return [];
+      return [
+        {
+          kind: 'create',
+          table: 'service',
+          object: madeService(`s${step.service}`, specOf(step), nowMs),
+        },
+      ];
+    case 'update':
+      if (service === undefined || service.pendingDelete) return [];
+      return update({ ...startUpdate(service, specOf(step), nowMs), meta: service.meta });
+    case 'scale':
+      if (service?.spec.mode.kind !== 'replicated') return [];
+      return update({
+        ...service,
+        spec: { ...service.spec, mode: { kind: 'replicated', replicas: step.amount } },
+      });
+    case 'remove':
+      return service === undefined ? [] : update({ ...service, pendingDelete: true });
+    case 'report':
+      return reports(store, nodeId, 'running');
+    case 'fail':
+      return reports(store, nodeId, 'failed');
+    case 'node': {
+      if (node === undefined) return [{ kind: 'create', table: 'node', object: makeNode(nodeId) }];
+      if (step.amount === 4) return [{ kind: 'delete', table: 'node', id: nodeId, expect: null }];
+      return [{ kind: 'update', table: 'node', object: changeNode(node, step), expect: node.meta.version }];
+    }
+    case 'label': {
+      if (node === undefined) return [];
+      const object = { ...node, spec: { ...node.spec, labels: step.amount > 1 ? { zone: 'a' } : {} } };
+      return [{ kind: 'update', table: 'node', object, expect: node.meta.version }];
+    }
+    default:
+      return [];
+  }
+}
+
+test('what changed is all that planners need to look at', () => {
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
+      const store = makeStore({
+        nodes: [makeNode('n0'), makeNode('n1')],
+        networks: [makeNetwork('app', { subnet: '10.64.0.0/24' })],
+      });
+      let nowMs = NOW_MS;
+      settle(store, nowMs);
+      for (const one of steps) {
+        if (one.kind === 'wait') nowMs += one.amount * 15_000;
+        applyAll(store, actionsOf(store, one, nowMs), nowMs);
+        settle(store, nowMs);
+        assert.deepEqual(turn(store, nowMs, true), [], `after ${JSON.stringify(one)}`);
+      }
+    }),
+    { numRuns: 300 },
+  );
+});
+
+test('a service that is rebalanced hears of room that another one leaves', () => {
+  const task = makeTaskSpec({ resources: { reservations: { nanoCpus: 2e9 } } });
+  const rebalance = { maxMoves: 1, margin: 2, cooldownMs: 1_000 };
+  const store = makeStore({
+    nodes: [makeNode('n0'), makeNode('n1')],
+    services: [
+      makeService('even', { spec: { task, rebalance, mode: { kind: 'replicated', replicas: 2 } } }),
+      makeService('full', {
+        spec: { task: makeTaskSpec({ resources: { reservations: { nanoCpus: 4e9 } } }) },
+      }),
+    ],
+    tasks: [
+      makeTask('e1', { service: 'even', node: 'n0', spec: task, status: { state: 'running' } }),
+      makeTask('e2', { service: 'even', node: 'n0', slot: 2, spec: task, status: { state: 'running' } }),
+      makeTask('f1', {
+        service: 'full',
+        node: 'n1',
+        spec: makeTaskSpec({ resources: { reservations: { nanoCpus: 4e9 } } }),
+        status: { state: 'running' },
+      }),
+    ],
+  });
+  const nowMs = NOW_MS + 10_000;
+  settle(store, nowMs);
+  const full = store.get('service', 'full' as ServiceId) as Service;
+  const gone = { ...full, pendingDelete: true };
+  applyAll(store, [{ kind: 'update', table: 'service', object: gone, expect: full.meta.version }], nowMs);
+  settle(store, nowMs);
+  assert.deepEqual(
+    [...store.tasksOfNode('n1' as NodeId)].map((one) => one.id),
+    ['f1'],
+  );
+  applyAll(store, reports(store, 'n1', 'running'), nowMs);
+  settle(store, nowMs);
+  assert.equal([...store.tasksOfNode('n1' as NodeId)].length, 1);
+  assert.equal([...store.tasksOfService('even' as ServiceId)].length, 3, 'a move has begun');
+});
