@@ -16,7 +16,7 @@ import { createSigningRequest } from '../../src/pki/signing-request.ts';
 import { connect } from '../../src/rpc/client.ts';
 import type { ClientCredentials } from '../../src/rpc/types.ts';
 import { openWatch } from '../../src/rpc/keepalive-connection.ts';
-import { ManagerLink } from '../../src/worker/manager-link.ts';
+import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
 import { addressOf, LocalCluster } from '../../test/integration/lib/cluster.ts';
 

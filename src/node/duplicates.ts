@@ -18,7 +18,7 @@ import {
 import { formatAddress, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
 import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
-import { readManagers } from '../worker/worker-store.ts';
+import { readManagers } from '../worker/store.ts';
 import { NO_HANDLERS } from './ask-managers.ts';
 import type { Known } from './identity.ts';
 

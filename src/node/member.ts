@@ -29,7 +29,7 @@ import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { createRpcCounters } from '../rpc/counters.ts';
 import { RpcServer } from '../rpc/server.ts';
 import type { PeerIdentity, RpcConnection, RpcContext, RpcHandlers } from '../rpc/types.ts';
-import type { TaskApi } from '../worker/task-api.ts';
+import type { TaskApi } from '../worker/runtime/api-socket.ts';
 import { askManagers, NO_HANDLERS, notAManager } from './ask-managers.ts';
 import type { ConsensusSettings } from './consensus-messages.ts';
 import { ConsensusThread } from './consensus-thread.ts';

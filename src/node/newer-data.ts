@@ -6,8 +6,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { rejectNewerFormat } from '../base/stored-format.ts';
-import { processFiles } from '../worker/process-folder.ts';
-import { workerFiles, WORKER_FORMAT } from '../worker/worker-store.ts';
+import { processFiles } from '../worker/runtime/process/task-directory.ts';
+import { workerFiles, WORKER_FORMAT } from '../worker/store.ts';
 import { IDENTITY_FORMAT } from './identity.ts';
 
 /** Throws FAILED_PRECONDITION naming the first file with a newer format. Missing or damaged files are their readers' concern. */

@@ -6,7 +6,7 @@ import { chmod, chown, type FileHandle, open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError } from '../base/errors.ts';
 import { HttpServer, type HttpServerOptions } from '../http/server.ts';
-import { TASK_SOCKET_NAME, type TaskApi } from '../worker/task-api.ts';
+import { TASK_SOCKET_NAME, type TaskApi } from '../worker/runtime/api-socket.ts';
 
 interface Listener {
   readonly server: HttpServer;

@@ -15,17 +15,17 @@ import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
 import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
 import { type Assignments, beginSession, needsOf, noAssignments, receive } from './core/assignments.ts';
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
-import { acknowledge, forget, nextReport, type Outbox, post } from './core/outbox.ts';
+import { acknowledge, forget, nextReport, type Outbox, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
-import { backOnNetworks } from './lost-networks.ts';
-import { ManagerLink } from './manager-link.ts';
-import { ManagerVisits } from './manager-visits.ts';
+import { backOnNetworks } from './tasks/detached-networks.ts';
+import { ManagerLink } from './connection/manager-link.ts';
+import { ManagerVisits } from './connection/reverse-dialer.ts';
 import { OperationRunner } from './operations.ts';
-import { TaskProbes } from './task-probes.ts';
-import type { TaskSockets } from './task-sockets.ts';
-import { taskStreamHandlers } from './task-streams.ts';
+import { TaskProbes } from './tasks/probes.ts';
+import type { TaskSockets } from './tasks/listening-sockets.ts';
+import { taskStreamHandlers } from './tasks/streams.ts';
 import type { RoutingState, Runtime, RuntimeTaskState, TaskNetworkProvider } from './types.ts';
-import { WorkerStore } from './worker-store.ts';
+import { WorkerStore } from './store.ts';
 
 export interface AgentOptions {
   readonly nodeId: string;

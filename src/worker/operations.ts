@@ -19,7 +19,7 @@ import { splitPod } from './core/pod.ts';
 import { failureCode } from './core/rebuild.ts';
 import { expandTask, taskFiles } from './core/task-expansion.ts';
 import { awaitsUnrouting } from '../model/session/messages.ts';
-import type { TaskSockets } from './task-sockets.ts';
+import type { TaskSockets } from './tasks/listening-sockets.ts';
 import type { Runtime, TaskNetworking, TaskNetworkProvider } from './types.ts';
 
 export interface OperationDependencies {

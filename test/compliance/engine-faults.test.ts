@@ -12,7 +12,7 @@ import type { Task } from '../../src/model/objects.ts';
 import { Agent } from '../../src/worker/agent.ts';
 import { type LocalTask, stuckWarning } from '../../src/worker/core/local-task.ts';
 import { operationsAtOnceMax } from '../../src/worker/operations.ts';
-import { DockerRuntime } from '../../src/worker/docker-runtime.ts';
+import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
 import { FakeEngine, type SlowPull } from '../support/fake-engine.ts';
 import { FakeManager } from '../support/fake-manager.ts';
 import { noTaskNetworks } from '../support/fake-runtime.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Task } from '../../src/model/objects.ts';
 import type { ContainerSpec } from '../../src/model/spec.ts';
 import type { LogRecord, TaskChannel } from '../../src/model/task-io.ts';
-import { bytesOf } from '../../src/worker/log-lines.ts';
+import { bytesOf } from '../../src/worker/runtime/log-lines.ts';
 import type { Runtime, TaskPurpose } from '../../src/worker/types.ts';
 import { waitFor } from '../support/wait.ts';
 import type { Program } from './runtime-suite.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { isAlive, readBootId } from '../../src/worker/process-shim.ts';
+import { isAlive, readBootId } from '../../src/worker/runtime/process/shim.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon, type TaskProcess } from './lib/daemon.ts';
 import { BUSYBOX_IMAGE } from './lib/images.ts';

@@ -13,7 +13,7 @@ import { decodeCheckpoint } from '../../src/manager/state/codec.ts';
 import type { StoreContents } from '../../src/manager/state/store.ts';
 import { readState } from '../../src/node/ended-certificate.ts';
 import { readIdentity } from '../../src/node/identity.ts';
-import { WorkerStore } from '../../src/worker/worker-store.ts';
+import { WorkerStore } from '../../src/worker/store.ts';
 import { commandOf, importFrom, releaseTree } from '../support/release.ts';
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';

@@ -13,7 +13,7 @@ import type { StoreStateMachine } from '../../src/manager/state-machine.ts';
 import { RaftNode } from '../../src/raft/node.ts';
 import type { RaftMember, RaftStatus } from '../../src/raft/types.ts';
 import type { PeerIdentity } from '../../src/rpc/types.ts';
-import type { ManagerLink } from '../../src/worker/manager-link.ts';
+import type { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import { SimDisk } from './disk.ts';
 import type { BrokenVariant } from './broken.ts';
 import type { Dice, Draws } from './draws.ts';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { ManagerLink } from '../../src/worker/manager-link.ts';
+import type { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import { projectFolder } from '../support/imports.ts';
 import { RELEASE_COMMIT } from '../support/needs.ts';
 

@@ -15,7 +15,7 @@ import {
   type StoredTask,
   type StoredWorker,
   WorkerStore,
-} from '../../src/worker/worker-store.ts';
+} from '../../src/worker/store.ts';
 import { noTaskNetworks } from '../support/fake-runtime.ts';
 import type { Dice } from './draws.ts';
 import { CLUSTER_ID, type World } from './manager-host.ts';

@@ -18,7 +18,7 @@ import type {
   TaskChannel,
   TaskStats,
 } from '../../src/model/task-io.ts';
-import { FrameChannel } from '../../src/worker/frame-channel.ts';
+import { FrameChannel } from '../../src/worker/runtime/frame-channel.ts';
 import type {
   Runtime,
   RuntimeTaskState,

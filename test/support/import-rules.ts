@@ -144,7 +144,7 @@ export const packageDoors: Readonly<Record<string, readonly string[]>> = {
   fastify: ['http/**'],
   commander: ['cli/**'],
   preact: ['cli/dashboard/browser/**'],
-  '@lydell/node-pty': ['worker/process-terminal.ts'],
+  '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
   'js-yaml': ['stack/**'],
   msgpackr: ['model/**', 'rpc/**', 'raft/**', 'manager/**'],

@@ -23,7 +23,7 @@ import { KernelWatch } from '../../src/network/kernel-watch.ts';
 import { kernelSession } from '../../src/network/kernel-session.ts';
 import { kernelView } from '../../src/network/netlink-view.ts';
 import { detectRung } from '../../src/network/rung.ts';
-import { dockerEngineNetworks } from '../../src/worker/docker-networks.ts';
+import { dockerEngineNetworks } from '../../src/worker/runtime/docker/networks.ts';
 import { Wireguard } from '../../src/network/wireguard.ts';
 import { routing } from './routing.ts';
 

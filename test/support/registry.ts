@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { tarArchive } from '../../src/worker/docker-files.ts';
+import { tarArchive } from '../../src/worker/runtime/docker/files.ts';
 
 interface Blob {
   readonly type: string;

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { type Plugin, rolldown, type RolldownOptions } from 'rolldown';
 import { threadModules } from '../../src/system/program.ts';
-import { unusedPackages } from '../../src/worker/docker-library.ts';
+import { unusedPackages } from '../../src/worker/runtime/docker/dockerode.ts';
 import { addons } from './addons.ts';
 import { DATA_PLANE_CHUNK, MAIN_CHUNK } from './assets.ts';
 import { root } from './project.ts';

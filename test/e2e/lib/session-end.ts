@@ -15,7 +15,7 @@ import { RpcServer } from '../../../src/rpc/server.ts';
 import type { RpcHandlers, ServerCredentials } from '../../../src/rpc/types.ts';
 import { kernelKeptLimits } from '../../../src/rpc/tcp-keepalive.ts';
 import { openWatch } from '../../../src/rpc/keepalive-connection.ts';
-import { ManagerLink } from '../../../src/worker/manager-link.ts';
+import { ManagerLink } from '../../../src/worker/connection/manager-link.ts';
 import { aCluster, aNode } from '../../support/builders.ts';
 import { MemoryLog } from '../../support/manager-fixtures.ts';
 import { plainDescription } from '../../support/worker-fixtures.ts';

@@ -13,8 +13,8 @@ import { parseForward } from '../../../src/cli/commands/into-task.ts';
 import { KeyWatch, parseDetachKeys } from '../../../src/cli/detach-keys.ts';
 import { ClientChannel } from '../../../src/http/channel-client.ts';
 import type { TaskChannelParams } from '../../../src/model/api.ts';
-import { ProcessRuntime } from '../../../src/worker/process-runtime.ts';
-import { dial } from '../../../src/worker/task-streams.ts';
+import { ProcessRuntime } from '../../../src/worker/runtime/process/runtime.ts';
+import { dial } from '../../../src/worker/tasks/streams.ts';
 import { TestCli } from '../../support/cli.ts';
 import { makeTask, plainSetup } from '../../support/worker-fixtures.ts';
 

@@ -7,7 +7,7 @@ import { LINK_IDLE_MS, WorkerLinks } from '../../../src/manager/reverse-connecti
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { ChannelRequest } from '../../../src/model/task-io.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../src/rpc/types.ts';
-import { ManagerVisits } from '../../../src/worker/manager-visits.ts';
+import { ManagerVisits } from '../../../src/worker/connection/reverse-dialer.ts';
 import { aContext } from '../../support/manager-fixtures.ts';
 
 const request: ChannelRequest = { taskId: 'task' as TaskId, purpose: { kind: 'dial', port: 80 } };

@@ -9,7 +9,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import type { CommandRunner } from '../../../src/network/commands.ts';
 import type { EngineNetworkSpec } from '../../../src/network/engine-networks.ts';
 import { applySteps } from '../../../src/network/network-steps.ts';
-import { dockerEngineNetworks } from '../../../src/worker/docker-networks.ts';
+import { dockerEngineNetworks } from '../../../src/worker/runtime/docker/networks.ts';
 
 const spec: EngineNetworkSpec = {
   name: '0sw-ingress',

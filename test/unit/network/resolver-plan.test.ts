@@ -11,8 +11,8 @@ import {
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { dnsClients, dnsGateways, withResolverConfig } from '../../../src/network/plan-resolvers.ts';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
-import { resolvConfFiles } from '../../../src/worker/docker-resolv-conf.ts';
-import { withoutResolveModule } from '../../../src/worker/process-etc.ts';
+import { resolvConfFiles } from '../../../src/worker/runtime/docker/resolv-conf.ts';
+import { withoutResolveModule } from '../../../src/worker/runtime/process/sandbox/etc.ts';
 import type { TaskNetworking } from '../../../src/worker/types.ts';
 import { network, routing } from '../../support/routing.ts';
 import { makeTask, plainDescription } from '../../support/worker-fixtures.ts';

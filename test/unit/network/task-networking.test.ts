@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
-import { namespaceCommands } from '../../../src/worker/process-network.ts';
+import { namespaceCommands } from '../../../src/worker/runtime/process/sandbox/network.ts';
 import { network } from '../../support/routing.ts';
 import { makeTask } from '../../support/worker-fixtures.ts';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { ENGINE_LOST, nodeDescriber, RUNTIME_GRACE_MS } from '../../../src/node/describe.ts';
-import { engineFacts } from '../../../src/worker/docker-engine.ts';
-import { ProcessRuntime } from '../../../src/worker/process-runtime.ts';
+import { engineFacts } from '../../../src/worker/runtime/docker/engine.ts';
+import { ProcessRuntime } from '../../../src/worker/runtime/process/runtime.ts';
 import type { Runtime } from '../../../src/worker/types.ts';
 
 const rung = {

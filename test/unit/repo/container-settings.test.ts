@@ -19,7 +19,7 @@ test('docs/CONTAINER-SETTINGS.md names every field of a task’s container, and 
 });
 
 test('what the page says of the engine is tested', () => {
-  const tested = read('test/unit/worker/docker-container-options.test.ts');
+  const tested = read('test/unit/worker/runtime/docker/container-options.test.ts');
   for (const [field, , engine = ''] of rows.filter((cells) => cells.length === 4)) {
     for (const [, path = ''] of engine.matchAll(/`([^`]+)`/g)) {
       const key = path.split('.').at(-1) ?? '';

@@ -124,7 +124,7 @@ const accepted: readonly (readonly [path: string, source: string])[] = [
   ['src/manager/manager.ts', "import { plan } from './orchestrator/global.ts';"],
   ['src/worker/core/step.ts', "import type { Task } from '../../model/objects.ts';"],
   ['src/worker/agent.ts', "import type { X } from '../network/types.ts';"],
-  ['src/worker/docker-runtime.ts', "import Docker from 'dockerode';"],
+  ['src/worker/runtime/docker/runtime.ts', "import Docker from 'dockerode';"],
   ['src/network/plan.ts', "import { isIPv4 } from 'node:net';"],
   ['src/http/server.ts', "import type { Api } from '../manager/api/services.ts';"],
   ['src/node/node.ts', "import { Manager } from '../manager/manager.ts';"],

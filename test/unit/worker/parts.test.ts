@@ -14,15 +14,15 @@ import {
   receive,
 } from '../../../src/worker/core/assignments.ts';
 import { afterCheck, healthPlan, type HealthPlan, initialHealth } from '../../../src/worker/core/health.ts';
-import { acknowledge, forget, nextReport, post } from '../../../src/worker/core/outbox.ts';
-import { limitWrites } from '../../../src/worker/process-cgroup.ts';
-import { signalName } from '../../../src/worker/signal-name.ts';
-import { cutLines, LOG_LINE_BYTES_MAX } from '../../../src/worker/log-lines.ts';
-import { timeAt } from '../../../src/worker/process-logs.ts';
-import { resolveUser } from '../../../src/worker/process-user.ts';
+import { acknowledge, forget, nextReport, post } from '../../../src/worker/core/status-queue.ts';
+import { limitWrites } from '../../../src/worker/runtime/process/sandbox/cgroup.ts';
+import { signalName } from '../../../src/worker/runtime/signal-name.ts';
+import { cutLines, LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
+import { timeAt } from '../../../src/worker/runtime/process/logs.ts';
+import { resolveUser } from '../../../src/worker/runtime/process/sandbox/user.ts';
 import { readLogSelection } from '../../../src/model/validation/task-io-schema.ts';
-import { parseSessionMessage } from '../../../src/worker/session-message.ts';
-import { WorkerStore } from '../../../src/worker/worker-store.ts';
+import { parseSessionMessage } from '../../../src/worker/connection/session-message.ts';
+import { WorkerStore } from '../../../src/worker/store.ts';
 import { freshTaskId, makeTask } from '../../support/worker-fixtures.ts';
 
 describe('assignments', () => {

@@ -1,10 +1,10 @@
-/** A daemon's worth of process runtime for process-daemon.test.ts: starts the tasks it is given, says so, and waits. */
+/** A daemon's worth of process runtime for process/daemon.test.ts: starts the tasks it is given, says so, and waits. */
 import { readFileSync } from 'node:fs';
 import { systemClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { systemRandom } from '../../../../src/base/random.ts';
 import type { Task } from '../../../../src/model/objects.ts';
-import { ProcessRuntime } from '../../../../src/worker/process-runtime.ts';
+import { ProcessRuntime } from '../../../../src/worker/runtime/process/runtime.ts';
 import { plainSetup } from '../../../support/worker-fixtures.ts';
 
 const dataDir = process.argv[2] as string;

@@ -1,0 +1,171 @@
+/**
+ * One search for the leader: dials all known managers concurrently and requests a session of each until one accepts.
+ *
+ * Data owned: one loop and at most one connection an address.
+ * Invariants: no address delays another; an address is retried within {@link RECONNECT_CAP_MS}; a manager with several
+ * addresses has one request at a time, since its second session would end the first; only the winner's connection stays open.
+ */
+import { type Clock, sleep } from '../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import { type Random, randomBelow } from '../../base/random.ts';
+import { RECONNECT_CAP_MS } from '../../model/session/reconnect.ts';
+import type { RpcConnection } from '../../rpc/types.ts';
+
+export interface LeaderSearchDependencies<Opened> {
+  /** Rejects after its own timeout. It is left to finish: a manager counts an abandoned handshake as a refused client. */
+  dial(address: string): Promise<RpcConnection>;
+  /**
+   * Requests a session, and resolves once it is accepted. It must reject when the connection is closed. `relayTo` is the
+   * address of a leader that this node cannot reach: a manager that follows it is asked to relay the session.
+   */
+  open(connection: RpcConnection, relayTo: string | null, address: string): Promise<Opened>;
+  /** Ends a session that was accepted after the winner's. */
+  discard(opened: Opened): void;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+}
+
+/** The manager that accepted. The caller closes the connection. */
+export interface Found<Opened> {
+  readonly address: string;
+  readonly connection: RpcConnection;
+  readonly opened: Opened;
+  /** Address of the leader, if the session is relayed to it. */
+  readonly relayTo: string | null;
+}
+
+/** Wait after the first failure; it doubles up to {@link RECONNECT_CAP_MS}, and half of it is random. */
+export const RECONNECT_BASE_MS = 100;
+/** Addresses that one search dials; further ones that managers redirect to are ignored. */
+const ADDRESSES_MAX = 64;
+/** A search that ends within this time is a normal change of leader, and logs no warning. */
+const QUIET_MS = 3_000;
+
+/** The wait after so many failures in a row, in milliseconds. */
+export function retryDelayMs(failures: number, random: Random): number {
+  const ceiling = Math.min(RECONNECT_CAP_MS, RECONNECT_BASE_MS * 2 ** Math.min(10, failures));
+  return ceiling / 2 + randomBelow(random, ceiling / 2 + 1);
+}
+
+export class LeaderSearch<Opened> {
+  readonly #dependencies: LeaderSearchDependencies<Opened>;
+  readonly #done = new AbortController();
+  readonly #result = Promise.withResolvers<Found<Opened> | null>();
+  readonly #addresses = new Set<string>();
+  readonly #connections = new Set<RpcConnection>();
+  /** Node ids of managers with a request in flight. */
+  readonly #requested = new Set<string>();
+  /** Addresses whose last dial failed. */
+  readonly #unreachable = new Set<string>();
+  readonly #warned = new Set<string>();
+  readonly #startedMs: number;
+
+  constructor(dependencies: LeaderSearchDependencies<Opened>) {
+    this.#dependencies = dependencies;
+    this.#startedMs = dependencies.clock.monotonicMs();
+  }
+
+  /** Searches until a manager accepts; null if `signal` aborts first. `silentLeader` has just stopped responding. */
+  async run(
+    addresses: readonly string[],
+    silentLeader: string | null,
+    signal: AbortSignal,
+  ): Promise<Found<Opened> | null> {
+    if (signal.aborted) return null;
+    const cancel = (): void => this.#finish(null);
+    signal.addEventListener('abort', cancel, { once: true });
+    if (silentLeader !== null) this.#unreachable.add(silentLeader);
+    for (const address of addresses) this.#add(address, silentLeader);
+    const found = await this.#result.promise;
+    signal.removeEventListener('abort', cancel);
+    return found;
+  }
+
+  #finish(found: Found<Opened> | null): void {
+    this.#done.abort(new SwarmdError('CANCELLED', 'the search for the leader is over'));
+    if (found !== null) this.#connections.delete(found.connection);
+    for (const connection of this.#connections) this.#close(connection);
+    this.#result.resolve(found);
+  }
+
+  #close(connection: RpcConnection): void {
+    if (this.#connections.delete(connection)) connection.close('no session here');
+  }
+
+  #add(address: string, leader: string | null): void {
+    if (this.#addresses.has(address) || this.#addresses.size >= ADDRESSES_MAX) return;
+    this.#addresses.add(address);
+    void this.#keepTrying(address, leader);
+  }
+
+  /** `leader` is the address that this manager is believed to follow. Never rejects. */
+  async #keepTrying(address: string, leader: string | null): Promise<void> {
+    const { clock, random } = this.#dependencies;
+    const { signal } = this.#done;
+    let connection: RpcConnection | null = null;
+    for (let failures = 0; !signal.aborted; failures++) {
+      try {
+        connection ??= await this.#dial(address);
+        const isRelayed = leader !== null && leader !== address && this.#unreachable.has(leader);
+        await this.#request(address, connection, isRelayed ? leader : null);
+      } catch (error) {
+        if (signal.aborted) break;
+        this.#logFailure(address, error);
+        // A manager that does not lead may soon: its connection is kept, which saves a handshake for each retry.
+        if (error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION') {
+          leader = redirectOf(error);
+          if (leader !== null) this.#add(leader, null);
+        } else if (connection !== null) {
+          this.#close(connection);
+          connection = null;
+        }
+      }
+      await sleep(clock, retryDelayMs(failures, random), signal).catch(() => {});
+    }
+    if (connection !== null) this.#close(connection);
+  }
+
+  async #dial(address: string): Promise<RpcConnection> {
+    try {
+      const connection = await this.#dependencies.dial(address);
+      this.#connections.add(connection);
+      this.#unreachable.delete(address);
+      return connection;
+    } catch (error) {
+      this.#unreachable.add(address);
+      throw error;
+    }
+  }
+
+  async #request(address: string, connection: RpcConnection, relayTo: string | null): Promise<void> {
+    const manager = connection.peer?.nodeId ?? address;
+    if (this.#done.signal.aborted || this.#requested.has(manager)) return;
+    this.#requested.add(manager);
+    try {
+      const opened = await this.#dependencies.open(connection, relayTo, address);
+      if (this.#done.signal.aborted) this.#dependencies.discard(opened);
+      else this.#finish({ address, connection, opened, relayTo });
+    } finally {
+      this.#requested.delete(manager);
+    }
+  }
+
+  #logFailure(address: string, error: unknown): void {
+    const { clock, log } = this.#dependencies;
+    const fields = { address, error: errorMessage(error) };
+    if (clock.monotonicMs() - this.#startedMs <= QUIET_MS || this.#warned.has(address)) {
+      log.debug('no session with this manager', fields);
+      return;
+    }
+    this.#warned.add(address);
+    log.warn('no session with this manager; the node keeps trying, its tasks go on', fields);
+  }
+}
+
+/** The leader's address, as a manager that does not lead reports it. */
+function redirectOf(error: SwarmdError): string | null {
+  const leader = error.details['leaderAddress'];
+  return typeof leader === 'string' && leader !== '' ? leader : null;
+}

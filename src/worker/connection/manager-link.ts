@@ -1,0 +1,272 @@
+/**
+ * The worker's link to the leader: finds it among the known managers, holds a session, beats, and reports.
+ *
+ * Data owned: the current connection and session, the addresses of the managers.
+ * Invariants: at most one session at a time; whatever ends a session leads to another search (leader-search.ts),
+ * until `stop`; reports are sent only within a session and leave the outbox only when acknowledged.
+ */
+import { sleep, type Timer } from '../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import type { Random } from '../../base/random.ts';
+import { sameData } from '../../base/deep-equal.ts';
+import { type Contact, heardUntil } from '../../model/session/liveness.ts';
+import { CUT_OFF_HEARTBEATS } from '../../model/defaults.ts';
+import type { NodeDescription } from '../../model/objects.ts';
+import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../../model/session/reconnect.ts';
+import type { SessionMessage, SessionRequest } from '../../model/session/messages.ts';
+import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';
+import { type Found, LeaderSearch, RECONNECT_BASE_MS, retryDelayMs } from './leader-search.ts';
+import { LivenessNotices } from './liveness-notices.ts';
+import { REPORT_DELAY_MS, RESTART_NOTICE_MS, Session, type SessionDependencies } from './session.ts';
+
+export interface ManagerLinkDependencies extends SessionDependencies {
+  connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
+  readonly handlers: RpcHandlers;
+  readonly random: Random;
+  /** Address the node is reached at; empty: as the manager sees it. */
+  readonly nodeAddress: string;
+  /** host:port of the node's own RPC server. */
+  readonly rpcAddress: string;
+  description(): NodeDescription;
+  /**
+   * Takes a message of the session; throws when the session must end because of it. Resolves once this node sends new
+   * connections as the message says; it never rejects.
+   */
+  onMessage(message: SessionMessage): Promise<void>;
+  /** No leader was heard of for {@link CUT_OFF_HEARTBEATS} periods; told once until one is. */
+  onCutOff(): void;
+}
+
+/** A session that a manager has accepted. */
+interface OpenedSession {
+  readonly session: Session;
+  readonly first: SessionMessage;
+  /** What its request said of this node. */
+  readonly description: NodeDescription;
+}
+
+/** While its session is relayed, a node dials the leader this often. */
+export const DIRECT_RETRY_MS = 5_000;
+/** Time without a leader after which a worker counts as cut off at its start, when it does not know how long it was away. */
+export const FIRST_CONTACT_MS = 10_000;
+
+/** Keeps a session with the leader for as long as it runs. */
+export class ManagerLink {
+  readonly #dependencies: ManagerLinkDependencies;
+  readonly #abort = new AbortController();
+  #addresses: readonly string[];
+  #running: Promise<void> | null = null;
+  #session: Session | null = null;
+  #previousSession = '';
+  #reopen = false;
+  #cutOff: Timer | null = null;
+
+  constructor(dependencies: ManagerLinkDependencies, addresses: readonly string[]) {
+    this.#dependencies = dependencies;
+    this.#addresses = addresses;
+  }
+
+  start(): void {
+    this.#cutOffIn(FIRST_CONTACT_MS);
+    this.#running ??= this.#run(this.#abort.signal);
+  }
+
+  #cutOffIn(delayMs: number): void {
+    const { clock, onCutOff } = this.#dependencies;
+    this.#cutOff?.cancel();
+    if (this.#abort.signal.aborted) return;
+    this.#cutOff = clock.setTimer(Math.max(0, delayMs), onCutOff);
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort(new SwarmdError('CANCELLED', 'the worker is stopping'));
+    this.#cutOff?.cancel();
+    await this.#running;
+  }
+
+  /** Tells the leader that this daemon will be back, and stops. Never rejects: a leader that is not told waits as for any node. */
+  async stopForRestart(): Promise<void> {
+    const { clock, log } = this.#dependencies;
+    const untilMs = clock.monotonicMs() + RESTART_NOTICE_MS;
+    try {
+      // The node that restarted before this one may have been the leader.
+      while (!this.connected && clock.monotonicMs() < untilMs)
+        await sleep(clock, RECONNECT_BASE_MS, this.#abort.signal);
+      if (this.#session?.id === undefined)
+        throw new SwarmdError('NO_LEADER', 'there is no session with a leader');
+      await this.#session.announceRestart();
+    } catch (error) {
+      log.warn('the leader may not know of this restart, and replace the tasks of this node', {
+        error: errorMessage(error),
+      });
+    }
+    await this.stop();
+  }
+
+  /** Whether a manager answered within the time of a heartbeat and a little more. */
+  get isHeard(): boolean {
+    return this.#session?.isHeard ?? false;
+  }
+
+  /** Whether a session is open now. */
+  get connected(): boolean {
+    return this.#session?.id !== undefined;
+  }
+
+  /** Where to look for a manager from now on. */
+  setAddresses(addresses: readonly string[]): void {
+    if (addresses.length > 0) this.#addresses = addresses;
+  }
+
+  /** Tells the manager at once that the node's description changed: a new session on the same connection. */
+  descriptionChanged(): void {
+    if (this.#session === null) return;
+    this.#reopen = true;
+    this.#session.stream.destroy();
+  }
+
+  /** There is something to report. */
+  reportSoon(): void {
+    this.#session?.reportIn(REPORT_DELAY_MS);
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const { clock, random, log } = this.#dependencies;
+    let silentLeader: string | null = null;
+    while (!signal.aborted) {
+      const search = new LeaderSearch<OpenedSession>({
+        dial: (address) => this.#dial(address, signal),
+        open: (connection, relayTo, address) => this.#open(connection, relayTo, address),
+        discard: ({ session }) => session.destroy(),
+        clock,
+        random,
+        log,
+      });
+      const found: Found<OpenedSession> | null = await search.run(this.#addresses, silentLeader, signal);
+      if (found === null) return;
+      silentLeader = await this.#hold(found);
+      // If only the path to the leader is lost, tasks that stop when cut off have little time left.
+      if (silentLeader !== found.address) await sleep(clock, retryDelayMs(0, random), signal).catch(() => {});
+    }
+  }
+
+  async #dial(address: string, signal: AbortSignal): Promise<RpcConnection> {
+    const { clock, connect, handlers } = this.#dependencies;
+    const abort = new AbortController();
+    const onAbort = (): void => abort.abort(signal.reason);
+    signal.addEventListener('abort', onAbort, { once: true });
+    const timer = clock.setTimer(CONNECT_TIMEOUT_MS, () =>
+      abort.abort(
+        new SwarmdError('TIMEOUT', `manager ${address} did not answer in ${CONNECT_TIMEOUT_MS} ms`),
+      ),
+    );
+    try {
+      return await connect(address, handlers, abort.signal);
+    } finally {
+      timer.cancel();
+      signal.removeEventListener('abort', onAbort);
+    }
+  }
+
+  /** Requests a session and waits for its first message. */
+  async #open(connection: RpcConnection, relayTo: string | null, address: string): Promise<OpenedSession> {
+    const { nodeAddress, rpcAddress, clock, log } = this.#dependencies;
+    const { signal } = this.#abort;
+    const description = this.#dependencies.description();
+    const request: SessionRequest & RelayRequest = {
+      description: { ...description, dialsConcurrently: true },
+      address: nodeAddress,
+      rpcAddress,
+      previousSession: this.#previousSession,
+      takesPeers: true,
+      ...(relayTo === null ? {} : { relayTo }),
+    };
+    const onHeard = (contact: Contact, heartbeatMs: number): void =>
+      this.#cutOffIn(heardUntil(contact) + CUT_OFF_HEARTBEATS * heartbeatMs - clock.monotonicMs());
+    const notices = new LivenessNotices({
+      addresses: () => this.#addresses.filter((other) => other !== address),
+      dial: (other) => this.#dial(other, signal),
+      clock,
+      log,
+      signal,
+    });
+    const session = new Session(connection, request, this.#dependencies, signal, onHeard, notices);
+    try {
+      const first = await session.next();
+      if (first === null) throw new SwarmdError('UNAVAILABLE', 'the manager ended the session at once');
+      return { session, first, description };
+    } catch (error) {
+      session.destroy();
+      throw error;
+    }
+  }
+
+  /** Holds sessions on the connection until one fails. Returns the leader's address if that does not respond. */
+  async #hold({ address, connection, opened, relayTo }: Found<OpenedSession>): Promise<string | null> {
+    const { log } = this.#dependencies;
+    const held = new AbortController();
+    let unreachable = relayTo;
+    if (relayTo !== null) {
+      log.warn('the leader is unreachable from this node; another manager relays its session', {
+        leader: relayTo,
+        address,
+      });
+      void this.#untilReachable(relayTo, held.signal).then(() => {
+        unreachable = null;
+        connection.close('the leader is reachable again');
+      });
+    }
+    try {
+      while (await this.#serve(opened, address)) opened = await this.#open(connection, relayTo, address);
+    } catch (error) {
+      if (!this.#abort.signal.aborted)
+        log.warn('session with the leader ended', { address, error: errorMessage(error) });
+    } finally {
+      held.abort();
+      connection.close('the session is over');
+    }
+    return relayTo === null && opened.session.isPathLost ? address : unreachable;
+  }
+
+  /** Resolves once `address` accepts a connection, or `signal` aborts. */
+  async #untilReachable(address: string, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        await sleep(this.#dependencies.clock, DIRECT_RETRY_MS, signal);
+        (await this.#dial(address, signal)).close('only a probe');
+        return;
+      } catch {
+        // Still unreachable.
+      }
+    }
+  }
+
+  /** Passes on the messages of one session. True if it was ended to send a new description. */
+  async #serve({ session, first, description }: OpenedSession, address: string): Promise<boolean> {
+    const { log, onMessage } = this.#dependencies;
+    this.#session = session;
+    this.#reopen = false;
+    try {
+      for (let message: SessionMessage | null = first; message !== null; message = await session.next()) {
+        if (message.kind === 'welcome') {
+          session.welcome(message.sessionId, message.heartbeatMs);
+          this.#previousSession = message.sessionId;
+          log.info('session with the leader opened', { address });
+          // The description may have changed while the request was in flight.
+          if (!sameData(description, this.#dependencies.description())) this.descriptionChanged();
+        }
+        const followed = onMessage(message);
+        if (message.kind === 'assignments' && message.withdrawal !== undefined) {
+          const { withdrawal } = message;
+          void followed.then(() => session.confirm(withdrawal));
+        }
+      }
+    } catch (error) {
+      if (!this.#reopen) throw error;
+    } finally {
+      session.destroy();
+      this.#session = null;
+    }
+    return this.#reopen && !this.#abort.signal.aborted;
+  }
+}

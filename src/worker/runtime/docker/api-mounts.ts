@@ -1,0 +1,138 @@
+/**
+ * Containers that mount the engine's socket or swarmd's get the daemon's socket for tasks, which serves the swarm and
+ * the engine together, as Docker's own socket does (ADR 39).
+ *
+ * Invariants: that socket is listening before a container that mounts it is created or started; a container from before
+ * this daemon's start has it mounted again, or else is stopped and reported as failed, so that it is replaced.
+ */
+import { realpath } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import type Dockerode from 'dockerode';
+import type { Clock } from '../../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { Task } from '../../../model/objects.ts';
+import type { Mount } from '../../../model/spec.ts';
+import { remount } from '../../../system/remount.ts';
+import { isUp } from './state.ts';
+import { TASK_SOCKET_NAME, type TaskApi } from '../api-socket.ts';
+
+/** A label of the container or its service: `engine` keeps the engine's own socket, `swarm` is the default. */
+export const SOCKET_LABEL = 'swarmd.docker-socket';
+
+/** What tutorials mount, whichever engine the node uses. */
+const USUAL_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
+
+type Stop = (signal: AbortSignal) => Promise<void>;
+
+export interface ApiMountsDependencies {
+  readonly api: TaskApi;
+  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly log: Logger;
+  /** Defaults to the system's. */
+  readonly remount?: typeof remount;
+}
+
+export class ApiMounts {
+  readonly #engineSockets: readonly string[];
+  readonly #dependencies: ApiMountsDependencies;
+  /** Ids of the containers of earlier daemons that mount the socket. */
+  readonly #adopted = new Set<string>();
+  /** When those whose socket stayed dead were stopped. */
+  readonly #stoppedAtMs = new Map<string, number>();
+  #isVisibleToEngine = true;
+
+  constructor(engineHost: string, dependencies: ApiMountsDependencies) {
+    const own = engineHost.startsWith('unix://') ? [engineHost.slice('unix://'.length)] : [];
+    this.#engineSockets = [...USUAL_SOCKETS, ...own];
+    this.#dependencies = dependencies;
+  }
+
+  /** The task with the socket for tasks as the source of such mounts. INVALID_ARGUMENT for an invalid label. */
+  async redirect(task: Task): Promise<Task> {
+    if (!this.#isVisibleToEngine) return task;
+    const { container } = task.spec;
+    const mounts: Mount[] = [];
+    for (const mount of container.mounts) {
+      const { target, readOnly } = mount;
+      // Without the bind options: one of them would have the engine create a directory where the socket is missing.
+      if (await this.#isRedirected(task, mount))
+        mounts.push({ type: 'bind', source: await this.#dependencies.api.open(), target, readOnly });
+      else mounts.push(mount);
+    }
+    return { ...task, spec: { ...task.spec, container: { ...container, mounts } } };
+  }
+
+  async #isRedirected(task: Task, { type, source = '' }: Mount): Promise<boolean> {
+    if (type !== 'bind') return false;
+    if (await isOneOf(source, [this.#dependencies.api.daemonSocketPath])) return true;
+    return (await isOneOf(source, this.#engineSockets)) && !keepsEngineSocket(task);
+  }
+
+  /**
+   * Whether the engine refused a container because it does not see the socket for tasks, as when it runs on another
+   * machine. From then on, mounts stay as they were written.
+   */
+  giveUpAfter(error: unknown): boolean {
+    if (!this.#isVisibleToEngine || !errorMessage(error).includes(`/${TASK_SOCKET_NAME}`)) return false;
+    this.#isVisibleToEngine = false;
+    this.#dependencies.log.warn(
+      'the engine cannot mount the socket for tasks; containers that mount its own socket will not see the swarm',
+      { error: errorMessage(error) },
+    );
+    return true;
+  }
+
+  /** Mounts the socket again in a container of an earlier daemon; where that fails, begins to `stop` it. */
+  async adopt(info: Dockerode.ContainerInspectInfo, stop: Stop): Promise<void> {
+    const { api, clock, log, remount: replaceMounts = remount } = this.#dependencies;
+    const targets = info.Mounts.filter(
+      ({ Source }) => basename(Source) === TASK_SOCKET_NAME || Source === api.daemonSocketPath,
+    ).map(({ Destination, RW }) => ({ path: Destination, readOnly: !RW }));
+    if (targets.length === 0 || info.State.Status === 'exited' || this.#adopted.has(info.Id)) return;
+    this.#adopted.add(info.Id);
+    try {
+      const source = await api.open();
+      // The engine mounts the present socket when it starts a container that was only created.
+      if (isUp(info)) await replaceMounts({ pid: info.State.Pid, containerId: info.Id, source, targets });
+    } catch (error) {
+      const container = info.Name;
+      log.warn('cannot mount the API socket again in a running container; replacing its task', {
+        container,
+        error: errorMessage(error),
+      });
+      this.#stoppedAtMs.set(info.Id, clock.nowMs());
+      stop(new AbortController().signal).catch((cause: unknown) =>
+        log.warn('cannot stop a container whose API socket is dead', {
+          container,
+          error: errorMessage(cause),
+        }),
+      );
+    }
+  }
+
+  /** Why a container counts as failed, whatever its exit code; undefined unless {@link adopt} stopped it. */
+  stopReason(containerId: string, finishedAtMs: number): string | undefined {
+    return finishedAtMs >= (this.#stoppedAtMs.get(containerId) ?? Number.POSITIVE_INFINITY)
+      ? 'its API socket did not survive a restart of the daemon'
+      : undefined;
+  }
+}
+
+function keepsEngineSocket({ spec, serviceAnnotations }: Task): boolean {
+  const value = spec.container.labels[SOCKET_LABEL] ?? serviceAnnotations.labels[SOCKET_LABEL] ?? 'swarm';
+  if (value === 'engine' || value === 'swarm') return value === 'engine';
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    `invalid label ${SOCKET_LABEL}=${value}: must be engine or swarm`,
+  );
+}
+
+/** Whether `path` names one of the sockets, directly or through symbolic links. */
+async function isOneOf(path: string, sockets: readonly string[]): Promise<boolean> {
+  if (sockets.includes(resolve(path))) return true;
+  // Other sources are not looked up: one may lie on a network file system that hangs.
+  if (!path.endsWith('.sock')) return false;
+  const [real, ...known] = await Promise.all([path, ...sockets].map((one) => realpath(one).catch(() => one)));
+  return known.includes(real ?? path);
+}

@@ -1,0 +1,369 @@
+/**
+ * Channels to containers, and what they use: the engine's exec, attach, archive and stats.
+ *
+ * Invariant: a command run beside a task ends with its channel, unless it was detached. The engine has no call for
+ * that, so the process itself is signalled; never one that is not of the container.
+ */
+import { readFile } from 'node:fs/promises';
+import { normalize } from 'node:path/posix';
+import { type Duplex, PassThrough } from 'node:stream';
+import type Dockerode from 'dockerode';
+import { type Clock, sleep } from '../../../base/clock.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { TaskId } from '../../../model/ids.ts';
+import type {
+  ChannelFrame,
+  ChannelPurpose,
+  TaskChannel,
+  TaskStats,
+  TerminalSize,
+} from '../../../model/task-io.ts';
+import type { DockerEngine } from './engine.ts';
+import { engineError } from './errors.ts';
+import { takeFrames } from './logs.ts';
+import { FrameChannel, unexpectedFrame, writeBytes } from '../frame-channel.ts';
+import { sendSignal } from '../process/shim.ts';
+import { signalName } from '../signal-name.ts';
+import type { TaskAddress, TaskPurpose } from '../../types.ts';
+
+type Purpose<K extends ChannelPurpose['kind']> = Extract<ChannelPurpose, { readonly kind: K }>;
+
+/** How often a command is looked at whose output ended before it did. */
+const EXIT_POLL_MS = 50;
+/** Older engines give a command its terminal a moment after they say that it runs. */
+const FIRST_RESIZE_TRIES = 10;
+/** Engines tell a command's process a moment after its first output, and later under load. */
+const PID_TRIES = 200;
+/** Bit of a folder in the file modes of the engine. */
+const FOLDER_MODE = 2 ** 31;
+
+/** Opens channels to the containers of one engine. */
+export class DockerChannels {
+  readonly #engine: DockerEngine;
+  readonly #clock: Clock;
+
+  constructor(engine: DockerEngine, clock: Clock) {
+    this.#engine = engine;
+    this.#clock = clock;
+  }
+
+  async open(
+    info: Dockerode.ContainerInspectInfo,
+    purpose: TaskPurpose,
+    signal: AbortSignal,
+  ): Promise<TaskChannel> {
+    switch (purpose.kind) {
+      case 'exec':
+        return await this.#exec(info.Id, purpose, signal);
+      case 'attach':
+        return await this.#attach(info, purpose, signal);
+      case 'copy-out':
+        refuseInMemory(info, purpose.path);
+        return await this.#copyOut(info.Id, purpose.path, signal);
+      case 'copy-in':
+        refuseInMemory(info, purpose.path);
+        return await this.#copyIn(info.Id, purpose.path, signal);
+    }
+  }
+
+  async #exec(container: string, purpose: Purpose<'exec'>, signal: AbortSignal): Promise<TaskChannel> {
+    const { tty, detach, stdin } = purpose;
+    const { Id: id } = await this.#post<{ Id: string }>(`/containers/${container}/exec`, signal, {
+      AttachStdin: stdin && !detach,
+      AttachStdout: !detach,
+      AttachStderr: !detach,
+      Tty: tty,
+      Cmd: purpose.command,
+      Env: purpose.env,
+      ...(purpose.user === undefined ? {} : { User: purpose.user }),
+      ...(purpose.dir === undefined ? {} : { WorkingDir: purpose.dir }),
+      ...consoleSize(purpose.size),
+    });
+    if (detach) {
+      await this.#post(`/exec/${id}/start`, signal, { Detach: true, Tty: tty });
+      return new FrameChannel(silent);
+    }
+    const start = { Detach: false, Tty: tty, ...consoleSize(purpose.size) };
+    const socket = await this.#hijack(`/exec/${id}/start`, {}, start, signal);
+    if (purpose.size !== undefined)
+      await this.#resize(`/exec/${id}/resize`, purpose.size, FIRST_RESIZE_TRIES);
+    const inspect = async (): Promise<ExecState> => await this.#get<ExecState>(`/exec/${id}/json`);
+    const kill = async (name: string): Promise<void> =>
+      signalInside(container, await this.#pidOf(inspect), name);
+    return socketChannel(socket, tty, {
+      exitCode: async () => {
+        for (;;) {
+          const { Running, ExitCode } = await inspect();
+          if (!Running) return ExitCode ?? 0;
+          await sleep(this.#clock, EXIT_POLL_MS, AbortSignal.timeout(EXIT_POLL_MS * 20));
+        }
+      },
+      resize: (size) => this.#resize(`/exec/${id}/resize`, size),
+      kill,
+      abandon: () => void kill('SIGKILL').catch(() => {}),
+    });
+  }
+
+  /** The process of a command, once the engine knows it; 0 if the command has ended. */
+  async #pidOf(inspect: () => Promise<ExecState>): Promise<number> {
+    for (let left = PID_TRIES; left > 0; left--) {
+      const { Pid: pid, ExitCode: exitCode } = await inspect();
+      if (exitCode !== null) break;
+      if (pid > 0) return pid;
+      await sleep(this.#clock, EXIT_POLL_MS, new AbortController().signal);
+    }
+    return 0;
+  }
+
+  async #attach(
+    info: Dockerode.ContainerInspectInfo,
+    { stdin }: Purpose<'attach'>,
+    signal: AbortSignal,
+  ): Promise<TaskChannel> {
+    const { Tty: tty, OpenStdin: hasInput } = info.Config;
+    if (stdin && !hasInput) {
+      throw new SwarmdError(
+        'FAILED_PRECONDITION',
+        'the task has no input to attach to: its service does not keep it open; attach without it',
+      );
+    }
+    const path = `/containers/${info.Id}`;
+    const query = { stream: true, stdout: true, stderr: true, stdin };
+    // Without a body the request would not leave before something is typed.
+    const socket = await this.#hijack(`${path}/attach`, query, { stream: true }, signal);
+    return socketChannel(socket, tty, {
+      exitCode: async () => {
+        const { State } = await this.#get<Dockerode.ContainerInspectInfo>(`${path}/json`);
+        return State.Running ? null : State.ExitCode;
+      },
+      resize: (size) => this.#resize(`${path}/resize`, size),
+      kill: async (name) =>
+        void (await this.#post(`${path}/kill?signal=${name}`, AbortSignal.timeout(15_000), {})),
+      abandon: () => {},
+    });
+  }
+
+  async #copyOut(container: string, path: string, signal: AbortSignal): Promise<TaskChannel> {
+    const source = (await this.#engine.stream(`copy ${path} from the task`, signal, {
+      method: 'GET',
+      path: `/containers/${container}/archive`,
+      query: { path },
+    })) as Duplex & { readonly headers: Readonly<Record<string, string | undefined>> };
+    const header = source.headers['x-docker-container-path-stat'] ?? '';
+    const { name, mode } = JSON.parse(Buffer.from(header, 'base64').toString('utf8')) as {
+      readonly name: string;
+      readonly mode: number;
+    };
+    return new FrameChannel({
+      frames: async function* (): AsyncGenerator<ChannelFrame> {
+        yield { kind: 'file', name, isFolder: Math.floor(mode / FOLDER_MODE) % 2 === 1 };
+        for await (const bytes of source) yield { kind: 'data', bytes: bytes as Buffer };
+      },
+      write: (frame) => Promise.reject(unexpectedFrame(frame, 'a copy')),
+      end: () => {},
+      release: () => source.destroy(),
+    });
+  }
+
+  async #copyIn(container: string, path: string, signal: AbortSignal): Promise<TaskChannel> {
+    const body = new PassThrough();
+    body.on('error', () => {});
+    const what = `copy to ${path} in the task`;
+    const sent = this.#engine.upload(`/containers/${container}/archive`, { path }, body, signal);
+    sent.catch(() => body.destroy());
+    const { host } = this.#engine;
+    return new FrameChannel({
+      // Over when the engine has unpacked it.
+      frames: async function* (): AsyncGenerator<ChannelFrame> {
+        try {
+          await sent;
+          yield* [];
+        } catch (error) {
+          throw engineError(error, host, what);
+        }
+      },
+      write: async (frame) => {
+        if (frame.kind !== 'data') throw unexpectedFrame(frame, 'a copy');
+        // A refusal comes as the channel's end.
+        if (body.writable) await writeBytes(body, frame.bytes).catch(() => {});
+      },
+      end: () => body.end(),
+      release: (finished) => {
+        if (!finished) body.destroy(new Error('the copy was given up'));
+      },
+    });
+  }
+
+  /** What a container uses now. */
+  async stats(taskId: TaskId, info: Dockerode.ContainerInspectInfo, signal: AbortSignal): Promise<TaskStats> {
+    const path = `/containers/${info.Id}/stats?stream=false&one-shot=true`;
+    const stats = await this.#get<Dockerode.ContainerStats>(path, signal);
+    return containerUse(taskId, this.#clock.nowMs(), stats, info.HostConfig.Memory ?? 0);
+  }
+
+  async #resize(path: string, { columns, rows }: TerminalSize, tries = 1): Promise<void> {
+    const signal = AbortSignal.timeout(15_000);
+    for (let left = tries; left > 0; left--) {
+      try {
+        await this.#post(`${path}?h=${rows}&w=${columns}`, signal, {});
+        return;
+      } catch {
+        // A command that has just been started has no terminal yet, one that has just ended none any more.
+        await sleep(this.#clock, EXIT_POLL_MS, signal).catch(() => {});
+      }
+    }
+  }
+
+  async #hijack(path: string, query: object, body: object, signal: AbortSignal): Promise<Duplex> {
+    const request = { method: 'POST', path, query: { ...query }, body, hijack: true } as const;
+    return (await this.#engine.stream(`open ${path}`, signal, request)) as Duplex;
+  }
+
+  #post<T>(path: string, signal: AbortSignal, body: object): Promise<T> {
+    return this.#engine.json<T>('POST', path, signal, body);
+  }
+
+  #get<T>(path: string, signal = AbortSignal.timeout(15_000)): Promise<T> {
+    return this.#engine.json<T>('GET', path, signal);
+  }
+}
+
+/** Engines copy below a tmpfs, not into it: what is sent there would be lost without a word. */
+export function refuseInMemory(
+  { Mounts: mounts }: Pick<Dockerode.ContainerInspectInfo, 'Mounts'>,
+  path: string,
+): void {
+  const absolute = normalize(`/${path}`);
+  const [nearest] = mounts
+    .filter(({ Destination: target }) => `${absolute}/`.startsWith(`${target}/`))
+    .sort((a, b) => b.Destination.length - a.Destination.length);
+  if (nearest?.Type !== 'tmpfs') return;
+  throw new SwarmdError(
+    'FAILED_PRECONDITION',
+    `${nearest.Destination} of the task is in memory (tmpfs), where engines cannot copy; use tar in the task: swarmd exec -i TASK tar -x -C ${nearest.Destination}`,
+  );
+}
+
+/** The first size, for engines that take it with the command (25 and newer). */
+function consoleSize(size: TerminalSize | undefined): object {
+  return size === undefined ? {} : { ConsoleSize: [size.rows, size.columns] };
+}
+
+interface ExecState {
+  readonly Running: boolean;
+  readonly ExitCode: number | null;
+  readonly Pid: number;
+}
+
+/** A channel with nothing to say. */
+const silent = {
+  frames: async function* (): AsyncGenerator<ChannelFrame> {},
+  write: (): Promise<void> => Promise.resolve(),
+  end: (): void => {},
+  release: (): void => {},
+};
+
+interface SocketControls {
+  exitCode(): Promise<number | null>;
+  resize(size: TerminalSize): Promise<void>;
+  kill(signal: string): Promise<void>;
+  /** The caller left without detaching. */
+  abandon(): void;
+}
+
+/** A channel over a connection the engine gave up to us. */
+function socketChannel(socket: Duplex, tty: boolean, controls: SocketControls): TaskChannel {
+  let detached = false;
+  socket.on('error', () => {});
+  return new FrameChannel({
+    frames: async function* (): AsyncGenerator<ChannelFrame> {
+      yield* tty ? terminalFrames(socket) : outputFrames(socket);
+      const code = await controls.exitCode();
+      if (code !== null) yield { kind: 'exit', code };
+    },
+    write: async (frame) => {
+      if (frame.kind === 'data') {
+        if (socket.writable) await writeBytes(socket, frame.bytes).catch(() => {});
+      } else if (frame.kind === 'resize') await controls.resize(frame.size);
+      else if (frame.kind === 'signal') await controls.kill(signalName(frame.name));
+      else if (frame.kind === 'detach') detached = true;
+      else throw unexpectedFrame(frame, 'a container');
+    },
+    end: () => socket.end(),
+    release: (finished) => {
+      socket.destroy();
+      if (!finished && !detached) controls.abandon();
+    },
+  });
+}
+
+async function* terminalFrames(source: AsyncIterable<Buffer>): AsyncGenerator<ChannelFrame> {
+  for await (const bytes of source) yield { kind: 'data', bytes };
+}
+
+async function* outputFrames(source: AsyncIterable<Buffer>): AsyncGenerator<ChannelFrame> {
+  let pending: Buffer = Buffer.alloc(0);
+  for await (const chunk of source) {
+    const { frames, rest } = takeFrames(pending.length === 0 ? chunk : Buffer.concat([pending, chunk]));
+    pending = rest;
+    for (const { stream, payload } of frames) {
+      yield { kind: 'data', bytes: payload, ...(stream === 'stderr' ? { stream } : {}) };
+    }
+  }
+}
+
+/** Signals a process the engine named, if it is on this machine and of that container. */
+async function signalInside(container: string, pid: number, signal: string): Promise<void> {
+  const groups = pid > 0 ? await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '') : '';
+  if (!groups.includes(container)) {
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      'the command cannot be signalled: it has ended, or its engine is on another machine',
+    );
+  }
+  sendSignal(pid, signal as NodeJS.Signals);
+}
+
+/** Where a port of a running container is reached from the engine's machine. */
+export function containerAddress(info: Dockerode.ContainerInspectInfo, port: number): TaskAddress {
+  if (!info.State.Running) {
+    throw new SwarmdError('FAILED_PRECONDITION', 'the task does not run (any more); it has no ports');
+  }
+  if (info.HostConfig.NetworkMode === 'host') return { host: '127.0.0.1', port };
+  const networks = Object.values(info.NetworkSettings.Networks);
+  const host = networks.map(({ IPAddress }) => IPAddress).find((address) => address !== '');
+  if (host !== undefined) return { host, port };
+  throw new SwarmdError('FAILED_PRECONDITION', 'the task is on no network; its ports cannot be reached');
+}
+
+/** The engine's counters as ours. Caches that the kernel gives back at will are not counted as used. */
+export function containerUse(
+  taskId: TaskId,
+  atMs: number,
+  stats: Dockerode.ContainerStats,
+  memoryLimitBytes: number,
+): TaskStats {
+  const { cpu_stats: cpu, memory_stats: memory, pids_stats: pids } = stats;
+  const details = memory.stats as Readonly<Record<string, number>> | undefined;
+  const cache = details?.['total_inactive_file'] ?? details?.['inactive_file'] ?? 0;
+  const networks = Object.values(stats.networks ?? {});
+  const blocks = (stats.blkio_stats?.io_service_bytes_recursive ?? []) as readonly {
+    readonly op: string;
+    readonly value: number;
+  }[];
+  const blockBytes = (wanted: string): number =>
+    blocks.reduce((sum, { op, value }) => (op.toLowerCase() === wanted ? sum + value : sum), 0);
+  return {
+    taskId,
+    atMs,
+    cpuNanos: cpu.cpu_usage.total_usage,
+    memoryBytes: Math.max(0, (memory.usage ?? 0) - cache),
+    memoryLimitBytes,
+    pids: pids?.current ?? 0,
+    network: {
+      receivedBytes: networks.reduce((sum, { rx_bytes }) => sum + rx_bytes, 0),
+      sentBytes: networks.reduce((sum, { tx_bytes }) => sum + tx_bytes, 0),
+    },
+    disk: { readBytes: blockBytes('read'), writtenBytes: blockBytes('write') },
+  };
+}

@@ -1,0 +1,282 @@
+/**
+ * From a task to what the engine is asked to create. Pure: no engine, no clock.
+ *
+ * Invariants: the engine never restarts a task by itself (a task is one-shot); what belongs to swarmd is known by
+ * its labels; further networks are added after the container was made and before it is started.
+ */
+import type Dockerode from 'dockerode';
+import { hasShortForm } from '../../../model/placement/engine-requirements.ts';
+import { STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { barePath } from '../../../model/pod.ts';
+import { isBound } from '../../../model/network/port-addresses.ts';
+import type { HealthCheck, Mount, PortConfig, ResourceRequirements } from '../../../model/spec.ts';
+import { taskName } from '../../../model/task-template.ts';
+import { type ArchiveFile, configPath, secretPath } from './files.ts';
+import { mountSettings, shortBind } from './mounts.ts';
+import { resolvConfFiles } from './resolv-conf.ts';
+import { isolationSettings } from './security.ts';
+import type { TaskNetworking, TaskSetup } from '../../types.ts';
+
+/** Labels by which swarmd finds its containers again. */
+export const TASK_LABEL = 'swarmd.task';
+export const CLUSTER_LABEL = 'swarmd.cluster';
+/** On every container of a pod: its shape as JSON. */
+export const POD_LABEL = 'swarmd.pod';
+/** `HOSTNAME:PATH` of the data directory of the node that created the container. */
+export const DATA_DIR_LABEL = 'swarmd.data-dir';
+export const NODE_LABEL = 'com.docker.swarm.node.id';
+
+export interface ContainerIdentity {
+  readonly nodeId: string;
+  readonly clusterId: string;
+  readonly dataDir?: string;
+}
+
+type Attachment = TaskNetworking['attachments'][number];
+
+/** How a container comes onto one of the engine's networks. */
+export interface NetworkJoin {
+  readonly network: string;
+  readonly endpoint: Dockerode.EndpointSettings;
+}
+
+/** What to do to make a task's container. */
+export interface ContainerPlan {
+  readonly name: string;
+  readonly body: Dockerode.ContainerCreateOptions;
+  /** Networks to connect after the first, which is in `body`. */
+  readonly furtherNetworks: readonly NetworkJoin[];
+  /** Files to mount over their paths; `body` does not have these mounts yet (task-files.ts). */
+  readonly files: readonly ArchiveFile[];
+}
+
+/** Plans the container of a task. */
+export function containerCreateOptions(
+  task: Task,
+  setup: TaskSetup,
+  identity: ContainerIdentity,
+): ContainerPlan {
+  const { container } = task.spec;
+  const [first, ...furtherNetworks] = networkJoins(setup.networking);
+  const files = [
+    ...resolvConfFiles(task, setup.networking),
+    ...secretFiles(task, setup),
+    ...configFiles(task, setup),
+  ];
+  const ports = portBindings(task, setup.networking.publishOnNode);
+  const { pod } = setup;
+  const whole = pod === undefined ? task : { ...task, id: pod.shape.taskId };
+  const podLabels =
+    pod === undefined ? {} : { [TASK_LABEL]: task.id, [POD_LABEL]: JSON.stringify(pod.shape) };
+  const origin =
+    identity.dataDir === undefined ? {} : { [DATA_DIR_LABEL]: `${setup.hostname}:${identity.dataDir}` };
+  const body: Dockerode.ContainerCreateOptions = {
+    Image: container.image,
+    Env: [...container.env, ...genericResourceEnv(task)],
+    Labels: { ...containerLabels(whole, identity), ...podLabels, ...origin },
+    StopTimeout: Math.ceil(container.stopGraceMs / 1_000),
+    ExposedPorts: Object.fromEntries(Object.keys(ports).map((port) => [port, {}])),
+    ...(container.command === undefined ? {} : { Entrypoint: [...container.command] }),
+    ...(container.args === undefined ? {} : { Cmd: [...container.args] }),
+    ...(container.hostname === undefined ? {} : { Hostname: container.hostname }),
+    ...(container.user === undefined ? {} : { User: container.user }),
+    ...(container.dir === undefined ? {} : { WorkingDir: container.dir }),
+    ...(container.tty === undefined ? {} : { Tty: container.tty }),
+    ...(container.openStdin === undefined ? {} : { OpenStdin: container.openStdin }),
+    ...(container.stopSignal === undefined ? {} : { StopSignal: container.stopSignal }),
+    ...(container.healthCheck === undefined ? {} : { Healthcheck: healthConfig(container.healthCheck) }),
+    HostConfig: {
+      ...hostConfig(task, setup),
+      PortBindings: ports,
+      ...(first === undefined ? {} : { NetworkMode: first.network }),
+    },
+    ...(first === undefined || isBuiltin(first.network)
+      ? {}
+      : { NetworkingConfig: { EndpointsConfig: { [first.network]: first.endpoint } } }),
+  };
+  const name = pod === undefined || pod.name === '' ? taskName(task) : `${taskName(whole)}_${pod.name}`;
+  return { name, body, furtherNetworks, files };
+}
+
+function containerLabels(task: Task, identity: ContainerIdentity): Record<string, string> {
+  const stack = task.serviceAnnotations.labels[STACK_LABEL];
+  const name = taskName(task);
+  return {
+    ...task.spec.container.labels,
+    ...(stack === undefined ? {} : { [STACK_LABEL]: stack }),
+    [NODE_LABEL]: identity.nodeId,
+    'com.docker.swarm.service.id': task.serviceId,
+    'com.docker.swarm.service.name': task.serviceAnnotations.name,
+    'com.docker.swarm.task': '',
+    'com.docker.swarm.task.id': task.id,
+    'com.docker.swarm.task.name': name,
+    [TASK_LABEL]: task.id,
+    [CLUSTER_LABEL]: identity.clusterId,
+  };
+}
+
+function genericResourceEnv(task: Task): string[] {
+  return Object.entries(task.genericResources ?? {}).map(([kind, count]) => {
+    const name = `DOCKER_RESOURCE_${kind.toUpperCase().replace(/[^A-Z0-9]/g, '_')}`;
+    return `${name}=${task.genericNames?.[kind]?.join(',') ?? count}`;
+  });
+}
+
+const nanoseconds = (ms: number): number => Math.round(ms * 1e6);
+
+function healthConfig(check: HealthCheck): Dockerode.HealthConfig {
+  return {
+    Test: [...check.test],
+    ...(check.intervalMs === undefined ? {} : { Interval: nanoseconds(check.intervalMs) }),
+    ...(check.timeoutMs === undefined ? {} : { Timeout: nanoseconds(check.timeoutMs) }),
+    ...(check.startPeriodMs === undefined ? {} : { StartPeriod: nanoseconds(check.startPeriodMs) }),
+    ...(check.startIntervalMs === undefined ? {} : { StartInterval: nanoseconds(check.startIntervalMs) }),
+    ...(check.retries === undefined ? {} : { Retries: check.retries }),
+  } as Dockerode.HealthConfig;
+}
+
+function hostConfig(task: Task, setup: TaskSetup): Dockerode.HostConfig {
+  const { container, logDriver, resources } = task.spec;
+  const dns = [...setup.networking.dnsServers, ...(container.dns?.nameservers ?? [])];
+  const binds = container.mounts.filter(hasShortForm).map(shortBind);
+  const mounts = container.mounts
+    .filter((mount) => !hasShortForm(mount))
+    .map((mount) => mountSettings(shared(mount, setup)));
+  return {
+    RestartPolicy: { Name: 'no' },
+    Isolation: 'default',
+    Mounts: mounts,
+    ...(binds.length === 0 ? {} : { Binds: binds }),
+    ...limits(resources),
+    ...isolationSettings(container, setup.configs),
+    ...(dns.length === 0 ? {} : { Dns: dns }),
+    ...(container.dns === undefined
+      ? {}
+      : { DnsSearch: [...container.dns.search], DnsOptions: [...container.dns.options] }),
+    ...(setup.networking.dnsOptions === undefined ? {} : { DnsOptions: [...setup.networking.dnsOptions] }),
+    ...(container.hosts === undefined ? {} : { ExtraHosts: container.hosts.flatMap(extraHosts) }),
+    ...(container.init === undefined ? {} : { Init: container.init }),
+    ...(container.readOnly === undefined ? {} : { ReadonlyRootfs: container.readOnly }),
+    ...(container.groups === undefined ? {} : { GroupAdd: [...container.groups] }),
+    ...(container.capabilityAdd === undefined ? {} : { CapAdd: [...container.capabilityAdd] }),
+    ...(container.capabilityDrop === undefined ? {} : { CapDrop: [...container.capabilityDrop] }),
+    ...(container.sysctls === undefined ? {} : { Sysctls: { ...container.sysctls } }),
+    Ulimits: (container.ulimits ?? []).map(({ name, soft, hard }) => ({
+      Name: name,
+      Soft: soft,
+      Hard: hard,
+    })),
+    ...(logDriver === undefined
+      ? {}
+      : { LogConfig: { Type: logDriver.name, Config: { ...logDriver.options } } }),
+  };
+}
+
+function shared(mount: Mount, { sharedVolumes }: TaskSetup): Mount {
+  const source = sharedVolumes?.get(barePath(mount) ?? '');
+  return source === undefined ? mount : { ...mount, source };
+}
+
+/** Reservations are for the scheduler alone, as in Docker's Swarm mode. */
+function limits({ limits: max }: ResourceRequirements): Dockerode.HostConfig {
+  return {
+    ...(max?.nanoCpus === undefined ? {} : { NanoCpus: max.nanoCpus }),
+    ...(max?.memoryBytes === undefined ? {} : { Memory: max.memoryBytes }),
+    ...(max?.pids === undefined ? {} : { PidsLimit: max.pids }),
+    ...(max?.swapBytes === undefined ? {} : { MemorySwap: memoryAndSwap(max.memoryBytes, max.swapBytes) }),
+    ...(max?.swappiness === undefined ? {} : { MemorySwappiness: max.swappiness }),
+  };
+}
+
+/** The engine counts memory and swap together; -1 is no limit. */
+function memoryAndSwap(memoryBytes = 0, swapBytes: number): number {
+  return swapBytes === -1 ? -1 : memoryBytes + swapBytes;
+}
+
+/** `IP host [alias...]` as `host:IP` entries. */
+function extraHosts(line: string): string[] {
+  const [address, ...names] = line.trim().split(/\s+/);
+  return names.map((name) => `${name}:${address}`);
+}
+
+/** Ports on the node: those in host mode, and all of them where the node has no ingress of its own. */
+function portBindings(task: Task, publishOnNode: boolean): Record<string, PortBinding[]> {
+  const bindings: Record<string, PortBinding[]> = {};
+  for (const port of task.endpointPorts) {
+    if (port.publishMode === 'ingress' && !publishOnNode) continue;
+    const list = (bindings[`${port.targetPort}/${port.protocol}`] ??= []);
+    for (const binding of bindingsOf(port, task.endpointPorts)) {
+      const isKnown = list.some(
+        ({ HostIp, HostPort }) => HostIp === binding.HostIp && HostPort === binding.HostPort,
+      );
+      if (!isKnown) list.push(binding);
+    }
+  }
+  return bindings;
+}
+
+interface PortBinding {
+  readonly HostIp?: string;
+  readonly HostPort: string;
+}
+
+function bindingsOf(port: PortConfig, all: readonly PortConfig[]): PortBinding[] {
+  const { protocol, targetPort, publishedPort, publishMode, hostIps } = port;
+  if (publishMode === 'host') {
+    const HostPort = publishedPort > 0 ? String(publishedPort) : '';
+    return hostIps?.map((HostIp) => ({ HostIp, HostPort })) ?? [{ HostPort }];
+  }
+  // The proxies connect to this port. Unless the target is public anyway, only this node's proxy may.
+  const isPublic = all.some(
+    (one) => one.protocol === protocol && one.targetPort === targetPort && !isBound(one),
+  );
+  return [isPublic ? { HostPort: '' } : { HostIp: '127.0.0.1', HostPort: '' }];
+}
+
+function isBuiltin(network: string): boolean {
+  return ['host', 'none', 'bridge'].includes(network) || network.startsWith('container:');
+}
+
+/** The networks of a task, in order. */
+export function networkJoins({ attachments }: TaskNetworking): NetworkJoin[] {
+  return attachments.map((attachment, i) => ({
+    network: attachment.engineNetwork,
+    endpoint: isBuiltin(attachment.engineNetwork)
+      ? {}
+      : endpointSettings(attachment, attachments.length - 1 - i),
+  }));
+}
+
+/** `priority`: the highest has the default route (engines from 28 on; older ones go by the name's order). */
+function endpointSettings(attachment: Attachment, priority: number): Dockerode.EndpointSettings {
+  const settings: Dockerode.EndpointSettings & { GwPriority?: number } = {
+    ...(attachment.address === '' ? {} : { IPAMConfig: addressConfig(attachment) }),
+    ...(attachment.mac === undefined ? {} : { MacAddress: attachment.mac }),
+    ...(attachment.driverOptions === undefined ? {} : { DriverOpts: { ...attachment.driverOptions } }),
+    ...(attachment.aliases.length === 0 ? {} : { Aliases: [...attachment.aliases] }),
+    ...(priority === 0 ? {} : { GwPriority: priority }),
+  };
+  return settings;
+}
+
+function addressConfig({ address, address6 }: Attachment): Dockerode.EndpointSettings['IPAMConfig'] {
+  return { IPv4Address: address, ...(address6 === undefined ? {} : { IPv6Address: address6 }) };
+}
+
+function secretFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
+  const { secrets } = task.spec.container;
+  return secrets.map(({ id, file }) => archiveFile(secretPath(file.name), file, setup.secrets.get(id)));
+}
+
+function configFiles(task: Task, setup: TaskSetup): ArchiveFile[] {
+  const { configs } = task.spec.container;
+  return configs.map(({ id, file }) => archiveFile(configPath(file.name), file, setup.configs.get(id)));
+}
+
+function archiveFile(
+  path: string,
+  { uid, gid, mode }: { uid: string; gid: string; mode: number },
+  content: Uint8Array = new Uint8Array(),
+): ArchiveFile {
+  return { path, uid: Number(uid), gid: Number(gid), mode, content };
+}

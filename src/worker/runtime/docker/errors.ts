@@ -1,0 +1,155 @@
+/** What the engine's failures mean for a task: which may be waited out, which are final. Pure. */
+import { type ErrorCode, errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+
+const connectionCodes = [
+  'ECONNREFUSED',
+  'ECONNRESET',
+  'ENOENT',
+  'EPIPE',
+  'ETIMEDOUT',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'ABORT_ERR',
+];
+
+/** The HTTP status of an engine's refusal, or undefined when it did not answer. */
+export function statusOf(error: unknown): number | undefined {
+  if (typeof error !== 'object' || error === null || !('statusCode' in error)) return undefined;
+  return typeof error.statusCode === 'number' ? error.statusCode : undefined;
+}
+
+/** The engine makes its chains of rules when it starts, and cannot publish a port or make a network without them. */
+const RULES_GONE = /iptables.*No chain\/target\/match by that name/s;
+
+/** What each layer below the engine (shim, runtime) puts before the cause of a container that does not start. */
+const LAYERS =
+  /^(?:(?:failed to create (?:shim )?task(?: for container)?|OCI runtime create failed|runc create failed|container_linux\.go:\d+|starting container process caused|unable to start container process): )+/;
+
+/** The engine's own words from the cause on, after what to do about them where they do not say it. */
+export function engineText(error: unknown): string {
+  const whole = wordsOf(error);
+  const text = LAYERS.test(whole) ? whole.replace(LAYERS, '').replace(/: unknown$/, '') : whole;
+  return RULES_GONE.test(text)
+    ? `restart the engine of this node: something removed its firewall rules (${text})`
+    : text;
+}
+
+function wordsOf(error: unknown): string {
+  if (typeof error === 'object' && error !== null && 'json' in error) {
+    const { json } = error;
+    if (typeof json === 'object' && json !== null && 'message' in json) return String(json.message);
+  }
+  // Of stream answers the client library keeps the text alone, behind words of its own.
+  return errorMessage(error)
+    .replace(/^\(HTTP code \d+\) [\w ]+ - /, '')
+    .trim();
+}
+
+const codeByStatus: Readonly<Record<number, ErrorCode>> = {
+  400: 'INVALID_ARGUMENT',
+  403: 'PERMISSION_DENIED',
+  404: 'NOT_FOUND',
+  409: 'CONFLICT',
+};
+
+/** An outage of the engine: says nothing about the task. */
+export function engineOutage(host: string, reason: string, cause?: unknown): SwarmdError {
+  return new SwarmdError(
+    'UNAVAILABLE',
+    `the engine at ${host} does not answer (${reason}); start it, or check the address`,
+    { details: { waits: true, engine: host }, ...(cause === undefined ? {} : { cause }) },
+  );
+}
+
+/**
+ * Whatever a call of the engine threw, as a SwarmdError. `what` says what was tried, on what; it comes last, because
+ * listings show only the beginning of a task's error.
+ */
+export function engineError(error: unknown, host: string, what: string): SwarmdError {
+  if (error instanceof SwarmdError) return error;
+  const status = statusOf(error);
+  if (status === undefined) {
+    const code = systemErrorCode(error);
+    if (code === 'EACCES' || code === 'EPERM') {
+      return new SwarmdError(
+        'UNAVAILABLE',
+        `no permission to use the engine at ${host}: run swarmd as root, or as a member of the engine's group`,
+        { details: { waits: true, engine: host }, cause: error },
+      );
+    }
+    const text = errorMessage(error);
+    const lost =
+      (code !== undefined && connectionCodes.includes(code)) || /socket hang up|aborted/i.test(text);
+    if (lost) return engineOutage(host, code ?? text, error);
+    return new SwarmdError('RUNTIME', `${text} (${what})`, { cause: error });
+  }
+  if (status === 503) return engineOutage(host, engineText(error), error);
+  return new SwarmdError(codeByStatus[status] ?? 'RUNTIME', `${engineText(error)} (${what})`, {
+    cause: error,
+  });
+}
+
+/** Rate limits and server errors, as the classic and the containerd image store word them. */
+const REGISTRY_BUSY =
+  /too ?many ?requests|rate limit|rate exceeded|quota exceeded|bad gateway|service unavailable|gateway time-?out|internal server error|(?:status|status code|http):? (?:408|429|5\d\d)\b/;
+
+/** What the registry's words about an image mean. */
+export function pullError(image: string, text: string): SwarmdError {
+  // An image may be called "tls-proxy" or "forbidden": names and URLs say nothing about the cause.
+  const isName = (word: string): boolean =>
+    word.startsWith(`${image}:`) || word === image || /\/.{3}/.test(word);
+  const lower = text
+    .split(' ')
+    .filter((word) => !isName(word))
+    .join(' ')
+    .toLowerCase();
+  const has = (...words: string[]): boolean => words.some((word) => lower.includes(word));
+  if (REGISTRY_BUSY.test(lower)) {
+    return new SwarmdError(
+      'UNAVAILABLE',
+      `the registry of image ${image} is busy or limits pulls (${text}); if this lasts, log in with --with-registry-auth or use a mirror`,
+    );
+  }
+  if (
+    has('unauthorized', 'access denied', 'denied:', 'no basic auth', 'authentication required', 'forbidden')
+  ) {
+    return new SwarmdError(
+      'PERMISSION_DENIED',
+      `image ${image} does not exist or may not be pulled by this node (${text}); check its name, or log in to its registry on every node`,
+    );
+  }
+  if (has('manifest unknown', 'not found', 'does not exist', 'no matching manifest', 'manifest for')) {
+    return new SwarmdError(
+      'NOT_FOUND',
+      `image ${image} is not in its registry (${text}); check its name and tag, or load it on the node`,
+    );
+  }
+  if (has('invalid reference', 'invalid repository')) {
+    return new SwarmdError('INVALID_ARGUMENT', `${image} is not the name of an image (${text})`);
+  }
+  const unreachable = [
+    'no such host',
+    'connection refused',
+    'timeout',
+    'deadline exceeded',
+    'i/o',
+    'unreachable',
+    'tls',
+    'eof',
+    'connection reset',
+    'server misbehaving',
+    'temporary failure',
+    'certificate',
+    'proxyconnect',
+    'awaiting headers',
+  ];
+  if (has(...unreachable)) {
+    return new SwarmdError(
+      'UNAVAILABLE',
+      `the registry of image ${image} cannot be used from this node now (${text}); check its network, or load the image on the node`,
+    );
+  }
+  return new SwarmdError('RUNTIME', `image ${image} cannot be pulled: ${text}`);
+}

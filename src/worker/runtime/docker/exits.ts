@@ -1,0 +1,147 @@
+/**
+ * Tells a container that finished from one that was stopped. Both may exit with 0, and the engine keeps no trace of the
+ * difference in a container's state: only its `kill` and `die` events show it (ADR 35).
+ *
+ * Data owned: the latest of those events, in memory and in a log file, one event of the engine a line. While the daemon
+ * is stopped, `exit-recorder.ts` appends to that file.
+ * Invariant: without evidence, a container that exited before its engine last started counts as interrupted, because
+ * running a job again is the lesser harm.
+ */
+import { appendFileSync } from 'node:fs';
+import { constants } from 'node:os';
+import type Dockerode from 'dockerode';
+import type { TaskId } from '../../../model/ids.ts';
+import { TASK_LABEL } from './container-options.ts';
+import { type DockerEngine, type EngineEvent, parseEvent } from './engine.ts';
+import { statusOf } from './errors.ts';
+import { takeRecording } from './exit-recorder.ts';
+import type { RuntimeTaskState } from '../../types.ts';
+
+/** Containers whose events are remembered; the oldest are forgotten first. */
+const CONTAINERS_MAX = 4_096;
+
+export const STOPPED_FROM_OUTSIDE = 'it was stopped by the engine or by another program';
+export const ENDED_WITH_ENGINE = 'it ended while the engine was away';
+
+/** What is known of one container's end. */
+interface Exit {
+  /** Signals that others sent through the engine, by number. */
+  readonly signals: Set<number>;
+  /** From its `die` event. */
+  exitCode?: number;
+  /** This daemon stops it. */
+  isOwnStop?: boolean;
+  /** What the engine's start time said, where there was no event. */
+  inferred?: string;
+}
+
+/** The ends of one node's containers, by the id in their task label. */
+export class DockerExits {
+  readonly #engine: DockerEngine;
+  readonly #path: string | undefined;
+  readonly #exits = new Map<string, Exit>();
+
+  /** @param path of the event log; without it nothing is kept across restarts of the daemon. */
+  constructor(engine: DockerEngine, path: string | undefined) {
+    this.#engine = engine;
+    this.#path = path;
+    for (const line of path === undefined ? [] : takeRecording(path)) {
+      const event = parseEvent(line);
+      if (event !== null) this.#remember(event);
+    }
+  }
+
+  /** Takes an event of the engine. */
+  record(event: EngineEvent): void {
+    if (!this.#remember(event) || event.action !== 'kill' || this.#path === undefined) return;
+    const { [TASK_LABEL]: task, signal } = event.labels;
+    const line = JSON.stringify({ Action: 'kill', Actor: { Attributes: { [TASK_LABEL]: task, signal } } });
+    try {
+      // The engine may be shutting down, and the daemon may follow before it can inspect the container.
+      appendFileSync(this.#path, `${line}\n`, { mode: 0o600 });
+    } catch {
+      // The next daemon falls back on the engine's start time.
+    }
+  }
+
+  /** The signals that follow come from this daemon. */
+  stopping(taskId: TaskId): void {
+    this.#exitOf(taskId).isOwnStop = true;
+  }
+
+  forget(taskId: TaskId): void {
+    this.#exits.delete(taskId);
+  }
+
+  /** The state of a container that succeeded and was pruned before it could be inspected; null for any other. */
+  pruned(taskId: TaskId): RuntimeTaskState | null {
+    const exit = this.#exits.get(taskId);
+    if (exit?.exitCode !== 0 || exit.signals.size > 0 || exit.isOwnStop === true) return null;
+    return {
+      taskId,
+      phase: 'exited',
+      container: { containerId: '', pid: 0, exitCode: 0 },
+      ports: [],
+      error: '',
+    };
+  }
+
+  /** Why an exited container did not finish by itself; '' if it did. Rejects while the engine shuts down. */
+  async interruption(
+    taskId: TaskId,
+    { State, Config }: Dockerode.ContainerInspectInfo,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const finishedAtMs = Date.parse(State.FinishedAt);
+    if (State.ExitCode !== 0) return this.#engine.wasAwayAt(finishedAtMs) ? ENDED_WITH_ENGINE : '';
+    const exit = this.#exitOf(taskId);
+    if (hasStopSignal(exit.signals, (Config as { StopSignal?: string }).StopSignal))
+      return STOPPED_FROM_OUTSIDE;
+    if (exit.exitCode !== undefined || exit.isOwnStop === true) return '';
+    exit.inferred ??= (await this.#endedWithEngine(finishedAtMs, signal)) ? ENDED_WITH_ENGINE : '';
+    return exit.inferred;
+  }
+
+  /** Uses new connections, which an engine that is shutting down refuses. */
+  async #endedWithEngine(finishedAtMs: number, signal: AbortSignal): Promise<boolean> {
+    const { changes } = this.#engine;
+    const info = await this.#engine.call<{ LiveRestoreEnabled?: boolean }>('info', signal, () =>
+      changes.info(),
+    );
+    if (info.LiveRestoreEnabled === true) return false;
+    // The API has no start time, but the engine creates its default network again at every start.
+    const bridge = await this.#engine.call('inspect network bridge', signal, () =>
+      changes
+        .getNetwork('bridge')
+        .inspect()
+        .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error))),
+    );
+    return bridge === null ? this.#engine.wasAwayAt(finishedAtMs) : finishedAtMs < Date.parse(bridge.Created);
+  }
+
+  /** Whether the event was kept. */
+  #remember({ action, labels }: EngineEvent): boolean {
+    const taskId = labels[TASK_LABEL];
+    if (taskId === undefined || (action !== 'kill' && action !== 'die')) return false;
+    const exit = this.#exitOf(taskId);
+    if (exit.isOwnStop === true) return false;
+    if (action === 'kill') exit.signals.add(Number(labels['signal']));
+    else exit.exitCode = Number(labels['exitCode']);
+    return true;
+  }
+
+  #exitOf(taskId: string): Exit {
+    const exit = this.#exits.get(taskId) ?? { signals: new Set() };
+    this.#exits.set(taskId, exit);
+    const [oldest = ''] = this.#exits.keys();
+    if (this.#exits.size > CONTAINERS_MAX) this.#exits.delete(oldest);
+    return exit;
+  }
+}
+
+/** Others, such as a SIGHUP for a reload, interrupt nothing. Real-time signals have no name here and match any. */
+function hasStopSignal(signals: ReadonlySet<number>, stopSignal = ''): boolean {
+  const name = `SIG${stopSignal.toUpperCase().replace(/^SIG/, '') || 'TERM'}`;
+  const number = Number(stopSignal) || (constants.signals as Record<string, number | undefined>)[name];
+  return number === undefined ? signals.size > 0 : signals.has(number);
+}

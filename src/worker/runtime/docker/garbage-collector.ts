@@ -1,0 +1,152 @@
+/**
+ * What tasks leave on their engine: images they were pulled for, and volumes of services that are gone.
+ *
+ * Data owned: a file with every image that swarmd pulled and every named volume its tasks used, each with the time it
+ * was last needed. Invariants: nothing that is not in the file is ever removed, nor what a container uses; what a
+ * rollback would need counts as needed.
+ */
+import { readFile } from 'node:fs/promises';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { DockerEngine } from './engine.ts';
+import { statusOf } from './errors.ts';
+import type { Needs } from '../../types.ts';
+import { writeFileAtomically } from '../../store.ts';
+
+/** How long things are kept once nothing needs them, milliseconds; null: for ever. */
+export interface KeepTimes {
+  readonly imageMs: number | null;
+  readonly volumeMs: number | null;
+}
+
+/** Images are cheap to fetch again; data is not. */
+export const defaultKeepTimes: KeepTimes = { imageMs: 7 * 24 * 3_600_000, volumeMs: null };
+
+/** Something on the engine that may be removed one day. */
+export interface Leftover {
+  readonly kind: 'image' | 'volume';
+  readonly name: string;
+  /** Volumes: the service whose tasks use it. */
+  readonly serviceId: string;
+  /** Wall-clock milliseconds. */
+  readonly neededAt: number;
+}
+
+/** Brings the times up to date and tells what is over. */
+export function sweep(
+  leftovers: readonly Leftover[],
+  needs: Needs,
+  keep: KeepTimes,
+  nowMs: number,
+): { readonly kept: readonly Leftover[]; readonly over: readonly Leftover[] } {
+  const kept: Leftover[] = [];
+  const over: Leftover[] = [];
+  for (const one of leftovers) {
+    const isNeeded = one.kind === 'image' ? needs.images.has(one.name) : needs.services.has(one.serviceId);
+    const keepMs = one.kind === 'image' ? keep.imageMs : keep.volumeMs;
+    // A clock that was set back must not keep things for ever.
+    const neededAt = isNeeded ? nowMs : Math.min(one.neededAt, nowMs);
+    if (keepMs !== null && nowMs - neededAt > keepMs) over.push(one);
+    else kept.push({ ...one, neededAt });
+  }
+  // Services may share a volume: it stays while one of them keeps it.
+  const shared = new Set(kept.map(({ kind, name }) => `${kind} ${name}`));
+  const isShared = ({ kind, name }: Leftover): boolean => shared.has(`${kind} ${name}`);
+  return { kept: [...kept, ...over.filter(isShared)], over: over.filter((one) => !isShared(one)) };
+}
+
+/** A volume has an entry for each service that uses it. */
+function keyOf({ kind, name, serviceId }: Leftover): string {
+  return kind === 'volume' ? `${kind} ${name} ${serviceId}` : `${kind} ${name}`;
+}
+
+/** The leftovers of one engine. */
+export class DockerGarbage {
+  readonly #engine: DockerEngine;
+  readonly #path: string;
+  readonly #keep: KeepTimes;
+  readonly #log: Logger;
+  #leftovers: Map<string, Leftover> | null = null;
+  #lastWrite: Promise<void> = Promise.resolve();
+  #isWriteQueued = false;
+
+  constructor(engine: DockerEngine, path: string, keep: KeepTimes, log: Logger) {
+    this.#engine = engine;
+    this.#path = path;
+    this.#keep = keep;
+    this.#log = log;
+  }
+
+  /** Takes note of what was pulled or will be used. */
+  async note(found: readonly Leftover[]): Promise<void> {
+    const leftovers = await this.#load();
+    let news = false;
+    for (const one of found) {
+      const key = keyOf(one);
+      news ||= !leftovers.has(key);
+      leftovers.set(key, one);
+    }
+    // Times matter to the hour, and each sweep writes them.
+    if (news) await this.#save();
+  }
+
+  /** Removes what is over. What cannot be removed now stays noted. */
+  async collect(needs: Needs, nowMs: number, signal: AbortSignal): Promise<void> {
+    const leftovers = await this.#load();
+    const { kept, over } = sweep([...leftovers.values()], needs, this.#keep, nowMs);
+    for (const one of kept) leftovers.set(keyOf(one), one);
+    for (const one of over) {
+      if (await this.#remove(one, signal)) leftovers.delete(keyOf(one));
+    }
+    await this.#save();
+  }
+
+  async #remove({ kind, name }: Leftover, signal: AbortSignal): Promise<boolean> {
+    const { changes } = this.#engine;
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      kind === 'image'
+        ? changes.getImage(name).remove({ abortSignal } as object)
+        : changes.getVolume(name).remove({ abortSignal } as object);
+    try {
+      await this.#engine.call(`remove ${kind} ${name}`, signal, work);
+      this.#log.info('removed what no service needs any more', { kind, name });
+      return true;
+    } catch (error) {
+      const status = statusOf(error instanceof SwarmdError ? error.cause : error);
+      // Used by a container that is not swarmd's: looked at again next time.
+      if (status !== 404) this.#log.debug('stays for now', { kind, name, error: errorMessage(error) });
+      return status === 404;
+    }
+  }
+
+  async #load(): Promise<Map<string, Leftover>> {
+    if (this.#leftovers !== null) return this.#leftovers;
+    let found: unknown = [];
+    try {
+      found = JSON.parse(await readFile(this.#path, 'utf8'));
+    } catch {
+      // Without the file nothing was pulled by swarmd, as far as it knows, and nothing is removed.
+    }
+    const list = Array.isArray(found) ? (found as Leftover[]) : [];
+    this.#leftovers ??= new Map(list.map((one) => [keyOf(one), one]));
+    return this.#leftovers;
+  }
+
+  /** Writes share a temporary file, so they run one at a time. Changes made during one write share the next. */
+  #save(): Promise<void> {
+    if (!this.#isWriteQueued) {
+      this.#isWriteQueued = true;
+      this.#lastWrite = this.#lastWrite.then(() => this.#write());
+    }
+    return this.#lastWrite;
+  }
+
+  async #write(): Promise<void> {
+    this.#isWriteQueued = false;
+    try {
+      await writeFileAtomically(this.#path, JSON.stringify([...(this.#leftovers?.values() ?? [])]));
+    } catch (error) {
+      this.#log.warn('the list of pulled images could not be written', { error: errorMessage(error) });
+    }
+  }
+}

@@ -1,0 +1,202 @@
+/**
+ * Images: pulled when missing, and again for each new task of an unpinned tag.
+ *
+ * Invariants: one pull of an image at a time, shared by the tasks that wait for it; an image that was built or loaded on the node
+ * is never replaced; a registry that fails does not stop a task whose image the node has.
+ */
+import { json } from 'node:stream/consumers';
+import type { Clock } from '../../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { type DistributionInfo, type ImageInfo, imageOrigin } from '../../../model/image-origin.ts';
+import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
+import type { DockerEngine } from './engine.ts';
+import { engineText, pullError, statusOf } from './errors.ts';
+import { atIntervals, PullProgress } from '../pull-progress.ts';
+import { type OnProgress, SharedFetches } from '../single-flight.ts';
+
+/** A pull may take as long as it likes, but not be silent for longer than this. */
+export const PULL_SILENCE_MS = 120_000;
+
+/** How long a task waits for a registry's first response when the node already has its image. */
+export const REFRESH_TIMEOUT_MS = 15_000;
+
+/** How long a registry that was unavailable is not asked about images that the node already has. */
+export const REFRESH_BACKOFF_MS = 60_000;
+
+/** A reference with the tag the engine would otherwise not assume. */
+export function withTag(reference: string): string {
+  const name = reference.slice(reference.lastIndexOf('/') + 1);
+  return name.includes(':') || name.includes('@') ? reference : `${reference}:latest`;
+}
+
+/** What one line of a pull's progress says went wrong, or null. */
+export function pullFailure(line: string): string | null {
+  try {
+    const value = JSON.parse(line) as { error?: unknown; errorDetail?: { message?: unknown } };
+    const text = value.errorDetail?.message ?? value.error;
+    return typeof text === 'string' ? text : null;
+  } catch {
+    return null;
+  }
+}
+
+export interface EnsuredImage {
+  /** Whether the node did not have the image before. */
+  readonly isNew: boolean;
+  /** Set when the node's copy is used although the registry may have another. */
+  readonly note?: string;
+}
+
+/** One pull, or one check of a tag. */
+interface Pull {
+  readonly image: string;
+  readonly registryAuth: string | undefined;
+  readonly abort: AbortController;
+  readonly onProgress: OnProgress;
+}
+
+/** The images of one engine. */
+export class DockerImages {
+  readonly #engine: DockerEngine;
+  readonly #clock: Pick<Clock, 'setTimer' | 'monotonicMs'>;
+  readonly #fetches = new SharedFetches<EnsuredImage>();
+  /** By registry, its last outage and when to ask it again. */
+  readonly #outages = new Map<string, { readonly reason: string; readonly retryAtMs: number }>();
+  /** By repository, the image id that its registry was last seen to have. */
+  readonly #confirmed = new Map<string, string>();
+
+  constructor(engine: DockerEngine, clock: Pick<Clock, 'setTimer' | 'monotonicMs'>) {
+    this.#engine = engine;
+    this.#clock = clock;
+  }
+
+  /** Makes sure the image is there. NOT_FOUND, PERMISSION_DENIED or UNAVAILABLE say what to do otherwise. */
+  async ensure(
+    image: string,
+    signal: AbortSignal,
+    registryAuth?: string,
+    onProgress?: OnProgress,
+  ): Promise<EnsuredImage> {
+    if (image === '')
+      throw new SwarmdError('INVALID_ARGUMENT', 'a container needs an image; its service has none');
+    const fetch = async (abort: AbortController, report: OnProgress): Promise<EnsuredImage> => {
+      const pull = { image: withTag(image), registryAuth, abort, onProgress: report };
+      const present = await this.#inspect(image, abort.signal);
+      if (present === null) await this.#pull(pull, PULL_SILENCE_MS);
+      const note = present === null || image.includes('@') ? null : await this.#refresh(pull, present);
+      return { isNew: present === null, ...(note === null ? {} : { note }) };
+    };
+    // Whoever may not pull it must not be let in, or kept out, by another's credentials.
+    return await this.#fetches.join(`${image} ${registryAuth ?? ''}`, fetch, signal, onProgress);
+  }
+
+  async #inspect(image: string, signal: AbortSignal): Promise<ImageInfo | null> {
+    try {
+      const look = (abortSignal: AbortSignal) =>
+        this.#engine.reads.getImage(image).inspect({ abortSignal } as object);
+      return await this.#engine.call(`look for image ${image}`, signal, look);
+    } catch (error) {
+      if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+      throw error;
+    }
+  }
+
+  /** Pulls what the tag means now, unless the node's copy is its own. Returns a note for the task if that failed. */
+  async #refresh(pull: Pull, present: ImageInfo): Promise<string | null> {
+    const origin = imageOrigin(pull.image, present);
+    if (origin === 'local') return null;
+    const registry = registryOf(pull.image);
+    const note = (reason: string): string => `uses this node's copy of ${pull.image}: ${reason}`;
+    const outage = this.#outages.get(registry);
+    if (outage !== undefined && this.#clock.monotonicMs() < outage.retryAtMs) return note(outage.reason);
+    try {
+      if (origin === 'registry' || (await this.#registryHas(pull, present.Id ?? ''))) {
+        await this.#pull(pull, REFRESH_TIMEOUT_MS);
+        return null;
+      }
+      return note('its registry does not have that image');
+    } catch (error) {
+      const reason = errorMessage(error);
+      if (error instanceof SwarmdError && error.code === 'UNAVAILABLE' && !this.#engine.isAway)
+        this.#outages.set(registry, { reason, retryAtMs: this.#clock.monotonicMs() + REFRESH_BACKOFF_MS });
+      return note(reason);
+    }
+  }
+
+  /** Whether the image's repository has a manifest with this digest. */
+  async #registryHas({ image, registryAuth, abort }: Pull, digest: string): Promise<boolean> {
+    const repository = repositoryOf(image);
+    // Registries count this request as a pull.
+    if (this.#confirmed.get(repository) === digest) return true;
+    const path = `/distribution/${repository}@${digest}/json`;
+    const request = { method: 'GET' as const, path, query: {}, registryAuth, limitMs: REFRESH_TIMEOUT_MS };
+    try {
+      const found = (await json(await this.#request(image, request, abort.signal))) as DistributionInfo;
+      if (found.Descriptor?.digest !== digest) return false;
+    } catch (error) {
+      if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return false;
+      throw error;
+    }
+    this.#confirmed.set(repository, digest);
+    return true;
+  }
+
+  /** A request that the engine passes on to a registry. */
+  async #request(
+    image: string,
+    request: Parameters<DockerEngine['stream']>[2],
+    signal: AbortSignal,
+  ): Promise<NodeJS.ReadableStream> {
+    try {
+      return await this.#engine.stream(`pull image ${image}`, signal, request);
+    } catch (error) {
+      // Engines report some failures of a registry by their own status, 503 included.
+      if (error instanceof SwarmdError && statusOf(error.cause) !== undefined)
+        throw pullError(image, engineText(error.cause));
+      throw error;
+    }
+  }
+
+  /** @param limitMs how long the engine may take to respond, which it does once the registry has. */
+  async #pull({ image, registryAuth, abort, onProgress }: Pull, limitMs: number): Promise<void> {
+    const what = `pull image ${image}`;
+    const query = { fromImage: image };
+    const request = { method: 'POST' as const, path: '/images/create', query, registryAuth, limitMs };
+    const stream = await this.#request(image, request, abort.signal);
+    const silence = (): { cancel(): void } =>
+      this.#clock.setTimer(PULL_SILENCE_MS, () =>
+        abort.abort(new SwarmdError('UNAVAILABLE', `${what}: no progress in ${PULL_SILENCE_MS} ms`)),
+      );
+    let timer = silence();
+    const progress = new PullProgress(image);
+    const telling = atIntervals(
+      (delayMs, callback) => this.#clock.setTimer(delayMs, callback),
+      () => progress.text,
+      onProgress,
+    );
+    let pending = '';
+    try {
+      for await (const chunk of stream) {
+        timer.cancel();
+        timer = silence();
+        pending += String(chunk);
+        const lines = pending.split('\n');
+        pending = lines.pop() ?? '';
+        for (const line of lines) {
+          failOn(image, line);
+          progress.read(line);
+        }
+        telling.changed();
+      }
+      failOn(image, pending);
+    } finally {
+      timer.cancel();
+      telling.stop();
+    }
+  }
+}
+
+function failOn(image: string, line: string): void {
+  const failure = pullFailure(line);
+  if (failure !== null) throw pullError(image, failure);
+}

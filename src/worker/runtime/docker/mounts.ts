@@ -1,0 +1,119 @@
+/** Mounts as the engine takes them. Pure. */
+import { resolve } from 'node:path/posix';
+import type Dockerode from 'dockerode';
+import type { Mount } from '../../../model/spec.ts';
+
+/** One mount of the spec; members left out there are left to the engine. */
+export function mountSettings(mount: Mount): Dockerode.MountSettings {
+  const bind = bindOptions(mount);
+  const { volume, tmpfs } = mount;
+  return {
+    Type: mount.type,
+    Target: mount.target,
+    Source: mount.source ?? '',
+    ReadOnly: mount.readOnly,
+    ...(mount.consistency === undefined ? {} : { Consistency: mount.consistency }),
+    ...(Object.keys(bind).length === 0 ? {} : { BindOptions: bind }),
+    ...(volume === undefined ? {} : { VolumeOptions: volumeOptions(volume) }),
+    ...(tmpfs === undefined
+      ? {}
+      : {
+          TmpfsOptions: {
+            ...(tmpfs.sizeBytes === undefined ? {} : { SizeBytes: tmpfs.sizeBytes }),
+            ...(tmpfs.mode === undefined ? {} : { Mode: tmpfs.mode }),
+          },
+        }),
+  } as Dockerode.MountSettings;
+}
+
+/** `source:target:ro,rprivate`, for mounts that have this form. */
+export function shortBind({ source = '', target, readOnly, bindPropagation }: Mount): string {
+  const options = [readOnly ? 'ro' : 'rw', ...(bindPropagation === undefined ? [] : [bindPropagation])];
+  return `${source}:${target}:${options.join(',')}`;
+}
+
+function bindOptions({ bindPropagation, bind = {} }: Mount): object {
+  const { createMountpoint, nonRecursive, readOnlyNonRecursive, readOnlyForceRecursive } = bind;
+  return {
+    ...(bindPropagation === undefined ? {} : { Propagation: bindPropagation }),
+    ...(createMountpoint === undefined ? {} : { CreateMountpoint: createMountpoint }),
+    ...(nonRecursive === undefined ? {} : { NonRecursive: nonRecursive }),
+    ...(readOnlyNonRecursive === undefined ? {} : { ReadOnlyNonRecursive: readOnlyNonRecursive }),
+    ...(readOnlyForceRecursive === undefined ? {} : { ReadOnlyForceRecursive: readOnlyForceRecursive }),
+  };
+}
+
+function volumeOptions(volume: NonNullable<Mount['volume']>): object {
+  const { noCopy = false, labels, driver, driverOptions, subpath } = volume;
+  return {
+    NoCopy: noCopy,
+    Labels: { ...labels },
+    ...(subpath === undefined ? {} : { Subpath: subpath }),
+    // Options without a driver are the default driver's.
+    ...(driver === undefined && driverOptions === undefined
+      ? {}
+      : { DriverConfig: { Name: driver ?? 'local', Options: { ...driverOptions } } }),
+  };
+}
+
+/** A secret or config: a file that the engine sees at `source`. */
+export interface FileMount {
+  readonly source: string;
+  readonly target: string;
+}
+
+function targetOf(mount: string | Dockerode.MountSettings): string {
+  return resolve('/', typeof mount === 'string' ? (mount.split(':')[1] ?? '') : mount.Target);
+}
+
+/**
+ * The settings with files mounted read-only over their targets. A mount of the very same target is omitted: the engine
+ * rejects duplicates. Only the short form takes `Z`, which makes the engine label the file for the container under SELinux.
+ */
+export function withFileMounts(
+  config: Dockerode.HostConfig,
+  files: readonly FileMount[],
+): Dockerode.HostConfig {
+  const byTarget = new Map(files.map(({ source, target }) => [resolve('/', target), source]));
+  const isVisible = (mount: string | Dockerode.MountSettings): boolean => !byTarget.has(targetOf(mount));
+  const Binds = (config.Binds ?? []).filter(isVisible);
+  const Mounts = (config.Mounts ?? []).filter(isVisible);
+  for (const [Target, Source] of byTarget) {
+    if (`${Source}${Target}`.includes(':')) Mounts.push({ Type: 'bind', Source, Target, ReadOnly: true });
+    else Binds.push(`${Source}:${Target}:ro,Z`);
+  }
+  return { ...config, Binds, Mounts };
+}
+
+/** The files that lie directly in a read-only bind mount or named volume, with those mounts writable; null if none does. */
+export function mountPointSettings(
+  config: Dockerode.HostConfig,
+  files: readonly FileMount[],
+): Dockerode.HostConfig | null {
+  const outermostFirst = [...(config.Binds ?? []), ...(config.Mounts ?? [])].sort(
+    (a, b) => targetOf(a).length - targetOf(b).length,
+  );
+  const Binds = new Set<string>();
+  const Mounts = new Set<Dockerode.MountSettings>();
+  const covered = files.filter(({ target }) => {
+    const beneath = outermostFirst.findLast((mount) => `${target}/`.startsWith(`${targetOf(mount)}/`));
+    if (beneath === undefined || targetOf(beneath) === target) return false;
+    if (typeof beneath === 'string') {
+      const [source, path, options = ''] = beneath.split(':');
+      return options.split(',').includes('ro') && Binds.add(`${source}:${path}`);
+    }
+    const isStored = beneath.Type === 'bind' || (beneath.Type === 'volume' && beneath.Source !== '');
+    return isStored && beneath.ReadOnly === true && Mounts.add(beneath);
+  });
+  if (covered.length === 0) return null;
+  const writable = [...Mounts].map((mount) => {
+    const { BindOptions: options } = mount;
+    const recursion = { ReadOnlyForceRecursive: false, ReadOnlyNonRecursive: false };
+    return {
+      ...mount,
+      ReadOnly: false,
+      ...(options === undefined ? {} : { BindOptions: { ...options, ...recursion } }),
+    };
+  });
+  return withFileMounts({ Binds: [...Binds], Mounts: writable }, covered);
+}

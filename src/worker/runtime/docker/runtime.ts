@@ -1,0 +1,494 @@
+/**
+ * Runs tasks as containers of an engine.
+ *
+ * Data owned: none that matters; containers are found by their labels. A cache of container ids.
+ * Invariants: a container that is still being made is called `<name>.partial` and counts as nothing; no call waits
+ * for an engine without bound; an engine that does not answer is an outage (`details.waits`), never a verdict.
+ */
+import type Dockerode from 'dockerode';
+import { type Clock, sleep } from '../../../base/clock.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import { engineNeeds, unmetNeed } from '../../../model/placement/engine-requirements.ts';
+import { parseId, type TaskId } from '../../../model/ids.ts';
+import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
+import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
+import { warningNote } from '../../../model/task-warnings.ts';
+import { ApiMounts } from './api-mounts.ts';
+import { containerAddress, DockerChannels } from './channels.ts';
+import {
+  containerCreateOptions,
+  type ContainerPlan,
+  type NetworkJoin,
+  networkJoins,
+  NODE_LABEL,
+  TASK_LABEL,
+} from './container-options.ts';
+import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
+import { engineError, engineOutage, statusOf } from './errors.ts';
+import { DockerExits } from './exits.ts';
+import { DockerGarbage, type KeepTimes } from './garbage-collector.ts';
+import { DockerImages } from './image.ts';
+import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
+import { logBatches, parsePosition, sinceOf } from './logs.ts';
+import { eventLogPath } from './exit-recorder.ts';
+import { isUp, taskState } from './state.ts';
+import { DockerTaskFiles } from './task-files.ts';
+import { DockerVolumes } from './volumes.ts';
+import type { TaskApi } from '../api-socket.ts';
+import type {
+  Needs,
+  Runtime,
+  RuntimeTaskState,
+  TaskAddress,
+  TaskNetworking,
+  TaskPurpose,
+  TaskSetup,
+} from '../../types.ts';
+
+export interface DockerRuntimeOptions {
+  /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
+  readonly engineHost: string;
+  readonly nodeId: string;
+  readonly clusterId: string;
+  /** The node's data directory; absent: containers do not name it, and nothing is kept there. */
+  readonly dataDir?: string;
+  /** Where it is noted what tasks leave behind; absent: nothing is noted or removed. */
+  readonly garbage?: { readonly path: string; readonly keep: KeepTimes };
+}
+
+export interface DockerRuntimeDependencies {
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Absent: containers mount sockets as their specs say. */
+  readonly taskApi?: TaskApi;
+}
+
+/** Containers looked at together when everything is listed. */
+const INSPECT_AT_ONCE = 8;
+const PARTIAL = '.partial';
+/** How often a container that is being removed is looked at. */
+const REMOVAL_POLL_MS = 100;
+/**
+ * Events that change nothing the worker knows. It looks at what it creates and starts itself; were it told of that
+ * once more, every start would cost two looks in vain.
+ */
+const ignoredActions =
+  /^(create|start$|exec_|attach|detach|resize|top|rename|archive-path|extract-to-dir|export|commit|copy)/;
+
+/** The container runtime of one node. */
+export class DockerRuntime implements Runtime {
+  readonly kind = 'docker';
+  readonly #options: DockerRuntimeOptions;
+  readonly #clock: Clock;
+  readonly #engine: DockerEngine;
+  readonly #exits: DockerExits;
+  readonly #liveness: DockerLiveness;
+  readonly #images: DockerImages;
+  readonly #garbage: DockerGarbage | null;
+  readonly #files: DockerTaskFiles;
+  readonly #volumes: DockerVolumes;
+  readonly #channels: DockerChannels;
+  readonly #apiMounts: ApiMounts | null;
+  readonly #ids = new Map<TaskId, string>();
+  /** Warnings that are shown with a task's status. */
+  readonly #notes = new Map<TaskId, ReadonlySet<string>>();
+  readonly #listeners: ((taskId: TaskId) => void)[] = [];
+
+  constructor(options: DockerRuntimeOptions, dependencies: DockerRuntimeDependencies) {
+    this.#options = options;
+    this.#clock = dependencies.clock;
+    this.#engine = new DockerEngine(options.engineHost, {
+      ...dependencies,
+      labels: [TASK_LABEL, `${NODE_LABEL}=${options.nodeId}`],
+      onEvent: ({ action, labels }) => {
+        this.#exits.record({ action, labels });
+        const taskId = parseId<TaskId>(labels[TASK_LABEL] ?? '');
+        if (taskId !== null && action === 'die') this.#liveness.died(taskId);
+        if (taskId !== null && !ignoredActions.test(action)) this.#emit(taskId);
+      },
+      // What happened while nobody listened: everything known is looked at again.
+      onConnected: () => {
+        for (const taskId of this.#ids.keys()) this.#emit(taskId);
+      },
+      onDisconnected: () => this.#liveness.scheduleCheck(),
+    });
+    const isConnected = (): boolean => this.#engine.factsNow !== null;
+    this.#liveness = new DockerLiveness({ clock: this.#clock, isConnected, hasProcess });
+    this.#exits = new DockerExits(this.#engine, options.dataDir && eventLogPath(options.dataDir));
+    this.#images = new DockerImages(this.#engine, dependencies.clock);
+    this.#files = new DockerTaskFiles(this.#engine, options.nodeId);
+    this.#volumes = new DockerVolumes(this.#engine);
+    const { garbage } = options;
+    this.#garbage =
+      garbage === undefined
+        ? null
+        : new DockerGarbage(this.#engine, garbage.path, garbage.keep, dependencies.log);
+    this.#channels = new DockerChannels(this.#engine, dependencies.clock);
+    const { taskApi: api } = dependencies;
+    this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
+  }
+
+  async prepare(
+    task: Task,
+    signal: AbortSignal,
+    registryAuth?: string,
+    onProgress?: (text: string) => void,
+  ): Promise<void> {
+    const { image, mounts } = task.spec.container;
+    const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));
+    for (const name of [image, ...sources]) {
+      const { isNew, note } = await this.#images.ensure(name, signal, registryAuth, onProgress);
+      if (isNew) await this.#note(task, 'image', [name]);
+      if (note !== undefined) this.#addNotes(task.id, [warningNote(note)]);
+    }
+  }
+
+  async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
+    await this.#files.keepOnly(async () => {
+      const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
+      // A container that is being made is not listed yet; its task is known.
+      return [...found.map(({ Labels }) => Labels[TASK_LABEL] ?? ''), ...needs.tasks];
+    }, signal);
+    await this.#garbage?.collect(needs, this.#clock.nowMs(), signal);
+  }
+
+  async #note(task: Task, kind: 'image' | 'volume', names: readonly string[]): Promise<void> {
+    const { serviceId } = task;
+    const neededAt = this.#clock.nowMs();
+    if (names.length > 0)
+      await this.#garbage?.note(names.map((name) => ({ kind, name, serviceId, neededAt })));
+  }
+
+  async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#create(task, setup, signal);
+    } catch (error) {
+      await this.#dropUnusedFiles(task.id, AbortSignal.timeout(5_000)).catch(() => {});
+      throw error;
+    }
+  }
+
+  /** `remove` is never called for a task without a container. */
+  async #dropUnusedFiles(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    if (this.#files.has(taskId) && (await this.#find(taskId, signal)) === null)
+      await this.#files.remove(taskId, signal);
+  }
+
+  async #create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    this.#requireVersion(task);
+    const found = await this.#find(task.id, signal);
+    if (found !== null && !found.partial) return;
+    // A remapped user cannot reach into the data directory, where the socket for tasks is.
+    const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
+    const bare = containerCreateOptions(redirected ?? task, setup, this.#options);
+    const named = task.spec.container.mounts.flatMap(({ type, source = '' }) =>
+      type === 'volume' && source !== '' ? [source] : [],
+    );
+    await this.#note(task, 'volume', named);
+    if (found !== null) await this.#delete(found.id, signal);
+    const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
+    const plan = await this.#files.mount({
+      taskId: task.id,
+      plan: bare,
+      helperName: bare.name + PARTIAL,
+      signal,
+    });
+    const simple = plan.furtherNetworks.length === 0;
+    let id: string;
+    try {
+      id = await this.#make(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
+    } catch (error) {
+      if (this.#apiMounts?.giveUpAfter(error) !== true) throw error;
+      return await this.#create(task, setup, signal);
+    }
+    this.#addNotes(task.id, warnings.map(warningNote));
+    try {
+      if (!simple) await this.#complete(id, plan, signal);
+    } catch (error) {
+      // What is left of it is found and removed by the next try, if it cannot be removed now.
+      await this.#delete(id, AbortSignal.timeout(5_000)).catch(() => {});
+      throw error;
+    }
+    this.#ids.set(task.id, id);
+  }
+
+  /** The managers choose a node whose engine is new enough; an engine may have been replaced since. */
+  #requireVersion(task: Task): void {
+    const version = this.#engine.factsNow?.engineVersion ?? '';
+    const need = unmetNeed(engineNeeds(task.spec), version);
+    if (need === undefined) return;
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `the engine of this node is version ${version}, but ${need.what} needs ${need.major} or later`,
+    );
+  }
+
+  async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const found = await this.#known(taskId, signal);
+    if (found === null || found.partial) {
+      throw new SwarmdError(
+        'NOT_FOUND',
+        `task ${taskId} has no container on this node; it cannot be started`,
+      );
+    }
+    await this.#files.require(taskId, found.id, signal);
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(found.id)
+        .start({ abortSignal } as object)
+        // 304: it runs already.
+        .catch((error: unknown) => (statusOf(error) === 304 ? null : Promise.reject(error as Error)));
+    await this.#engine.call(`start the container of task ${taskId}`, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+
+  async join(
+    taskId: TaskId,
+    networking: TaskNetworking,
+    names: readonly string[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { Id: id, NetworkSettings: now } = await this.#required(taskId, signal);
+    for (const one of networkJoins(networking)) {
+      if (names.includes(one.network) && !Object.hasOwn(now.Networks, one.network))
+        await this.#connect(id, one, signal);
+    }
+  }
+
+  async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const found = await this.#known(taskId, signal);
+    if (found === null) return;
+    const info = await this.#inspect(found.id, signal);
+    if (info === null || !isUp(info)) return;
+    this.#exits.stopping(taskId);
+    const graceMs = ((info.Config as { StopTimeout?: number }).StopTimeout ?? 10) * 1_000;
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(found.id)
+        .stop({ abortSignal } as object)
+        // 304: it has stopped; 404: it is gone.
+        .catch((error: unknown) =>
+          [304, 404].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
+        );
+    const limitMs = graceMs + ENGINE_SLOW_CALL_MS;
+    await this.#engine.call(`stop the container of task ${taskId}`, signal, work, limitMs);
+  }
+
+  async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    // The engine removes in its own time, and a crash may have left more than one.
+    let found = await this.#find(taskId, signal);
+    while (found !== null) {
+      await this.#delete(found.id, signal);
+      found = await this.#find(taskId, signal);
+      if (found !== null) await sleep(this.#clock, REMOVAL_POLL_MS, signal);
+    }
+    await this.#files.remove(taskId, signal);
+    this.#ids.delete(taskId);
+    this.#notes.delete(taskId);
+    this.#exits.forget(taskId);
+    this.#liveness.observe(taskId, null);
+  }
+
+  async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
+    const state = await this.#currentState(taskId, signal);
+    this.#liveness.observe(taskId, state);
+    return state;
+  }
+
+  async #currentState(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
+    const known = this.#ids.get(taskId);
+    if (known !== undefined) {
+      const info = await this.#inspect(known, signal);
+      if (info !== null) return await this.#stateOf(taskId, info, signal);
+      this.#ids.delete(taskId);
+    }
+    const found = await this.#find(taskId, signal);
+    const info = found === null || found.partial ? null : await this.#inspect(found.id, signal);
+    if (info === null) return this.#exits.pruned(taskId);
+    this.#ids.set(taskId, info.Id);
+    await this.#apiMounts?.adopt(info, (stopSignal) => this.stop(taskId, stopSignal));
+    return await this.#stateOf(taskId, info, signal);
+  }
+
+  /** A container that others stopped did not finish, whatever its exit code says. */
+  async #stateOf(
+    taskId: TaskId,
+    info: Dockerode.ContainerInspectInfo,
+    signal: AbortSignal,
+  ): Promise<RuntimeTaskState> {
+    const note = [...(this.#notes.get(taskId) ?? [])].join('; ');
+    const state = { ...taskState(taskId, info), ...(note === '' ? {} : { note }) };
+    if (state.phase !== 'exited' || state.error !== '' || state.finishedAtMs === undefined) return state;
+    const error = this.#apiMounts?.stopReason(info.Id, state.finishedAtMs);
+    return { ...state, error: error ?? (await this.#exits.interruption(taskId, info, signal)) };
+  }
+
+  async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
+    // It is tried all the time anyway.
+    if (this.#engine.isAway) throw engineOutage(this.#engine.host, 'it does not answer');
+    const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
+    const ids = found.flatMap(({ Labels }) => parseId<TaskId>(Labels[TASK_LABEL] ?? '') ?? []);
+    const states: RuntimeTaskState[] = [];
+    for (let i = 0; i < ids.length; i += INSPECT_AT_ONCE) {
+      const some = await Promise.all(ids.slice(i, i + INSPECT_AT_ONCE).map((id) => this.inspect(id, signal)));
+      for (const state of some) if (state !== null) states.push(state);
+    }
+    return states;
+  }
+
+  onEvent(listener: (taskId: TaskId) => void): void {
+    this.#listeners.push(listener);
+    this.#engine.start();
+  }
+
+  watchExits(restored: ReadonlyMap<TaskId, ContainerStatus>, listener: (taskId: TaskId) => void): void {
+    this.#liveness.watch(seesProcessesOf(this.#engine.host) ? restored : new Map(), listener);
+  }
+
+  async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
+    const { Id: id, Config: config } = await this.#required(request.taskId, signal);
+    const after = request.after === undefined ? null : parsePosition(request.after);
+    const tail = after === null && request.tail !== null ? String(request.tail) : 'all';
+    const sinceMs = request.sinceMs === null ? null : (request.sinceMs / 1_000).toFixed(3);
+    const since = after === null ? sinceMs : sinceOf(after);
+    const streams = request.streams ?? ['stdout', 'stderr'];
+    const inner = new AbortController();
+    const onAbort = (): void => inner.abort(signal.reason);
+    signal.addEventListener('abort', onAbort, { once: true });
+    try {
+      const stream = await this.#engine.stream(`read the logs of task ${request.taskId}`, inner.signal, {
+        method: 'GET',
+        path: `/containers/${id}/logs`,
+        query: {
+          stdout: streams.includes('stdout'),
+          stderr: streams.includes('stderr'),
+          timestamps: true,
+          follow: request.follow,
+          tail,
+          ...(since === null ? {} : { since }),
+        },
+      });
+      yield* logBatches(stream as AsyncIterable<Buffer>, config.Tty, after);
+    } catch (error) {
+      if (!signal.aborted) throw engineError(error, this.#options.engineHost, 'the logs broke off');
+    } finally {
+      signal.removeEventListener('abort', onAbort);
+      inner.abort();
+    }
+  }
+
+  async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
+    return await this.#channels.open(await this.#required(taskId, signal), purpose, signal);
+  }
+
+  async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
+    return containerAddress(await this.#required(taskId, signal), port);
+  }
+
+  async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
+    const info = await this.#required(taskId, signal);
+    return info.State.Running ? await this.#channels.stats(taskId, info, signal) : null;
+  }
+
+  async #required(taskId: TaskId, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo> {
+    const found = await this.#known(taskId, signal);
+    const info = found === null ? null : await this.#inspect(found.id, signal);
+    if (info !== null) return info;
+    throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container on this node`);
+  }
+
+  async describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
+    const facts = await this.#engine.facts(signal);
+    const volumes = facts === null ? undefined : await this.#volumes.report(signal);
+    return volumes === undefined ? facts : { ...facts, volumes };
+  }
+
+  async close(): Promise<void> {
+    this.#liveness.close();
+    await Promise.all([this.#volumes.close(), this.#engine.close()]);
+  }
+
+  #emit(taskId: TaskId): void {
+    for (const listener of this.#listeners) listener(taskId);
+  }
+
+  #container(id: string): Dockerode.Container {
+    return this.#engine.changes.getContainer(id);
+  }
+
+  async #make(plan: ContainerPlan, name: string, taskId: TaskId, signal: AbortSignal): Promise<string> {
+    const { Id, Warnings } = await this.#engine.post<{ Id: string; Warnings: readonly string[] | null }>(
+      `create container ${plan.name}`,
+      signal,
+      { path: '/containers/create', query: { name }, body: plan.body },
+      ENGINE_SLOW_CALL_MS,
+    );
+    // What the host cannot enforce is told with the task.
+    this.#addNotes(taskId, Warnings ?? []);
+    return Id;
+  }
+
+  #addNotes(taskId: TaskId, notes: readonly string[]): void {
+    if (notes.length > 0) this.#notes.set(taskId, new Set([...(this.#notes.get(taskId) ?? []), ...notes]));
+  }
+
+  async #connect(id: string, { network, endpoint }: NetworkJoin, signal: AbortSignal): Promise<void> {
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#engine.changes.getNetwork(network).connect({
+        Container: id,
+        EndpointConfig: endpoint,
+        abortSignal,
+      } as Dockerode.NetworkConnectOptions);
+    const what = `connect container ${id.slice(0, 12)} to network ${network}`;
+    await this.#engine.call(what, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+
+  /** Networks, and then the name by which it counts. */
+  async #complete(id: string, plan: ContainerPlan, signal: AbortSignal): Promise<void> {
+    for (const one of plan.furtherNetworks) await this.#connect(id, one, signal);
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(id).rename({ name: plan.name, abortSignal });
+    await this.#engine.call(`name container ${plan.name}`, signal, work);
+  }
+
+  async #delete(id: string, signal: AbortSignal): Promise<void> {
+    const work = (abortSignal: AbortSignal): Promise<unknown> =>
+      this.#container(id)
+        .remove({ force: true, v: true, abortSignal } as object)
+        // 404: gone; 409: somebody else removes it already.
+        .catch((error: unknown) =>
+          [404, 409].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
+        );
+    await this.#engine.call(`remove container ${id.slice(0, 12)}`, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+
+  /** The container of a task, without asking for what is known. */
+  async #known(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
+    const id = this.#ids.get(taskId);
+    return id === undefined ? this.#find(taskId, signal) : { id, partial: false };
+  }
+
+  /** The container of a task, by its labels. */
+  async #find(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
+    const [found] = await this.#search([`${TASK_LABEL}=${taskId}`], signal);
+    if (found === undefined) return null;
+    return { id: found.Id, partial: found.Names.some((name) => name.endsWith(PARTIAL)) };
+  }
+
+  #search(labels: readonly string[], signal: AbortSignal): Promise<Dockerode.ContainerInfo[]> {
+    const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInfo[]> =>
+      this.#engine.reads.listContainers({
+        all: true,
+        filters: JSON.stringify({ label: [TASK_LABEL, ...labels] }),
+        abortSignal,
+      } as Dockerode.ContainerListOptions);
+    return this.#engine.call('list containers', signal, work);
+  }
+
+  async #inspect(id: string, signal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> {
+    const work = (abortSignal: AbortSignal): Promise<Dockerode.ContainerInspectInfo | null> =>
+      this.#engine.reads
+        .getContainer(id)
+        .inspect({ abortSignal } as object)
+        .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error)));
+    return this.#engine.call(`inspect container ${id.slice(0, 12)}`, signal, work);
+  }
+}

@@ -1,0 +1,64 @@
+/** What the engine says of a container, as the state of its task. Pure. */
+import type Dockerode from 'dockerode';
+import type { TaskId } from '../../../model/ids.ts';
+import type { PortMapping } from '../../../model/objects.ts';
+import { parseShape } from '../../core/pod.ts';
+import { POD_LABEL } from './container-options.ts';
+import type { RuntimeTaskState } from '../../types.ts';
+
+/** Whether the container has processes. */
+export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
+  return State.Running || State.Paused || State.Restarting;
+}
+
+/** What an inspected container says of its task. */
+export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
+  const { State } = info;
+  const container = { containerId: info.Id, pid: State.Pid };
+  const base = { taskId, ports: portMappings(info), ...podOf(taskId, info) };
+  if (isUp(info)) {
+    const status = State.Health?.Status;
+    const health =
+      status === 'starting' || status === 'healthy' || status === 'unhealthy' ? status : undefined;
+    const networks = Object.keys(info.NetworkSettings.Networks ?? {});
+    const running = { ...base, phase: 'running', container, networks, error: '' } as const;
+    return health === undefined ? running : { ...running, health };
+  }
+  // One that is being removed has the status "removing" and exit code 0, even if it never ran.
+  if (State.Status === 'created' || Date.parse(State.StartedAt) < 0)
+    return { ...base, phase: 'created', container, error: State.Error };
+  const finishedAtMs = Date.parse(State.FinishedAt);
+  return {
+    ...base,
+    phase: 'exited',
+    container: { ...container, exitCode: State.ExitCode },
+    error: State.OOMKilled ? 'out of memory' : State.Error,
+    ...(Number.isNaN(finishedAtMs) ? {} : { finishedAtMs }),
+  };
+}
+
+function portMappings(info: Dockerode.ContainerInspectInfo): PortMapping[] {
+  const mappings = new Map<string, PortMapping>();
+  for (const [key, bindings] of Object.entries(info.NetworkSettings.Ports ?? {})) {
+    const [target = '', protocol = 'tcp'] = key.split('/');
+    for (const { HostPort } of bindings ?? []) {
+      const mapping: PortMapping = {
+        protocol: protocol as PortMapping['protocol'],
+        targetPort: Number(target),
+        hostPort: Number(HostPort),
+      };
+      // IPv4 and IPv6 are listed each; a task has one port a target.
+      mappings.set(`${key} ${HostPort}`, mapping);
+    }
+  }
+  return [...mappings.values()];
+}
+
+function podOf(taskId: TaskId, info: Dockerode.ContainerInspectInfo): Pick<RuntimeTaskState, 'pod'> {
+  const shape = parseShape(info.Config.Labels?.[POD_LABEL], taskId);
+  if (shape === null) return {};
+  const volumes = info.Mounts.flatMap(({ Name, Destination }) =>
+    Name ? [[Destination, Name] as const] : [],
+  );
+  return { pod: { shape, volumes: new Map(volumes) } };
+}

@@ -1,0 +1,226 @@
+/**
+ * Gives containers their secrets and configs as read-only mounts of single files (ADR 33).
+ *
+ * The files are in memory where the engine sees this process's files under the same owners. Otherwise (a daemon that is not
+ * root, remapped users, an engine on another machine) they are in a volume of the task, written through the engine. So are
+ * executable files where every tmpfs is mounted `noexec`.
+ * Invariant: no content is written to a container's file system, or to anything that is mounted there.
+ */
+import { stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type Dockerode from 'dockerode';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { TaskId } from '../../../model/ids.ts';
+import { type ContainerPlan, NODE_LABEL, TASK_LABEL } from './container-options.ts';
+import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
+import { statusOf } from './errors.ts';
+import { type ArchiveFile, FILES_VOLUME_PREFIX, isExecutable, tarArchive } from './files.ts';
+import { mountPointSettings, withFileMounts } from './mounts.ts';
+import { isMemoryPath, SecretFolder, type WrittenFiles } from './secrets.ts';
+
+/** The container whose files are being prepared. */
+interface Job {
+  readonly taskId: TaskId;
+  readonly plan: ContainerPlan;
+  /** A name under which a container counts as incomplete, so that one left by a crash is removed. */
+  readonly helperName: string;
+  readonly signal: AbortSignal;
+}
+
+/** Where a helper container mounts the files. */
+const HELPER_PATH = '/swarmd-files';
+const HELPER_REMOVAL_MS = 30_000;
+
+function isNotFound(error: unknown): boolean {
+  return statusOf(error instanceof SwarmdError ? error.cause : error) === 404;
+}
+
+/** The files of one node's containers. */
+export class DockerTaskFiles {
+  readonly #engine: DockerEngine;
+  readonly #nodeId: string;
+  readonly #memory: Promise<SecretFolder | null>;
+  /** Whether the engine sees a directory in memory, found out with its first task. */
+  readonly #isSeen = new Map<string, boolean>();
+  /** Tasks whose container this process created, and whether their files are in a volume. */
+  readonly #created = new Map<TaskId, { readonly inVolume: boolean }>();
+
+  constructor(engine: DockerEngine, nodeId: string) {
+    this.#engine = engine;
+    this.#nodeId = nodeId;
+    this.#memory = SecretFolder.open(nodeId);
+  }
+
+  /** Writes the plan's files. Returns the plan with their mounts. */
+  async mount(job: Job): Promise<ContainerPlan> {
+    const { taskId, plan, signal } = job;
+    this.#created.set(taskId, { inVolume: false });
+    if (plan.files.length === 0) return plan;
+    const memory = await this.#writeToMemory(job);
+    const isOnDisk = (file: ArchiveFile): boolean =>
+      memory === null || (isExecutable(file) && !memory.canExecute);
+    const volume = plan.files.some(isOnDisk) ? await this.#writeToVolume(job, isOnDisk) : '';
+    const mounts = plan.files.map((file, index) => ({
+      source: `${isOnDisk(file) ? volume : memory?.directory}/${index}`,
+      target: file.path,
+    }));
+    const hostConfig = plan.body.HostConfig ?? {};
+    const writable = mountPointSettings(hostConfig, mounts);
+    if (writable !== null) {
+      // The engine creates missing mount points when it opens the file system, which it cannot do in a read-only mount.
+      await this.#withHelper(job, writable, (helper) =>
+        this.#call(`create the mount points of the files of ${plan.name}`, signal, (abortSignal) =>
+          helper.infoArchive({ path: '/', abortSignal }),
+        ),
+      );
+    }
+    return { ...plan, body: { ...plan.body, HostConfig: withFileMounts(hostConfig, mounts) } };
+  }
+
+  /** Whether this process began to create the task's container. */
+  has(taskId: TaskId): boolean {
+    return this.#created.has(taskId);
+  }
+
+  /** Throws where the files of a container that has not started are gone: the engine would mount empty directories. */
+  async require(taskId: TaskId, containerId: string, signal: AbortSignal): Promise<void> {
+    if (this.#created.get(taskId)?.inVolume === false) return;
+    const { Mounts, State } = await this.#call(
+      `inspect container ${containerId.slice(0, 12)}`,
+      signal,
+      (abortSignal) => this.#engine.reads.getContainer(containerId).inspect({ abortSignal } as object),
+    );
+    if (State.Running) return;
+    const sources = Mounts.map(({ Source }) => Source);
+    const inMemory = sources.filter(isMemoryPath).map((path) => stat(path).catch(() => null));
+    const inVolume = sources.some((path) => path.includes(FILES_VOLUME_PREFIX + taskId));
+    const isInMemory = (await Promise.all(inMemory)).every((found) => found?.isFile() === true);
+    if (isInMemory && (!inVolume || (await this.#volumeTasks(signal)).includes(taskId))) return;
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `the secrets and configs of task ${taskId} were lost before it started, as happens in a reboot`,
+    );
+  }
+
+  /** Removes the files of a task whose container is gone. */
+  async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    await (await this.#memory)?.remove(taskId);
+    if (this.#created.get(taskId)?.inVolume !== false) await this.#removeVolume(taskId, signal);
+    this.#created.delete(taskId);
+  }
+
+  /** Removes the files of all tasks but those that `needed` returns: somebody else removed their containers. */
+  async keepOnly(needed: () => Promise<readonly string[]>, signal: AbortSignal): Promise<void> {
+    const earlier = new Set(this.#created.keys());
+    const found = [...((await (await this.#memory)?.tasks()) ?? []), ...(await this.#volumeTasks(signal))];
+    const kept = new Set(await needed());
+    for (const taskId of new Set([...earlier, ...found])) {
+      const isNew = this.#created.has(taskId) && !earlier.has(taskId);
+      if (!kept.has(taskId) && !isNew) await this.remove(taskId, signal);
+    }
+  }
+
+  /** Null where the engine cannot use files in memory. */
+  async #writeToMemory(job: Job): Promise<WrittenFiles | null> {
+    const memory = await this.#memory;
+    if (memory === null || this.#engine.remapsUsers) return null;
+    const written = await memory.write(job.taskId, job.plan.files);
+    const root = dirname(written.directory);
+    const isSeen = this.#isSeen.get(root) ?? (await this.#sees(job, written.directory));
+    this.#isSeen.set(root, isSeen);
+    if (isSeen) return written;
+    await memory.remove(job.taskId);
+    return null;
+  }
+
+  /** The engine checks the source of a mount in the long form only. */
+  async #sees(job: Job, directory: string): Promise<boolean> {
+    const Mounts = [{ Type: 'bind' as const, Source: directory, Target: HELPER_PATH, ReadOnly: true }];
+    try {
+      await this.#withHelper(job, { Mounts }, () => Promise.resolve());
+      return true;
+    } catch (error) {
+      if (errorMessage(error).includes(directory)) return false;
+      throw error;
+    }
+  }
+
+  /** Returns the files' directory as the engine sees it. */
+  async #writeToVolume(job: Job, isIncluded: (file: ArchiveFile) => boolean): Promise<string> {
+    const { taskId, plan, signal } = job;
+    this.#created.set(taskId, { inVolume: true });
+    const Name = FILES_VOLUME_PREFIX + taskId;
+    const body = { Name, Driver: 'local', Labels: this.#labels(taskId) };
+    const request = { path: '/volumes/create', query: {}, body };
+    const { Mountpoint } = await this.#engine.post<{ Mountpoint: string }>(
+      `create volume ${Name}`,
+      signal,
+      request,
+    );
+    const archive = tarArchive(
+      plan.files.flatMap((file, index) => (isIncluded(file) ? { ...file, path: `/${index}` } : [])),
+      '/',
+    );
+    await this.#withHelper(job, { Binds: [`${Name}:${HELPER_PATH}:nocopy`] }, (helper) =>
+      this.#call(`write the files of ${plan.name}`, signal, (abortSignal) =>
+        helper.putArchive(archive, { path: HELPER_PATH, abortSignal }),
+      ),
+    );
+    return Mountpoint;
+  }
+
+  /** Runs `work` with a container of the task's image that is never started. */
+  async #withHelper(
+    { taskId, plan, helperName, signal }: Job,
+    hostConfig: Dockerode.HostConfig,
+    work: (helper: Dockerode.Container) => Promise<unknown>,
+  ): Promise<void> {
+    const HostConfig = { ...hostConfig, NetworkMode: 'none' };
+    const body = { Image: plan.body.Image, Cmd: ['true'], Labels: this.#labels(taskId), HostConfig };
+    const request = { path: '/containers/create', query: { name: helperName }, body };
+    const what = `create container ${plan.name}`;
+    const { Id } = await this.#engine.post<{ Id: string }>(what, signal, request, ENGINE_SLOW_CALL_MS);
+    const helper = this.#engine.changes.getContainer(Id);
+    try {
+      await work(helper);
+    } finally {
+      await this.#call(
+        `remove container ${helperName}`,
+        AbortSignal.timeout(HELPER_REMOVAL_MS),
+        (abortSignal) => helper.remove({ force: true, v: true, abortSignal } as object),
+      );
+    }
+  }
+
+  async #volumeTasks(signal: AbortSignal): Promise<TaskId[]> {
+    const filters = JSON.stringify({
+      driver: ['local'],
+      label: [TASK_LABEL, `${NODE_LABEL}=${this.#nodeId}`],
+    });
+    const { Volumes } = await this.#engine.json<{ Volumes: Dockerode.VolumeInspectInfo[] | null }>(
+      'GET',
+      `/volumes?${new URLSearchParams({ filters }).toString()}`,
+      signal,
+    );
+    return (Volumes ?? []).map(({ Labels }) => Labels[TASK_LABEL] as TaskId);
+  }
+
+  async #removeVolume(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const name = FILES_VOLUME_PREFIX + taskId;
+    try {
+      await this.#call(`remove volume ${name}`, signal, (abortSignal) =>
+        this.#engine.changes.getVolume(name).remove({ abortSignal } as object),
+      );
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
+  }
+
+  #labels(taskId: TaskId): Record<string, string> {
+    return { [TASK_LABEL]: taskId, [NODE_LABEL]: this.#nodeId };
+  }
+
+  #call<T>(what: string, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return this.#engine.call(what, signal, work, ENGINE_SLOW_CALL_MS);
+  }
+}

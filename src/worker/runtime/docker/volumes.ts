@@ -1,0 +1,143 @@
+/**
+ * The named volumes of an engine: the list that the node reports, and options that a task asks for in vain.
+ *
+ * Invariants: the list is read again only after the engine reported a change, because listing asks every volume plugin;
+ * no volume is changed or removed here.
+ */
+import type Dockerode from 'dockerode';
+import { isLocalStorage, REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
+import { type NodeVolumes, STACK_LABEL } from '../../../model/objects.ts';
+import type { Mount } from '../../../model/spec.ts';
+import type { DockerEngine } from './engine.ts';
+import { statusOf } from './errors.ts';
+import { FILES_VOLUME_PREFIX } from './files.ts';
+
+/** A volume as the engine describes it. */
+export interface EngineVolume extends Pick<Dockerode.VolumeInspectInfo, 'Name' | 'Driver'> {
+  readonly Options?: Readonly<Record<string, string>> | null;
+  readonly CreatedAt?: string;
+}
+
+const ANONYMOUS = /^[0-9a-f]{64}$/;
+
+/** What the node reports of its engine's volumes. */
+export function volumeReport(engineId: string, volumes: readonly EngineVolume[]): NodeVolumes {
+  const createdAt = ({ CreatedAt = '' }: EngineVolume): number => Date.parse(CreatedAt) || 0;
+  const named = volumes
+    .filter(({ Name }) => !ANONYMOUS.test(Name) && !Name.startsWith(FILES_VOLUME_PREFIX))
+    .sort((a, b) => createdAt(b) - createdAt(a) || (a.Name < b.Name ? -1 : 1));
+  const names = (isLocal: boolean): string[] =>
+    named
+      .filter(
+        ({ Driver, Options }) => isLocalStorage({ driver: Driver, driverOptions: Options ?? {} }) === isLocal,
+      )
+      .slice(0, REPORTED_VOLUMES_MAX)
+      .map(({ Name }) => Name)
+      .sort();
+  return { engineId, local: names(true), other: names(false) };
+}
+
+/**
+ * A warning where the engine ignores the driver or options of a mount because its volume exists with others; else null.
+ * It names options without their values, which may hold passwords.
+ */
+export function staleOptionsWarning({ volume = {} }: Mount, existing: EngineVolume): string | null {
+  const { driver = '', driverOptions = {}, labels = {} } = volume;
+  // A stack's own volume without options is a plain one; any other mount without options takes the volume as it is.
+  if (driver === '' && Object.keys(driverOptions).length === 0 && labels[STACK_LABEL] === undefined)
+    return null;
+  const options = existing.Options ?? {};
+  const untagged = (name: string): string => name.replace(/:latest$/, '') || 'local';
+  const keys = [...new Set([...Object.keys(options), ...Object.keys(driverOptions)])].sort();
+  const changed = [
+    ...(untagged(driver) === untagged(existing.Driver) ? [] : ['driver']),
+    ...keys.filter((key) => options[key] !== driverOptions[key]),
+  ];
+  if (changed.length === 0) return null;
+  return `volume ${existing.Name} keeps its old options on this node, which differ in ${changed.join(', ')}; give the volume a new name to use the new ones`;
+}
+
+/** The volumes of one engine. */
+export class DockerVolumes {
+  readonly #engine: DockerEngine;
+  readonly #abort = new AbortController();
+  #report: NodeVolumes | undefined;
+  /** The engine's id while its events are followed. */
+  #engineId: string | null = null;
+  #isStale = true;
+  #refreshing: Promise<void> | null = null;
+
+  constructor(engine: DockerEngine) {
+    this.#engine = engine;
+  }
+
+  /** The present list; the last one, if any, where the engine does not answer before `signal` aborts. */
+  async report(signal: AbortSignal): Promise<NodeVolumes | undefined> {
+    if (this.#isStale) this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = null));
+    const refreshing = this.#refreshing;
+    if (refreshing !== null)
+      await this.#engine.call('list volumes', signal, () => refreshing).catch(() => {});
+    return this.#report;
+  }
+
+  /** Warnings about mounts whose volume exists with other options. */
+  async warnings(mounts: readonly Mount[], signal: AbortSignal): Promise<string[]> {
+    const warnings = new Set<string>();
+    for (const mount of mounts) {
+      const { type, source = '', volume } = mount;
+      if (type !== 'volume' || source === '' || volume === undefined) continue;
+      const existing = await this.#engine.call(`inspect volume ${source}`, signal, (abortSignal) =>
+        this.#engine.reads
+          .getVolume(source)
+          .inspect({ abortSignal } as object)
+          .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error))),
+      );
+      const warning = existing && staleOptionsWarning(mount, existing);
+      if (warning !== null) warnings.add(warning);
+    }
+    return [...warnings];
+  }
+
+  async close(): Promise<void> {
+    this.#abort.abort();
+    await this.#refreshing;
+  }
+
+  async #refresh(): Promise<void> {
+    const { signal } = this.#abort;
+    this.#isStale = false;
+    try {
+      const engineId = this.#engineId ?? (await this.#follow(signal));
+      const { Volumes } = await this.#engine.json<{ Volumes: EngineVolume[] | null }>(
+        'GET',
+        '/volumes',
+        signal,
+      );
+      this.#report = volumeReport(engineId, Volumes ?? []);
+    } catch {
+      // The engine's outage is reported elsewhere; the next report tries again.
+      this.#isStale = true;
+    }
+  }
+
+  /** Follows the creation and removal of volumes until the engine stops. Returns its id. */
+  async #follow(signal: AbortSignal): Promise<string> {
+    const { ID = '' } = await this.#engine.json<{ ID?: string }>('GET', '/info', signal);
+    const filters = JSON.stringify({ type: ['volume'], event: ['create', 'destroy', 'prune'] });
+    const stream = await this.#engine.stream('volume events', signal, {
+      method: 'GET',
+      path: '/events',
+      query: { filters },
+    });
+    const lost = (): void => {
+      this.#engineId = null;
+      this.#isStale = true;
+    };
+    stream
+      .on('data', () => (this.#isStale = true))
+      .on('error', lost)
+      .on('close', lost);
+    this.#engineId = ID;
+    return ID;
+  }
+}

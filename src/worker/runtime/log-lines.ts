@@ -1,0 +1,64 @@
+/** Output as bytes, cut into records that say it exactly. Pure. */
+import { isUtf8 } from 'node:buffer';
+import type { LogRecord, LogStream } from '../../model/task-io.ts';
+
+/** A longer line comes in pieces. */
+export const LOG_LINE_BYTES_MAX = 16 * 1024;
+/** A batch is closed when its lines have this many bytes. */
+export const LOG_BATCH_BYTES = 64 * 1024;
+
+/** One line (or piece of one), without its newline. `isText`: the bytes are known to be UTF-8. */
+export function logRecord(
+  stream: LogStream,
+  atMs: number,
+  bytes: Buffer,
+  partial: boolean,
+  isText = isUtf8(bytes),
+): LogRecord {
+  const line = bytes.toString('utf8');
+  if (isText && !partial) return { stream, atMs, line };
+  return {
+    stream,
+    atMs,
+    line,
+    ...(isText ? {} : { bytes: bytes.toString('base64') }),
+    ...(partial ? { partial } : {}),
+  };
+}
+
+/** The bytes a record stands for, its newline included. */
+export function bytesOf({ line, bytes, partial }: LogRecord): Buffer {
+  const exact = bytes === undefined ? Buffer.from(line, 'utf8') : Buffer.from(bytes, 'base64');
+  return partial === true ? exact : Buffer.concat([exact, Buffer.from('\n')]);
+}
+
+/** Where a line lies in its piece of output: from `start` up to `end`, the newline not counted. */
+export interface LineSpan {
+  readonly start: number;
+  readonly end: number;
+  readonly partial: boolean;
+}
+
+/** Cuts a piece of output into lines. What has no newline yet is left for later, unless it is the end of all. */
+export function cutLines(
+  content: Buffer,
+  atEnd: boolean,
+): { readonly lines: readonly LineSpan[]; readonly used: number } {
+  const lines: LineSpan[] = [];
+  let start = 0;
+  while (start < content.length) {
+    const newline = content.indexOf(10, start);
+    const end = newline < 0 ? content.length : newline;
+    if (end - start > LOG_LINE_BYTES_MAX) {
+      lines.push({ start, end: start + LOG_LINE_BYTES_MAX, partial: true });
+      start += LOG_LINE_BYTES_MAX;
+    } else if (newline >= 0) {
+      lines.push({ start, end, partial: false });
+      start = newline + 1;
+    } else {
+      if (atEnd) lines.push({ start, end, partial: true });
+      return { lines, used: atEnd ? end : start };
+    }
+  }
+  return { lines, used: start };
+}

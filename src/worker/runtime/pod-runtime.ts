@@ -1,0 +1,263 @@
+/**
+ * Runs pods on a runtime that knows single containers; tasks that are no pods pass through (ADR 22).
+ *
+ * Data owned: which containers belong to which pod, learned again from whichever of them is seen.
+ * Invariants: the holder of the network and the shared volumes is made first, and stopped and removed last; ids of the
+ * other containers are never told as those of tasks.
+ */
+import { type Clock, sleep } from '../../base/clock.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import type { TaskId } from '../../model/ids.ts';
+import type { ContainerStatus, Task } from '../../model/objects.ts';
+import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../model/task-io.ts';
+import {
+  dueToStart,
+  hasOwnNetwork,
+  holderOf,
+  memberId,
+  memberNames,
+  type MemberStates,
+  memberTitle,
+  podState,
+  sidecarsOf,
+} from '../core/pod.ts';
+import type {
+  Needs,
+  PodShape,
+  Runtime,
+  RuntimeTaskState,
+  TaskNetworking,
+  TaskPurpose,
+  TaskSetup,
+} from '../types.ts';
+
+type Containers = Required<Runtime>;
+
+/** Time in which an engine learns that a container has ended, milliseconds. */
+const END_TOLD_MS = 1_000;
+
+export class PodRuntime implements Runtime {
+  readonly kind = 'docker';
+  readonly #containers: Containers;
+  readonly #clock: Clock;
+  /** By the id of each container. */
+  readonly #shapes = new Map<TaskId, PodShape>();
+
+  constructor(containers: Containers, clock: Clock) {
+    this.#clock = clock;
+    this.#containers = containers;
+  }
+
+  readonly prepare: Containers['prepare'] = (...args) => this.#containers.prepare(...args);
+  readonly join: Containers['join'] = (taskId, ...rest) =>
+    this.#containers.join(this.#holder(taskId), ...rest);
+  readonly addressOf: Containers['addressOf'] = (taskId, ...rest) =>
+    this.#containers.addressOf(this.#holder(taskId), ...rest);
+  readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);
+  readonly close: Containers['close'] = () => this.#containers.close();
+
+  /** Makes one container; those of a pod come in the order of `splitPod`. */
+  async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
+    const { shape, name, sharedPaths = [] } = setup.pod;
+    this.#learn(shape);
+    if (name === holderOf(shape))
+      return await onMember(shape, name, () => this.#containers.create(task, setup, signal));
+    const holder = await this.#made(shape, holderOf(shape), signal);
+    const networking = hasOwnNetwork(shape, name) ? setup.networking : namespaceOf(holder);
+    const sharedVolumes =
+      name === ''
+        ? new Map([...holder.pod.volumes].filter(([path]) => sharedPaths.includes(path)))
+        : (await this.#made(shape, '', signal)).pod.volumes;
+    await onMember(shape, name, () =>
+      this.#containers.create(task, { ...setup, networking, sharedVolumes }, signal),
+    );
+  }
+
+  /** Starts what is due. The state says when it is to be called again. */
+  async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const shape = this.#shapes.get(taskId);
+    if (shape === undefined) return await this.#containers.start(taskId, signal);
+    for (const name of dueToStart(shape, await this.#states(shape, signal))) {
+      try {
+        await onMember(shape, name, (id) => this.#containers.start(id, signal));
+      } catch (error) {
+        // A holder that is done at once leaves no namespace to join: its end is the task's.
+        if (!hasOwnNetwork(shape, name) && (await this.#hasEnded(this.#holder(taskId), signal))) return;
+        throw error;
+      }
+    }
+  }
+
+  async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    // It may need its sidecars to the last.
+    await this.#containers.stop(taskId, signal);
+    const shape = this.#shapes.get(taskId);
+    if (shape === undefined) return;
+    const { early = [] } = shape;
+    const stop = (name: string): Promise<void> => this.#containers.stop(memberId(shape, name), signal);
+    await Promise.all([...shape.init, ...shape.sidecars].filter((name) => !early.includes(name)).map(stop));
+    for (const name of early.toReversed()) await stop(name);
+  }
+
+  async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const holder = this.#holder(taskId);
+    const ids = [...[...this.#others(taskId), taskId].filter((id) => id !== holder), holder];
+    for (const id of ids) await this.#containers.remove(id, signal);
+    for (const id of ids) this.#shapes.delete(id);
+  }
+
+  async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
+    let shape = this.#shapes.get(taskId);
+    if (shape === undefined) {
+      const state = await this.#containers.inspect(taskId, signal);
+      if (state?.pod === undefined) return state;
+      shape = this.#learn(state.pod.shape);
+    }
+    const states = await this.#states(shape, signal);
+    const state = podState(shape, states);
+    const notes = new Set([...states.values()].flatMap(({ note }) => note ?? []));
+    return state === null || notes.size === 0 ? state : { ...state, note: [...notes].join('; ') };
+  }
+
+  async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
+    const found = await this.#containers.list(signal);
+    const states = found.filter(({ pod }) => pod === undefined);
+    const pods = new Set(
+      found.flatMap(({ pod }) => (pod === undefined ? [] : [this.#learn(pod.shape).taskId])),
+    );
+    for (const taskId of pods) {
+      const state = await this.inspect(taskId, signal);
+      if (state !== null) states.push(state);
+    }
+    return states;
+  }
+
+  onEvent(listener: (taskId: TaskId) => void): void {
+    this.#containers.onEvent((id) => listener(this.#shapes.get(id)?.taskId ?? id));
+  }
+
+  /** A pod stops serving with its main container or a sidecar; init containers are expected to exit. */
+  watchExits(restored: ReadonlyMap<TaskId, ContainerStatus>, listener: (taskId: TaskId) => void): void {
+    this.#containers.watchExits(restored, (id) => {
+      const shape = this.#shapes.get(id);
+      if (shape === undefined) listener(id);
+      else if (['', ...sidecarsOf(shape)].some((name) => memberId(shape, name) === id))
+        listener(shape.taskId);
+    });
+  }
+
+  async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
+    yield* this.#containers.logs(
+      { ...request, taskId: this.#named(request.taskId, request.container) },
+      signal,
+    );
+  }
+
+  async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
+    const id = this.#named(taskId, purpose.kind === 'exec' ? purpose.container : undefined);
+    return await this.#containers.open(id, purpose, signal);
+  }
+
+  /** Of the main container and the sidecars together. */
+  async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
+    const shape = this.#shapes.get(taskId);
+    const ids = [
+      taskId,
+      ...(shape === undefined ? [] : sidecarsOf(shape).map((name) => memberId(shape, name))),
+    ];
+    const [main = null, ...others] = await Promise.all(ids.map((id) => this.#containers.stats(id, signal)));
+    return main && others.filter((stats) => stats !== null).reduce(together, main);
+  }
+
+  async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
+    const others = [...needs.tasks].flatMap((id) => this.#others(id as TaskId));
+    await this.#containers.collectGarbage({ ...needs, tasks: new Set([...needs.tasks, ...others]) }, signal);
+  }
+
+  #learn(shape: PodShape): PodShape {
+    for (const name of memberNames(shape)) this.#shapes.set(memberId(shape, name), shape);
+    return shape;
+  }
+
+  /** Ids of the init containers and sidecars. */
+  #others(taskId: TaskId): TaskId[] {
+    const shape = this.#shapes.get(taskId);
+    return shape === undefined ? [] : [...shape.init, ...shape.sidecars].map((name) => memberId(shape, name));
+  }
+
+  #holder(taskId: TaskId): TaskId {
+    const shape = this.#shapes.get(taskId);
+    return shape === undefined ? taskId : memberId(shape, holderOf(shape));
+  }
+
+  /** A container that was made before another one, which builds on it. */
+  async #made(
+    shape: PodShape,
+    name: string,
+    signal: AbortSignal,
+  ): Promise<Required<Pick<RuntimeTaskState, 'container' | 'pod'>>> {
+    const state = await this.#containers.inspect(memberId(shape, name), signal);
+    if (state?.pod !== undefined) return { container: state.container, pod: state.pod };
+    throw new SwarmdError(
+      'CONFLICT',
+      `a container of task ${shape.taskId} was removed while the others were made`,
+    );
+  }
+
+  #named(taskId: TaskId, name: string | undefined): TaskId {
+    if (name === undefined) return taskId;
+    const shape = this.#shapes.get(taskId);
+    if (shape !== undefined && memberNames(shape).includes(name)) return memberId(shape, name);
+    throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container ${name} on this node`);
+  }
+
+  async #hasEnded(taskId: TaskId, signal: AbortSignal): Promise<boolean> {
+    // The engine hears of an end a moment after the namespace is gone.
+    await sleep(this.#clock, END_TOLD_MS, signal);
+    return (await this.#containers.inspect(taskId, signal))?.phase === 'exited';
+  }
+
+  /** The main container is looked at last: a sidecar that followed it into the end must not be taken for the cause. */
+  async #states(shape: PodShape, signal: AbortSignal): Promise<MemberStates> {
+    const states = new Map<string, RuntimeTaskState>();
+    for (const name of memberNames(shape)) {
+      const state = await this.#containers.inspect(memberId(shape, name), signal);
+      if (state !== null) states.set(name, state);
+    }
+    return states;
+  }
+}
+
+function namespaceOf({ container }: Pick<RuntimeTaskState, 'container'>): TaskNetworking {
+  const attachment = { engineNetwork: `container:${container.containerId}`, address: '', aliases: [] };
+  return { attachments: [attachment], dnsServers: [], publishOnNode: false };
+}
+
+/** Does `work` with one container of a pod; a failure says which it was. */
+async function onMember(shape: PodShape, name: string, work: (id: TaskId) => Promise<void>): Promise<void> {
+  const id = memberId(shape, name);
+  try {
+    await work(id);
+  } catch (cause) {
+    if (name === '' || !(cause instanceof SwarmdError)) throw cause;
+    const message = `${memberTitle(shape, name)}: ${cause.message.replaceAll(id, shape.taskId)}`;
+    throw new SwarmdError(cause.code, message, { cause, details: cause.details });
+  }
+}
+
+/** The network is one for all, and counted once. */
+function together(sum: TaskStats, one: TaskStats): TaskStats {
+  const isLimited = sum.memoryLimitBytes > 0 && one.memoryLimitBytes > 0;
+  const disk = (key: 'readBytes' | 'writtenBytes'): number => (sum.disk?.[key] ?? 0) + (one.disk?.[key] ?? 0);
+  return {
+    ...sum,
+    cpuNanos: sum.cpuNanos + one.cpuNanos,
+    memoryBytes: sum.memoryBytes + one.memoryBytes,
+    memoryLimitBytes: isLimited ? sum.memoryLimitBytes + one.memoryLimitBytes : 0,
+    pids: sum.pids + one.pids,
+    ...(sum.disk === undefined
+      ? {}
+      : { disk: { readBytes: disk('readBytes'), writtenBytes: disk('writtenBytes') } }),
+  };
+}

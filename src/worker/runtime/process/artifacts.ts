@@ -1,0 +1,291 @@
+/**
+ * What a process task is made of: files and folders, of the node, the cluster or an address, put into its folder.
+ *
+ * Data owned: `<dataDir>/downloads/`, a file for each address and digest that a task on this node was made of.
+ * Invariants: what has a digest is used only when it has it; archives are unpacked as the task's user, so that nothing
+ * in them reaches further than the task itself.
+ */
+import { createHash, randomUUID } from 'node:crypto';
+import { createReadStream, createWriteStream } from 'node:fs';
+import { chmod, chown, copyFile, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { Readable, Transform } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { fileURLToPath } from 'node:url';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
+import { type Command, exitCodeOf, keepOutput, startCommand } from './command.ts';
+import { pathBelow } from './files.ts';
+import type { ProcessUser } from './sandbox/user.ts';
+import { atIntervals, downloadText } from '../pull-progress.ts';
+import type { OnProgress, SharedFetches } from '../single-flight.ts';
+import { requireInside } from './safe-paths.ts';
+import type { TaskSetup } from '../../types.ts';
+
+const isAddress = ({ source }: Artifact): boolean => /^https?:\/\//.test(source);
+
+/** The name a download is kept under. Without a digest an address may give something else next time. */
+function downloadName({ source, sha256 }: Artifact, taskId: string): string {
+  const key = sha256 === undefined ? `${source}\n${taskId}` : `${source}\n${sha256.toLowerCase()}`;
+  return createHash('sha256').update(key).digest('hex');
+}
+
+/** Names of the downloads a task is made of. */
+export function downloadsOf(container: ContainerSpec, taskId: string): string[] {
+  return (container.artifacts ?? []).filter(isAddress).map((artifact) => downloadName(artifact, taskId));
+}
+
+/** Where downloads are kept, and those under way. */
+export interface Downloads {
+  readonly folder: string;
+  readonly fetches: SharedFetches<void>;
+  readonly clock: Pick<Clock, 'setTimer'>;
+}
+
+/** Fetches what is missing, once for all tasks that wait for it. UNAVAILABLE may be tried again. */
+export async function fetchArtifacts(
+  { folder, fetches, clock }: Downloads,
+  container: ContainerSpec,
+  taskId: string,
+  signal: AbortSignal,
+  onProgress?: OnProgress,
+): Promise<void> {
+  for (const artifact of (container.artifacts ?? []).filter(isAddress)) {
+    const path = join(folder, downloadName(artifact, taskId));
+    const fetchOne = async (abort: AbortController, tell: OnProgress): Promise<void> => {
+      if ((await stat(path).catch(() => null)) !== null) return;
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+      const partial = `${path}.${randomUUID()}`;
+      try {
+        await download(artifact, partial, clock, abort.signal, tell);
+        await rename(partial, path);
+      } finally {
+        await rm(partial, { force: true });
+      }
+    };
+    await fetches.join(path, fetchOne, signal, onProgress);
+  }
+}
+
+async function download(
+  artifact: Artifact,
+  path: string,
+  clock: Downloads['clock'],
+  signal: AbortSignal,
+  tell: OnProgress,
+): Promise<void> {
+  const { source, sha256 } = artifact;
+  const response = await fetch(source, { signal }).catch((cause: unknown) => {
+    signal.throwIfAborted();
+    throw new SwarmdError('UNAVAILABLE', `${source} cannot be fetched: ${reasonOf(cause)}`, { cause });
+  });
+  if (!response.ok || response.body === null) {
+    await response.body?.cancel();
+    const code = response.status >= 500 || response.status === 429 ? 'UNAVAILABLE' : 'NOT_FOUND';
+    throw new SwarmdError(code, `${source} cannot be fetched: its server answered ${response.status}`);
+  }
+  const hash = createHash('sha256');
+  // What comes compressed is counted as it was.
+  const isPlain = response.headers.get('content-encoding') === null;
+  const total = isPlain ? Number(response.headers.get('content-length') ?? 0) : 0;
+  let bytes = 0;
+  const setTimer = clock.setTimer.bind(clock);
+  const telling = atIntervals(setTimer, () => downloadText(source, bytes, total), tell);
+  const measure = new Transform({
+    transform(chunk: Buffer, _encoding, done): void {
+      hash.update(chunk);
+      bytes += chunk.byteLength;
+      telling.changed();
+      done(null, chunk);
+    },
+  });
+  try {
+    await pipeline(Readable.fromWeb(response.body), measure, createWriteStream(path, { mode: 0o600 }), {
+      signal,
+    });
+  } catch (cause) {
+    signal.throwIfAborted();
+    throw new SwarmdError('UNAVAILABLE', `${source} was not fetched whole: ${errorMessage(cause)}`, {
+      cause,
+    });
+  } finally {
+    telling.stop();
+  }
+  requireDigest(source, sha256, hash.digest('hex'));
+}
+
+/** `fetch failed` says nothing; its cause does. */
+function reasonOf(error: unknown): string {
+  const cause = error instanceof Error ? error.cause : undefined;
+  return errorMessage(cause ?? error);
+}
+
+function requireDigest(source: string, wanted: string | undefined, found: string): void {
+  if (wanted === undefined || wanted.toLowerCase() === found) return;
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    `${source} has the digest ${found}, not ${wanted}; it was changed, or the digest in the service is wrong`,
+  );
+}
+
+/** Removes downloads that no task is made of any more. */
+export async function removeDownloads(folder: string, used: ReadonlySet<string>): Promise<void> {
+  for (const name of await readdir(folder).catch(() => [])) {
+    // One that is being fetched has more to its name.
+    if (!used.has(name) && !name.includes('.')) await rm(join(folder, name), { force: true });
+  }
+}
+
+/** Puts every artifact into the task's working folder. */
+export async function unpackArtifacts(
+  downloads: string,
+  work: string,
+  task: { readonly id: string; readonly container: ContainerSpec },
+  setup: TaskSetup,
+  user: ProcessUser | null,
+): Promise<void> {
+  for (const artifact of task.container.artifacts ?? []) {
+    const path = await localPath(artifact, downloads, task, setup, work);
+    const found = await stat(path).catch(() => null);
+    if (found === null) {
+      throw new SwarmdError(
+        'INVALID_ARGUMENT',
+        `${artifact.source} is not on this node; the task is made of it`,
+      );
+    }
+    if (found.isDirectory()) await copyFolder(path, work, artifact, user);
+    else await placeFile(path, work, artifact, user);
+    if (artifact.source.startsWith('config:')) await rm(path, { force: true });
+  }
+}
+
+/** Where the content is on this node. That of a config is written to a file first. */
+async function localPath(
+  artifact: Artifact,
+  downloads: string,
+  { id, container }: { readonly id: string; readonly container: ContainerSpec },
+  setup: TaskSetup,
+  work: string,
+): Promise<string> {
+  const { source } = artifact;
+  if (isAddress(artifact)) return join(downloads, downloadName(artifact, id));
+  if (source.startsWith('file://')) return fileURLToPath(source);
+  if (!source.startsWith('config:')) return source;
+  const name = source.slice('config:'.length);
+  const config = container.configs.find((candidate) => candidate.name === name);
+  const path = `${work}.config`;
+  await writeFile(path, setup.configs.get(config?.id ?? '') ?? new Uint8Array(), { mode: 0o600 });
+  return path;
+}
+
+async function placeFile(
+  path: string,
+  work: string,
+  artifact: Artifact,
+  user: ProcessUser | null,
+): Promise<void> {
+  const { source, target = '', unpack, sha256 } = artifact;
+  if (sha256 !== undefined && !isAddress(artifact)) {
+    const hash = createHash('sha256');
+    await pipeline(createReadStream(path), hash);
+    requireDigest(source, sha256, hash.digest('hex'));
+  }
+  const kind = unpack === false ? null : await archiveKind(path);
+  if (kind !== null) {
+    const folder = await folderIn(work, target, user);
+    await extract(folder, createReadStream(path), { source, compressed: kind === 'gzip' }, user);
+    return;
+  }
+  const name = target === '' || target.endsWith('/') ? join(target, fileName(source)) : target;
+  const place = join(work, pathBelow(name));
+  await folderIn(work, join(pathBelow(name), '..'), user);
+  // A link of that name is replaced, not written through.
+  await rm(place, { force: true });
+  await copyFile(path, place);
+  // What is fetched has no mode of its own, and may be what the task runs.
+  await chmod(
+    place,
+    isAddress(artifact) || source.startsWith('config:') ? 0o755 : (await stat(path)).mode & 0o777,
+  );
+  if (user !== null) await chown(place, user.uid, user.gid);
+}
+
+function fileName(source: string): string {
+  return (
+    basename(/^https?:/.test(source) ? new URL(source).pathname : source.replace(/^config:/, '')) || 'file'
+  );
+}
+
+async function folderIn(work: string, target: string, user: ProcessUser | null): Promise<string> {
+  let folder = work;
+  const parts = target === '' || target === '.' || target === './' ? [] : pathBelow(target).split('/');
+  for (const part of parts) {
+    folder = join(folder, part);
+    await mkdir(folder, { recursive: true, mode: 0o755 });
+    await requireInside(work, folder);
+    if (user !== null) await chown(folder, user.uid, user.gid);
+  }
+  return folder;
+}
+
+/** Tar archives, also compressed ones: by what is in them, not by their names. */
+async function archiveKind(path: string): Promise<'tar' | 'gzip' | null> {
+  const file = await open(path, 'r');
+  try {
+    const head = Buffer.alloc(262);
+    await file.read(head, 0, head.length, 0);
+    if (head[0] === 0x1f && head[1] === 0x8b) return 'gzip';
+    return head.toString('latin1', 257, 262) === 'ustar' ? 'tar' : null;
+  } finally {
+    await file.close();
+  }
+}
+
+async function copyFolder(
+  path: string,
+  work: string,
+  { source, target = '' }: Artifact,
+  user: ProcessUser | null,
+): Promise<void> {
+  const argv = ['--create', '--file=-', `--directory=${path}`, '.'];
+  const child = await startCommand(tar(argv, null), ['ignore', 'pipe', 'ignore']);
+  const [exit, archive] = [exitCodeOf(child), keepOutput(child.stdout as Readable)];
+  const folder = await folderIn(work, target, user);
+  // Read by iteration: output that is kept does not flow by itself.
+  await extract(folder, Readable.from(archive), { source, compressed: false }, user);
+  if ((await exit) !== 0) throw new SwarmdError('RUNTIME', `${source} could not be read whole`);
+}
+
+function tar(args: readonly string[], user: ProcessUser | null): Command {
+  const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
+  return { file: 'tar', args, cwd: '/', env, uid: user?.uid ?? null, gid: user?.gid ?? null };
+}
+
+async function extract(
+  folder: string,
+  archive: Readable,
+  { source, compressed }: { readonly source: string; readonly compressed: boolean },
+  user: ProcessUser | null,
+): Promise<void> {
+  const args = ['--extract', '--file=-', '--no-same-owner', `--directory=${folder}`];
+  const child = await startCommand(tar(compressed ? [...args, '--gzip'] : args, user), [
+    'pipe',
+    'ignore',
+    'pipe',
+  ]);
+  const exit = exitCodeOf(child);
+  let complaint = '';
+  child.stderr?.on('data', (bytes: Buffer) => {
+    if (complaint.length < 500) complaint += bytes.toString('utf8');
+  });
+  // A tar that gives up says why itself.
+  if (child.stdin !== null) await pipeline(archive, child.stdin).catch(() => {});
+  const code = await exit;
+  if (code === 0) return;
+  const reason = complaint.trim() || `tar ended with ${code}`;
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    `${source} cannot be unpacked (${reason}); give \`unpack: false\` if it is no tar archive`,
+  );
+}

@@ -1,0 +1,343 @@
+/**
+ * Makes the folder of a process task: its environment, its files, and the record of what is to be run.
+ *
+ * Invariant: the folder appears under its own name only when it is complete. What this node cannot give the task is
+ * refused with the reason; what no process can have was refused when its service was made.
+ */
+import {
+  access,
+  chmod,
+  chown,
+  constants,
+  mkdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  writeFile,
+} from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { Random } from '../../../base/random.ts';
+import type { PortMapping, Task } from '../../../model/objects.ts';
+import { checkProcessSpec } from '../../../model/validation/process.ts';
+import { healthPlan } from '../../core/health.ts';
+import { apiHostOf } from './sandbox/api-socket.ts';
+import { downloadsOf, unpackArtifacts } from './artifacts.ts';
+import { SECRETS_PATH, writeConfigs, writeSecrets } from './files.ts';
+import { partialFolder, type ProcessRecord, taskFolder, writeRecord } from './task-directory.ts';
+import { mapPorts, portEnvironment, type PortRange } from './ports.ts';
+import type { Surroundings, TaskMount } from './sandbox/namespaces.ts';
+import { groupIds, type ProcessUser, userOf } from './sandbox/user.ts';
+import { logBytesOf } from './log-options.ts';
+import { signalName } from '../signal-name.ts';
+import type { TaskSetup } from '../../types.ts';
+
+export interface ProcessCreateOptions {
+  readonly nodeId: string;
+  /** PATH of tasks that set none. */
+  readonly path: string;
+  readonly ports: readonly PortMapping[];
+  readonly fixedPorts: readonly number[];
+  /** Tasks may have namespaces of their own. */
+  readonly isolate: boolean;
+  /** Folder of all tasks' secrets. */
+  readonly secretsRoot: string;
+  readonly downloads: string;
+  /** The daemon's API socket. */
+  readonly socketPath: string;
+}
+
+/** Ports for everything the task's service publishes. */
+export function portsOf(
+  task: Task,
+  range: PortRange,
+  taken: ReadonlySet<number>,
+  random: Random,
+): Promise<{ readonly ports: readonly PortMapping[]; readonly fixed: readonly number[] }> {
+  return mapPorts(task.endpointPorts, range, taken, random);
+}
+
+/** The record with newly picked ports, in its environment too. */
+export async function withPorts(
+  record: ProcessRecord,
+  range: PortRange,
+  taken: ReadonlySet<number>,
+  random: Random,
+): Promise<ProcessRecord> {
+  const { ports } = await mapPorts(
+    record.ports.map(({ protocol, targetPort, hostPort }) =>
+      record.fixedPorts.includes(hostPort)
+        ? { protocol, targetPort, publishedPort: hostPort, publishMode: 'host' as const }
+        : { protocol, targetPort, publishedPort: 0, publishMode: 'ingress' as const },
+    ),
+    range,
+    taken,
+    random,
+  );
+  const before = portEnvironment(record.ports);
+  const env = { ...record.env };
+  for (const [name, value] of Object.entries(portEnvironment(ports))) {
+    // A value the user set stays.
+    if (env[name] === before[name]) env[name] = value;
+  }
+  return { ...record, ports, env };
+}
+
+/** Makes the complete folder of a task. INVALID_ARGUMENT says what a process cannot have. */
+export async function makeTaskFolder(
+  root: string,
+  task: Task,
+  setup: TaskSetup,
+  options: ProcessCreateOptions,
+): Promise<void> {
+  const { container, resources, logDriver } = task.spec;
+  refuseUnsupported(task, options.isolate);
+  if (setup.networking.namespace !== undefined) refuseNodePorts(task);
+  const user = await userOf(container.user);
+  const groups = await groupIds(container.groups ?? []);
+  const partial = partialFolder(root, task.id);
+  const folder = taskFolder(root, task.id);
+  await rm(partial, { recursive: true, force: true });
+  await makeFolders(root, partial, user);
+  const work = join(partial, 'work');
+  await unpackArtifacts(options.downloads, work, { id: task.id, container }, setup, user);
+  await writeConfigs(work, container, setup, user);
+  const secrets = join(options.secretsRoot, task.id);
+  if (container.secrets.length > 0) await writeSecrets(secrets, work, container, setup, user);
+  const env = environment(task, setup, options, user, folder);
+  const cwd = container.dir === undefined ? join(folder, 'work') : container.dir;
+  if (container.dir !== undefined && !(await isFolder(container.dir))) {
+    throw new SwarmdError('INVALID_ARGUMENT', `working folder ${container.dir} does not exist on this node`);
+  }
+  const [command, ...args] = [...(container.command ?? []), ...(container.args ?? [])];
+  const file = await findCommand(command as string, env['PATH'] ?? options.path, cwd, container.dir ?? work);
+  const logBytesMax = logBytesOf(logDriver);
+  const record: ProcessRecord = {
+    taskId: task.id,
+    argv: [file, ...args],
+    env,
+    cwd,
+    uid: user?.uid ?? null,
+    gid: user?.gid ?? null,
+    groups,
+    noNewPrivileges: container.privileges?.noNewPrivileges === true,
+    surroundings: options.isolate ? await surroundingsOf(task, setup, partial, folder, secrets) : null,
+    stopSignal: signalName(container.stopSignal || 'SIGTERM'),
+    stopGraceMs: container.stopGraceMs,
+    ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),
+    // Even an empty one keeps the directory of all secrets in place, and with it the mount that hides that.
+    ...(container.secrets.length > 0 || options.isolate ? { secretsFolder: secrets } : {}),
+    downloads: downloadsOf(container, task.id),
+    ...(container.ulimits === undefined ? {} : { ulimits: container.ulimits }),
+    ...(container.oomScoreAdj === undefined ? {} : { oomScoreAdj: container.oomScoreAdj }),
+    ...(logBytesMax === null ? {} : { logBytesMax }),
+    ...(container.healthCheck === undefined ? {} : { healthCheck: container.healthCheck }),
+    ...(resources.limits === undefined ? {} : { limits: resources.limits }),
+    ports: options.ports,
+    fixedPorts: options.fixedPorts,
+    ...(setup.networking.namespace === undefined ? {} : { namespace: setup.networking.namespace }),
+  };
+  await writeRecord(partial, record);
+  await rename(partial, folder);
+}
+
+async function makeFolders(root: string, partial: string, user: ProcessUser | null): Promise<void> {
+  // Another user's task must be able to pass through to its own folders.
+  const mode = user === null ? 0o700 : 0o711;
+  await mkdir(root, { recursive: true, mode: 0o711 });
+  if (user !== null) await letThrough(dirname(root));
+  await mkdir(partial, { mode });
+  await chmod(partial, mode);
+  for (const path of [join(partial, 'work'), join(partial, 'tmp')]) {
+    await mkdir(path, { mode: 0o700 });
+    if (user !== null) await chown(path, user.uid, user.gid);
+  }
+}
+
+/** Lets other users pass through the data folder, not look into it; what they must not read there is closed itself. */
+async function letThrough(dataDir: string): Promise<void> {
+  const { mode } = await stat(dataDir);
+  if ((mode & 0o011) !== 0o011) await chmod(dataDir, (mode & 0o7777) | 0o011);
+}
+
+/** A task in a network of its own has no ports of the node. */
+function refuseNodePorts(task: Task): void {
+  if (task.endpointPorts.every(({ publishMode }) => publishMode === 'ingress')) return;
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    'a process task on networks of the cluster has no ports of its node: publish them in ingress mode, or leave out the networks',
+  );
+}
+
+function refuseUnsupported(task: Task, isolate: boolean): void {
+  const { container } = task.spec;
+  const problems: string[] = [];
+  checkProcessSpec(task.spec, 'the task', problems);
+  const plan = healthPlan(container.healthCheck);
+  const problem = problems[0] ?? (plan.ok ? undefined : plan.reason);
+  if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', problem);
+  if (isolate) return;
+  const needs: readonly [wanted: boolean, what: string][] = [
+    [container.mounts.length > 0, 'mounts'],
+    [container.readOnly === true, 'a read-only root'],
+    [container.hostname !== undefined, 'a host name of its own'],
+    [(container.hosts ?? []).length > 0 || container.dns !== undefined, 'its own names of hosts'],
+    [(container.groups ?? []).length > 0, 'additional groups'],
+    [container.privileges?.noNewPrivileges === true, 'the promise of no new privileges'],
+    [container.ipc === 'private', 'its own memory segments'],
+  ];
+  const first = needs.find(([wanted]) => wanted)?.[1];
+  if (first === undefined) return;
+  throw new SwarmdError(
+    'INVALID_ARGUMENT',
+    `a process task on this node cannot have ${first}: swarmd must run as root there, with unshare, nsenter and setpriv in /usr/bin`,
+  );
+}
+
+/**
+ * What the task has of its own: what its spec asks for. The node's /tmp stays: programs and their files may lie there;
+ * a tmpfs mounted on it gives a task its own.
+ */
+async function surroundingsOf(
+  task: Task,
+  setup: TaskSetup,
+  partial: string,
+  folder: string,
+  secrets: string,
+): Promise<Surroundings> {
+  const { container } = task.spec;
+  const over = (source: string, target: string): TaskMount => ({
+    source,
+    target,
+    readOnly: false,
+    recursive: false,
+  });
+  const mounts: TaskMount[] = [];
+  if (container.secrets.length > 0) {
+    await mkdir(`/${SECRETS_PATH}`, { recursive: true });
+    mounts.push({ ...over(join(secrets, SECRETS_PATH), `/${SECRETS_PATH}`), readOnly: true });
+    // A secret with a path of its own alone leaves this one empty.
+    await mkdir(join(secrets, SECRETS_PATH), { recursive: true });
+  }
+  const names = await namesOf(task, setup);
+  for (const [name, content] of names) {
+    await writeFile(join(partial, name), content, { mode: 0o644 });
+    mounts.push(over(join(folder, name), `/etc/${name}`));
+  }
+  for (const mount of container.mounts) mounts.push(await mountOf(mount));
+  return {
+    mounts,
+    ownProcesses: container.pid !== 'host',
+    ownIpc: container.ipc === 'private',
+    ...(container.hostname === undefined ? {} : { hostname: container.hostname }),
+    ...(container.readOnly === true ? { writableOnly: [join(folder, 'work'), join(folder, 'tmp')] } : {}),
+  };
+}
+
+/** Files of names that differ from the node's. */
+async function namesOf(task: Task, setup: TaskSetup): Promise<readonly (readonly [string, string])[]> {
+  const { hosts = [], hostname, dns } = task.spec.container;
+  const files: (readonly [string, string])[] = [];
+  if (hosts.length > 0 || hostname !== undefined) {
+    const own = await readFile('/etc/hosts', 'utf8').catch(() => '127.0.0.1 localhost\n');
+    const lines =
+      hostname === undefined ? hosts : [...hosts, `${setup.nodeAddress || '127.0.0.1'} ${hostname}`];
+    files.push(['hosts', `${own.trimEnd()}\n${lines.join('\n')}\n`]);
+  }
+  // On a network of the cluster, these settings are in the resolv.conf of the task's network namespace.
+  if (dns !== undefined && setup.networking.namespace === undefined) {
+    const lines = [
+      ...dns.nameservers.map((address) => `nameserver ${address}`),
+      ...(dns.search.length === 0 ? [] : [`search ${dns.search.join(' ')}`]),
+      ...(dns.options.length === 0 ? [] : [`options ${dns.options.join(' ')}`]),
+    ];
+    files.push(['resolv.conf', `${lines.join('\n')}\n`]);
+  }
+  return files;
+}
+
+async function mountOf(mount: Task['spec']['container']['mounts'][number]): Promise<TaskMount> {
+  const { source, target, readOnly, bind, tmpfs } = mount;
+  if (bind?.createMountpoint === true && source !== undefined) await mkdir(source, { recursive: true });
+  for (const path of [source, target]) {
+    if (path === undefined || (await stat(path).catch(() => null)) !== null) continue;
+    const why =
+      path === target ? '; a process sees the folders of its node, and can only mount over them' : '';
+    throw new SwarmdError('INVALID_ARGUMENT', `${path}, of a mount, does not exist on this node${why}`);
+  }
+  const options = [
+    ...(tmpfs?.sizeBytes === undefined ? [] : [`size=${tmpfs.sizeBytes}`]),
+    ...(tmpfs?.mode === undefined ? [] : [`mode=${tmpfs.mode.toString(8)}`]),
+  ].join(',');
+  const base = { target, readOnly, recursive: bind?.nonRecursive !== true };
+  return source === undefined ? { ...base, options } : { ...base, source };
+}
+
+/** In a network of its own a task listens on the very ports it publishes. */
+function ownPorts(task: Task): PortMapping[] {
+  return task.endpointPorts.map(({ protocol, targetPort }) => ({
+    protocol,
+    targetPort,
+    hostPort: targetPort,
+  }));
+}
+
+/** A clean base, then what the managers and the node know, then the user's own settings. */
+export function environment(
+  task: Task,
+  setup: Pick<TaskSetup, 'nodeAddress' | 'hostname'>,
+  options: Pick<ProcessCreateOptions, 'path' | 'nodeId' | 'ports' | 'isolate' | 'secretsRoot' | 'socketPath'>,
+  user: ProcessUser | null,
+  folder: string,
+): Record<string, string> {
+  const env: Record<string, string> = {
+    PATH: options.path,
+    HOME: user === null || user.home === '' ? join(folder, 'work') : user.home,
+    LANG: 'C.UTF-8',
+    TMPDIR: join(folder, 'tmp'),
+    SWARMD_TASK_ID: task.id,
+    SWARMD_SERVICE: task.serviceAnnotations.name,
+    SWARMD_SLOT: String(task.slot),
+    SWARMD_NODE: options.nodeId,
+    SWARMD_NODE_ADDRESS: setup.nodeAddress,
+    SWARMD_HOSTNAME: setup.hostname,
+    SWARMD_SECRETS: options.isolate ? `/${SECRETS_PATH}` : join(options.secretsRoot, task.id, SECRETS_PATH),
+    ...(task.spec.apiAccess === true ? { SWARMD_HOST: apiHostOf(folder, options.socketPath) } : {}),
+    ...portEnvironment(options.ports.length > 0 ? options.ports : ownPorts(task)),
+  };
+  for (const entry of task.spec.container.env) {
+    const equals = entry.indexOf('=');
+    if (equals < 0) delete env[entry];
+    else env[entry.slice(0, equals)] = entry.slice(equals + 1);
+  }
+  return env;
+}
+
+async function isFolder(path: string): Promise<boolean> {
+  return stat(path).then(
+    (found) => found.isDirectory(),
+    () => false,
+  );
+}
+
+/** The absolute path of a command as a shell in `cwd` would find it; `lookIn` is where `cwd` is for now. */
+async function findCommand(command: string, path: string, cwd: string, lookIn: string): Promise<string> {
+  if (command.includes('/')) {
+    if (await isExecutable(resolve(lookIn, command))) return resolve(cwd, command);
+    throw new SwarmdError('INVALID_ARGUMENT', `${resolve(cwd, command)} is no executable file on this node`);
+  }
+  for (const folder of path.split(':')) {
+    if (folder !== '' && (await isExecutable(join(folder, command)))) return join(folder, command);
+  }
+  throw new SwarmdError('INVALID_ARGUMENT', `command ${command} is not on this node (looked in ${path})`);
+}
+
+async function isExecutable(path: string): Promise<boolean> {
+  try {
+    await access(path, constants.X_OK);
+    return (await stat(path)).isFile();
+  } catch {
+    return false;
+  }
+}

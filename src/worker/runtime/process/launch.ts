@@ -1,0 +1,126 @@
+/**
+ * Starts the command of a process task under its limits.
+ *
+ * Invariant: nothing of the task runs before everything it is held to is in place, and its process is on disk.
+ */
+import { execFile } from 'node:child_process';
+import { constants, readFileSync } from 'node:fs';
+import { mkdir, open, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { Clock } from '../../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import type { TaskCgroups } from './sandbox/cgroup.ts';
+import { type ProcessRecord, type ProcessRun, writeRun } from './task-directory.ts';
+import { withHiddenFiles } from './sandbox/hidden-paths.ts';
+import { logPath } from './logs.ts';
+import { insideNamespace, makeNamespace } from './sandbox/network.ts';
+import { startShim, supervised, type WaitingShim } from './shim.ts';
+import { asUser } from './sandbox/namespaces.ts';
+
+export interface LaunchOptions {
+  readonly clock: Clock;
+  readonly cgroups: TaskCgroups;
+  /** The daemon's API socket. */
+  readonly socketPath: string;
+}
+
+/** A task whose command begins with `release`. */
+export interface Launch {
+  readonly run: ProcessRun;
+  readonly shim: WaitingShim;
+}
+
+/** Makes the process of a task and notes it down. RUNTIME says what this node could not do. */
+export async function prepareLaunch(
+  folder: string,
+  record: ProcessRecord,
+  { clock, cgroups, socketPath }: LaunchOptions,
+): Promise<Launch> {
+  const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND;
+  const outputs = (['stdout', 'stderr'] as const).map((stream) =>
+    record.logBytesMax === 0 ? '/dev/null' : logPath(folder, stream),
+  );
+  const paths = [...outputs, join(folder, 'exit'), join(folder, 'setup')];
+  const files = await Promise.all(paths.map((path) => open(path, flags, 0o600)));
+  const [stdoutFd = 1, stderrFd = 1, exitFd = 1, setupFd = 1] = files.map(({ fd }) => fd);
+  const surroundings = record.surroundings
+    ? withHiddenFiles(record.surroundings, record, folder, socketPath)
+    : null;
+  const { uid, gid, groups = [], noNewPrivileges = false } = record;
+  const isolated = surroundings !== null;
+  let shim: WaitingShim | null = null;
+  try {
+    if (isolated && record.secretsFolder !== undefined)
+      await mkdir(record.secretsFolder, { recursive: true, mode: 0o711 });
+    const prefix = isolated ? asUser({ uid, gid, groups, noNewPrivileges }) : [];
+    const command = supervised([...prefix, ...record.argv], surroundings, record.cwd);
+    const { namespace, taskId } = record;
+    if (namespace !== undefined) await makeNamespace(taskId, namespace);
+    // Namespaces are made and entered by root, who then becomes the user.
+    const isRoot = isolated || namespace !== undefined;
+    const late = isolated ? { uid: null, gid: null } : { uid, gid };
+    shim = await startShim({
+      command: namespace === undefined ? command : insideNamespace(taskId, command, late),
+      cwd: record.cwd,
+      env: record.env,
+      uid: isRoot ? null : uid,
+      gid: isRoot ? null : gid,
+      stdoutFd,
+      stderrFd,
+      exitFd,
+      setupFd,
+    });
+    const { pid } = shim.identity;
+    await setUlimits(pid, record.ulimits ?? []);
+    if (record.oomScoreAdj !== undefined)
+      await writeFile(`/proc/${pid}/oom_score_adj`, String(record.oomScoreAdj));
+    const note = await cgroups.apply(record.taskId, pid, record.limits);
+    const run: ProcessRun = {
+      ...shim.identity,
+      isolated,
+      hidesDaemon: isolated,
+      startedAtMs: clock.nowMs(),
+      note,
+    };
+    await writeRun(folder, run);
+    return { run, shim };
+  } catch (error) {
+    shim?.abandon();
+    if (error instanceof SwarmdError) throw error;
+    const message = `cannot start ${record.argv[0] ?? ''}: ${errorMessage(error)}`;
+    throw new SwarmdError('RUNTIME', message, { cause: error });
+  } finally {
+    for (const file of files) await file.close();
+  }
+}
+
+const runFile = promisify(execFile);
+
+async function setUlimits(pid: number, ulimits: NonNullable<ProcessRecord['ulimits']>): Promise<void> {
+  const bound = (value: number): string => (value < 0 ? 'unlimited' : String(value));
+  for (const { name, soft, hard } of ulimits) {
+    try {
+      await runFile('/usr/bin/prlimit', ['--pid', String(pid), `--${name}=${bound(soft)}:${bound(hard)}`]);
+    } catch (cause) {
+      const { stderr = errorMessage(cause) } = cause as { readonly stderr?: string };
+      const reason = stderr.trim().split('\n')[0];
+      throw new SwarmdError(
+        'RUNTIME',
+        `the limit ${name}=${soft}:${hard} cannot be set on this node: ${reason}`,
+        {
+          cause,
+        },
+      );
+    }
+  }
+}
+
+/** Why a task that ended before its command began could not have its surroundings; '' when that is not why. */
+export function setupFailure(folder: string): string {
+  try {
+    return readFileSync(join(folder, 'setup'), 'utf8').trim().split('\n').slice(0, 3).join('; ');
+  } catch {
+    return '';
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * Which task of the process runtime has which ports of the host.
+ *
+ * Invariant: a port is given to one task at a time, also when many are made at once and after a restart of the daemon.
+ */
+import type { Random } from '../../../base/random.ts';
+import type { TaskId } from '../../../model/ids.ts';
+import type { PortMapping, Task } from '../../../model/objects.ts';
+import { portsOf, withPorts } from './create.ts';
+import type { ProcessRecord } from './task-directory.ts';
+import { isPortFree, type PortRange } from './ports.ts';
+
+export interface TakenPorts {
+  readonly ports: readonly PortMapping[];
+  readonly fixed: readonly number[];
+}
+
+/** The ports of all tasks of a node. */
+export class PortBook {
+  readonly #range: PortRange;
+  readonly #random: Random;
+  readonly #ports = new Map<TaskId, readonly number[]>();
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(range: PortRange, random: Random) {
+    this.#range = range;
+    this.#random = random;
+  }
+
+  /** Notes what a task has already. */
+  note(taskId: TaskId, ports: readonly PortMapping[]): void {
+    this.#ports.set(
+      taskId,
+      ports.map((port) => port.hostPort),
+    );
+  }
+
+  release(taskId: TaskId): void {
+    this.#ports.delete(taskId);
+  }
+
+  /** Ports for a new task. */
+  take(task: Task): Promise<TakenPorts> {
+    return this.#inTurn(async () => {
+      const taken = await portsOf(task, this.#range, this.#taken(), this.#random);
+      this.note(task.id, taken.ports);
+      return taken;
+    });
+  }
+
+  /** The record with other ports where somebody else took those that were picked. */
+  renew(record: ProcessRecord): Promise<ProcessRecord> {
+    return this.#inTurn(async () => {
+      const picked = record.ports.filter((port) => !record.fixedPorts.includes(port.hostPort));
+      const free = await Promise.all(picked.map((port) => isPortFree(port.hostPort, port.protocol)));
+      if (free.every(Boolean)) return record;
+      const next = await withPorts(record, this.#range, this.#taken(), this.#random);
+      this.note(record.taskId, next.ports);
+      return next;
+    });
+  }
+
+  #taken(): Set<number> {
+    return new Set([...this.#ports.values()].flat());
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+}

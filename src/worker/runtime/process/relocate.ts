@@ -1,0 +1,34 @@
+/** Process task records in a data directory that was moved: they hold absolute paths of where they were created. */
+import { dirname } from 'node:path';
+import { type ProcessRecord, readRecord } from './task-directory.ts';
+
+/** The record in a task's directory, with its paths pointing there; null if there is none. */
+export async function readRelocatedRecord(directory: string): Promise<ProcessRecord | null> {
+  const record = await readRecord(directory);
+  return record === null ? null : relocatedRecord(record, dirname(directory));
+}
+
+/** `record` with the paths below its original `tasks` directory moved to `root`. */
+function relocatedRecord(record: ProcessRecord, root: string): ProcessRecord {
+  const { taskId, argv, env, cwd, surroundings, secretsFolder } = record;
+  // The service may have set any of these, and then that one says nothing about the directory.
+  const own = [cwd, env['TMPDIR'], env['HOME'], surroundings?.writableOnly?.[0]].find((path) =>
+    ['work', 'tmp'].some((name) => path?.endsWith(`/tasks/${taskId}/${name}`)),
+  );
+  const before = own === undefined ? root : dirname(dirname(own));
+  if (before === root) return record;
+  const move = (path: string): string =>
+    path.startsWith(`${before}/`) ? root + path.slice(before.length) : path;
+  const mounts = (surroundings?.mounts ?? []).map((mount) =>
+    mount.source === undefined ? mount : { ...mount, source: move(mount.source) },
+  );
+  const writableOnly = surroundings?.writableOnly?.map(move);
+  return {
+    ...record,
+    argv: argv.map(move),
+    env: Object.fromEntries(Object.entries(env).map(([name, value]) => [name, move(value)])),
+    cwd: move(cwd),
+    ...(surroundings && { surroundings: { ...surroundings, mounts, ...(writableOnly && { writableOnly }) } }),
+    ...(secretsFolder === undefined ? {} : { secretsFolder: move(secretsFolder) }),
+  };
+}

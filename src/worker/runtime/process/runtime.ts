@@ -1,0 +1,468 @@
+/**
+ * Runs tasks as processes of this host, each in a session of its own.
+ *
+ * Data owned: `<dataDir>/tasks/`, one folder a task (task-directory.ts); a watch on each running task.
+ * Invariants: a task's command is started at most once; a task outlives the daemon, and its exit code and output
+ * are found by the next one; a pid is signalled only when its start time proves that it is still the task's.
+ */
+import { join } from 'node:path';
+import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
+import { errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { Random } from '../../../base/random.ts';
+import type { TaskId } from '../../../model/ids.ts';
+import type { NodeDescription, Task } from '../../../model/objects.ts';
+import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
+import { healthPlan } from '../../core/health.ts';
+import { TaskApiSocket } from './sandbox/api-socket.ts';
+import { downloadsOf, fetchArtifacts, removeDownloads } from './artifacts.ts';
+import { hostCgroupLayout, TaskCgroups } from './sandbox/cgroup.ts';
+import { openProcessChannel } from './channels.ts';
+import { makeTaskFolder } from './create.ts';
+import { removeSecrets, removeStraySecrets, secretsRoot } from './files.ts';
+import {
+  listFolders,
+  type ProcessRecord,
+  type ProcessRun,
+  readExit,
+  readRun,
+  removeFolder,
+  removePartialFolders,
+  taskFolder,
+  writeRecord,
+} from './task-directory.ts';
+import { HealthMonitor } from './health.ts';
+import { wasInterrupted } from './interruption.ts';
+import { prepareLaunch, setupFailure } from './launch.ts';
+import { endOfLogs, readLogs } from './log-reader.ts';
+import { LogRecorder } from './logs.ts';
+import { removeNamespace } from './sandbox/network.ts';
+import { PortBook } from './port-registry.ts';
+import { type PortRange, PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from './ports.ts';
+import { readRelocatedRecord } from './relocate.ts';
+import { killMembers, killSession, signalTask, STOP_POLL_MS, taskMembers } from './session.ts';
+import { isAlive } from './shim.ts';
+import { useOf } from './stats.ts';
+import { canIsolate } from './sandbox/namespaces.ts';
+import { type OnProgress, SharedFetches } from '../single-flight.ts';
+import type { Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } from '../../types.ts';
+
+export interface ProcessRuntimeOptions {
+  readonly dataDir: string;
+  /** The daemon's API socket; absent: swarmd.sock in `dataDir`. */
+  readonly socketPath?: string;
+  readonly nodeId: string;
+  /** PATH of tasks that set none. */
+  readonly path?: string;
+  readonly portRange?: PortRange;
+  /** The daemon runs as a systemd service that delegates its cgroup: the cgroups of tasks go below that. */
+  readonly hasDelegatedCgroup?: boolean | undefined;
+  readonly logBytesMax?: number;
+  /** Whether tasks have namespaces of their own; absent: where this daemon may make them. */
+  readonly isolate?: boolean;
+}
+
+export interface ProcessRuntimeDependencies {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+}
+
+export const DEFAULT_TASK_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+/** A running task is looked at this often, besides the events of its own. */
+export const PROCESS_POLL_MS = 500;
+
+const NOT_ISOLATED =
+  "this daemon cannot create mount namespaces; process tasks that run as the daemon's user can read its data directory and use its API socket";
+
+/** A running task under watch. */
+interface Watch {
+  readonly recorder: LogRecorder;
+  readonly health: HealthMonitor | null;
+  readonly api: TaskApiSocket;
+  readonly run: ProcessRun;
+  timer: Timer | null;
+}
+
+/** The process runtime of one node. */
+export class ProcessRuntime implements Runtime {
+  readonly kind = 'process';
+  readonly #options: ProcessRuntimeOptions;
+  readonly #dependencies: ProcessRuntimeDependencies;
+  readonly #root: string;
+  readonly #socketPath: string;
+  readonly #startedAtMs: number;
+  readonly #cgroups: TaskCgroups;
+  readonly #watches = new Map<TaskId, Watch>();
+  readonly #ports: PortBook;
+  readonly #fetches = new SharedFetches<void>();
+  /** Downloads of tasks that were prepared and are not made yet: no other task's end takes them away. */
+  readonly #awaited = new Map<TaskId, readonly string[]>();
+  readonly #listeners: ((taskId: TaskId) => void)[] = [];
+  /** What this node gives tasks, found out with the first. */
+  #facts: Promise<{ readonly isolate: boolean; readonly secretsRoot: string }> | null = null;
+  #closed = false;
+
+  constructor(options: ProcessRuntimeOptions, dependencies: ProcessRuntimeDependencies) {
+    this.#options = options;
+    this.#dependencies = dependencies;
+    this.#startedAtMs = dependencies.clock.nowMs();
+    this.#root = join(options.dataDir, 'tasks');
+    this.#socketPath = options.socketPath ?? join(options.dataDir, 'swarmd.sock');
+    this.#cgroups = new TaskCgroups(hostCgroupLayout(options.hasDelegatedCgroup === true));
+    const range = options.portRange ?? { first: PROCESS_PORT_FIRST, last: PROCESS_PORT_LAST };
+    this.#ports = new PortBook(range, dependencies.random);
+  }
+
+  /** Fetches what the task is made of from other machines. */
+  async prepare(
+    task: Task,
+    signal: AbortSignal,
+    _registryAuth?: string,
+    onProgress?: OnProgress,
+  ): Promise<void> {
+    signal.throwIfAborted();
+    const { clock } = this.#dependencies;
+    const downloads = { folder: this.#downloads, fetches: this.#fetches, clock };
+    this.#awaited.set(task.id, downloadsOf(task.spec.container, task.id));
+    try {
+      await fetchArtifacts(downloads, task.spec.container, task.id, signal, onProgress);
+    } catch (error) {
+      this.#awaited.delete(task.id);
+      throw error;
+    }
+  }
+
+  async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    if ((await readRelocatedRecord(taskFolder(this.#root, task.id))) !== null) return;
+    const facts = await this.#begin();
+    const hasNode = setup.networking.namespace === undefined;
+    const { ports, fixed } = hasNode ? await this.#ports.take(task) : { ports: [], fixed: [] };
+    try {
+      await makeTaskFolder(this.#root, task, setup, {
+        ...facts,
+        nodeId: this.#options.nodeId,
+        path: this.#options.path ?? DEFAULT_TASK_PATH,
+        downloads: this.#downloads,
+        socketPath: this.#socketPath,
+        ports,
+        fixedPorts: fixed,
+      });
+    } catch (error) {
+      this.#ports.release(task.id);
+      await removeSecrets(join(facts.secretsRoot, task.id));
+      // Nobody removes a task that was never made, and its artifacts may be large.
+      await removeFolder(this.#root, task.id);
+      if (systemErrorCode(error) !== 'ENOSPC') throw error;
+      const message = `the disk of ${this.#root} on this node is full; free some space there`;
+      throw new SwarmdError('RESOURCE_EXHAUSTED', message, { cause: error });
+    } finally {
+      this.#awaited.delete(task.id);
+    }
+  }
+
+  async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    const folder = taskFolder(this.#root, taskId);
+    const record = await readRelocatedRecord(folder);
+    if (record === null) {
+      throw new SwarmdError('NOT_FOUND', `task ${taskId} has no folder on this node; it cannot be started`);
+    }
+    if ((await readRun(folder)) !== null) return;
+    const ready = await this.#ports.renew(record);
+    if (ready !== record) await writeRecord(folder, ready);
+    const { clock } = this.#dependencies;
+    const { run, shim } = await prepareLaunch(folder, ready, {
+      clock,
+      cgroups: this.#cgroups,
+      socketPath: this.#socketPath,
+    });
+    this.#warnOfLimits(taskId, run.note);
+    const { api } = this.#watch(taskId, folder, ready, run);
+    shim.child.once('exit', () => this.#noticeSoon(taskId));
+    await api.refresh().catch((error: unknown) => this.#warn(taskId, error));
+    await shim.release();
+  }
+
+  async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const folder = taskFolder(this.#root, taskId);
+    const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
+    if (record === null || run === null) return;
+    const { clock } = this.#dependencies;
+    const deadline = clock.monotonicMs() + record.stopGraceMs;
+    let isTold = false;
+    while (isAlive(run) && clock.monotonicMs() < deadline) {
+      // One that has only just been started may have nobody to be told yet.
+      isTold ||= await signalTask(run, record.stopSignal as NodeJS.Signals);
+      await sleep(clock, STOP_POLL_MS, signal);
+    }
+    await killSession(run, clock, signal);
+    await this.#noticeEnd(taskId);
+  }
+
+  async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
+    const folder = taskFolder(this.#root, taskId);
+    const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
+    if (run !== null) await killSession(run, this.#dependencies.clock, signal);
+    const watch = this.#watches.get(taskId);
+    if (watch !== undefined) await this.#unwatch(taskId, watch);
+    this.#ports.release(taskId);
+    await this.#cgroups.remove(taskId);
+    if (record?.namespace !== undefined) await removeNamespace(taskId);
+    if (record?.secretsFolder !== undefined) await removeSecrets(record.secretsFolder);
+    await removeFolder(this.#root, taskId);
+    if ((record?.downloads ?? []).length > 0) await this.#removeDownloads();
+  }
+
+  async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
+    signal.throwIfAborted();
+    const folder = taskFolder(this.#root, taskId);
+    const record = await readRelocatedRecord(folder);
+    if (record === null) return null;
+    const base = { taskId, ports: record.ports };
+    const run = await readRun(folder);
+    if (run === null) {
+      return { ...base, phase: 'created', container: { containerId: taskId, pid: 0 }, error: '' };
+    }
+    const note = run.note === '' ? {} : { note: run.note };
+    if (!this.#watches.has(taskId) && isAlive(run))
+      this.#warnOfLimits(taskId, await this.#cgroups.restore(taskId, record.limits));
+    if ((await readExit(folder)) === null && isAlive(run)) {
+      const health = this.#closed ? undefined : this.#watch(taskId, folder, record, run).health?.state.health;
+      const container = { containerId: taskId, pid: run.pid };
+      return { ...base, ...note, phase: 'running', container, error: '', ...(health ? { health } : {}) };
+    }
+    // Read again: it may have ended between the two looks.
+    const exit = await readExit(folder);
+    const exitCode = exit?.code ?? 137;
+    const isInterrupted =
+      exit?.code === 0 &&
+      (await wasInterrupted(run, exit, this.#startedAtMs, this.#dependencies.clock, signal));
+    return {
+      ...base,
+      phase: 'exited',
+      container: { containerId: taskId, pid: 0, exitCode },
+      error: isInterrupted
+        ? 'it was stopped by a shutdown or by another program'
+        : await this.#exitReason(taskId, record, exit === null, exitCode),
+      ...(exit === null ? {} : { finishedAtMs: exit.atMs }),
+    };
+  }
+
+  async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
+    const states: RuntimeTaskState[] = [];
+    for (const id of await listFolders(this.#root)) {
+      const state = await this.inspect(id, signal);
+      if (state !== null) states.push(state);
+    }
+    return states;
+  }
+
+  onEvent(listener: (taskId: TaskId) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
+    const { clock } = this.#dependencies;
+    let state = await this.inspect(request.taskId, signal);
+    while (request.follow && state?.phase === 'created') {
+      await sleep(clock, PROCESS_POLL_MS, signal);
+      state = await this.inspect(request.taskId, signal);
+    }
+    if (state === null) {
+      throw new SwarmdError('NOT_FOUND', `task ${request.taskId} has no output on this node`);
+    }
+    const recorder = this.#watches.get(request.taskId)?.recorder ?? null;
+    yield* readLogs(taskFolder(this.#root, request.taskId), recorder, request, { clock, signal });
+  }
+
+  async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
+    const record = await this.#held(taskId);
+    const after = await endOfLogs(taskFolder(this.#root, taskId));
+    const isRunning = (await this.inspect(taskId, signal))?.phase === 'running';
+    const task = {
+      record,
+      isRunning,
+      run: isRunning ? await readRun(taskFolder(this.#root, taskId)) : null,
+      cgroups: this.#cgroups,
+      clock: this.#dependencies.clock,
+      follow: (inner: AbortSignal) =>
+        this.logs({ taskId, follow: true, tail: null, sinceMs: null, after }, inner),
+      exitCode: async () => (await readExit(taskFolder(this.#root, taskId)))?.code ?? null,
+    };
+    return await openProcessChannel(task, purpose);
+  }
+
+  /**
+   * In the task's own network, or by the port of the host that stands for the task's; one that is not published is taken
+   * as it is.
+   */
+  async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
+    signal.throwIfAborted();
+    const { ports, namespace } = await this.#held(taskId);
+    const own = namespace?.links[0]?.address.split('/')[0];
+    if (own !== undefined) return { host: own, port };
+    const mapping = ports.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === port);
+    return { host: '127.0.0.1', port: mapping?.hostPort ?? port };
+  }
+
+  async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
+    signal.throwIfAborted();
+    const { limits } = await this.#held(taskId);
+    const run = await readRun(taskFolder(this.#root, taskId));
+    if (run === null || !isAlive(run)) return null;
+    const pids = (await taskMembers(run)).map(({ pid }) => pid);
+    const atMs = this.#dependencies.clock.nowMs();
+    const memoryLimitBytes = limits?.memoryBytes ?? 0;
+    return { taskId, atMs, ...(await useOf(pids)), memoryLimitBytes, pids: pids.length };
+  }
+
+  async #held(taskId: TaskId): Promise<ProcessRecord> {
+    const record = await readRelocatedRecord(taskFolder(this.#root, taskId));
+    if (record !== null) return record;
+    throw new SwarmdError('NOT_FOUND', `this node holds nothing of task ${taskId}`);
+  }
+
+  describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
+    signal.throwIfAborted();
+    // What the machine is, the node says itself; where an engine answers, its word counts.
+    return Promise.resolve({ runtimes: ['process'] });
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    const watches = [...this.#watches.values()];
+    for (const watch of watches) {
+      watch.timer?.cancel();
+      watch.health?.stop();
+      watch.recorder.close();
+    }
+    this.#watches.clear();
+    await Promise.all(watches.map(({ api }) => api.close()));
+  }
+
+  get #downloads(): string {
+    return join(this.#options.dataDir, 'downloads');
+  }
+
+  /** Looks once at what an earlier life of the daemon left, and at what this node can do. */
+  #begin(): Promise<{ readonly isolate: boolean; readonly secretsRoot: string }> {
+    this.#facts ??= (async () => {
+      await removePartialFolders(this.#root);
+      const ids = await listFolders(this.#root);
+      for (const id of ids) {
+        const record = await readRelocatedRecord(taskFolder(this.#root, id));
+        if (record !== null) this.#ports.note(id, record.ports);
+      }
+      const secrets = await secretsRoot(this.#root);
+      await removeStraySecrets(secrets, ids);
+      const isolate = this.#options.isolate ?? (await canIsolate());
+      if (!isolate) this.#dependencies.log.warn(NOT_ISOLATED);
+      return { isolate, secretsRoot: secrets };
+    })();
+    return this.#facts;
+  }
+
+  async #removeDownloads(): Promise<void> {
+    // Before the records: a task that is made meanwhile is in one or the other.
+    const awaited = [...this.#awaited.values()];
+    const records = await Promise.all(
+      (await listFolders(this.#root)).map((id) => readRelocatedRecord(taskFolder(this.#root, id))),
+    );
+    const used = [...awaited, ...records.map((record) => record?.downloads ?? [])];
+    await removeDownloads(this.#downloads, new Set(used.flat()));
+  }
+
+  #watch(taskId: TaskId, folder: string, record: ProcessRecord, run: ProcessRun): Watch {
+    const known = this.#watches.get(taskId);
+    if (known !== undefined) return known;
+    const { clock } = this.#dependencies;
+    const plan = healthPlan(record.healthCheck);
+    const changed = (): void => this.#emit(taskId);
+    const task = { record, run, cgroups: this.#cgroups, clock };
+    const health =
+      plan.ok && plan.value !== null
+        ? new HealthMonitor(plan.value, task, { clock, startedAtMs: run.startedAtMs, changed })
+        : null;
+    const bytesMax = record.logBytesMax ?? this.#options.logBytesMax;
+    const recorder = new LogRecorder(folder, { clock, ...(bytesMax === undefined ? {} : { bytesMax }) });
+    const api = new TaskApiSocket({ directory: folder, record, run, socketPath: this.#socketPath });
+    const watch: Watch = { recorder, health, api, run, timer: null };
+    this.#watches.set(taskId, watch);
+    this.#poll(taskId, watch);
+    return watch;
+  }
+
+  #poll(taskId: TaskId, watch: Watch): void {
+    watch.timer = this.#dependencies.clock.setTimer(PROCESS_POLL_MS, () => {
+      if (this.#watches.get(taskId) !== watch) return;
+      this.#look(taskId, watch).catch((error: unknown) => {
+        this.#warn(taskId, error);
+        if (this.#watches.get(taskId) === watch) this.#poll(taskId, watch);
+      });
+    });
+  }
+
+  async #look(taskId: TaskId, watch: Watch): Promise<void> {
+    await watch.recorder.look();
+    await watch.api.refresh().catch((error: unknown) => this.#warn(taskId, error));
+    if (!isAlive(watch.run)) await this.#noticeEnd(taskId);
+    else if (!this.#closed && this.#watches.get(taskId) === watch) this.#poll(taskId, watch);
+  }
+
+  #noticeSoon(taskId: TaskId): void {
+    this.#noticeEnd(taskId).catch((error: unknown) => this.#warn(taskId, error));
+  }
+
+  #warnOfLimits(taskId: TaskId, reason: string): void {
+    if (reason === '') return;
+    this.#dependencies.log.warn('limits of a process task are not enforced', { task: taskId, reason });
+  }
+
+  #warn(taskId: TaskId, error: unknown): void {
+    const { log } = this.#dependencies;
+    log.warn('process task could not be looked at', { task: taskId, error: errorMessage(error) });
+  }
+
+  /** The supervisor is gone: what the command left behind in its session goes too, as in a container. */
+  async #noticeEnd(taskId: TaskId): Promise<void> {
+    const watch = this.#watches.get(taskId);
+    if (watch === undefined || this.#closed) return;
+    await killMembers(watch.run);
+    await this.#unwatch(taskId, watch);
+    this.#emit(taskId);
+  }
+
+  async #unwatch(taskId: TaskId, watch: Watch): Promise<void> {
+    if (this.#watches.get(taskId) !== watch) return;
+    this.#watches.delete(taskId);
+    watch.timer?.cancel();
+    watch.health?.stop();
+    await Promise.all([watch.recorder.end(), watch.api.close()]);
+  }
+
+  #emit(taskId: TaskId): void {
+    if (!this.#closed) for (const listener of this.#listeners) listener(taskId);
+  }
+
+  async #exitReason(
+    taskId: TaskId,
+    record: ProcessRecord,
+    unseen: boolean,
+    exitCode: number,
+  ): Promise<string> {
+    const limited = (record.limits?.memoryBytes ?? 0) > 0;
+    if (limited && (await this.#cgroups.wasOutOfMemory(taskId))) {
+      return `out of memory (limit ${record.limits?.memoryBytes} bytes)`;
+    }
+    if (exitCode === 125) {
+      const reason = setupFailure(taskFolder(this.#root, taskId));
+      if (reason !== '') return `its surroundings could not be made: ${reason}`;
+    }
+    if (unseen) return 'its supervisor was killed, or the machine restarted';
+    if (exitCode === 126) return 'the command could not be executed';
+    if (exitCode === 127) return 'the command, or one it runs, was not found';
+    return '';
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Keeps one running process task's view of the API socket as its service asks, across restarts of the daemon.
+ *
+ * A task with API access gets a socket of its own in its directory, owned by its user and relayed to the daemon's: a bind
+ * mount of the daemon's socket would go stale at the next restart. For other tasks, a socket outside the data directory is
+ * covered again whenever it was replaced.
+ */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { chmod, chown, type FileHandle, open, rm, stat } from 'node:fs/promises';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { ProcessRecord, ProcessRun } from '../task-directory.ts';
+import { coverSocket, needsSocketCover, TASK_SOCKET } from './hidden-paths.ts';
+import { firstInside, isSetUp } from '../session.ts';
+import { mountCommand } from './namespaces.ts';
+
+const runFile = promisify(execFile);
+
+/** The size of `sun_path` on Linux, without its terminator. */
+const SUN_PATH_LENGTH = 107;
+
+/** `SWARMD_HOST` of a task with API access. Where its own socket's path is too long, a link at `socketPath` leads there. */
+export function apiHostOf(directory: string, socketPath: string): string {
+  const own = join(directory, TASK_SOCKET);
+  return `unix://${Buffer.byteLength(own) <= SUN_PATH_LENGTH ? own : socketPath}`;
+}
+
+interface TaskApiSocketOptions {
+  readonly directory: string;
+  readonly record: ProcessRecord;
+  readonly run: ProcessRun;
+  /** The daemon's API socket. */
+  readonly socketPath: string;
+}
+
+export class TaskApiSocket {
+  readonly #options: TaskApiSocketOptions;
+  readonly #connections = new Set<Socket>();
+  #listener: { readonly server: Server; readonly directory: FileHandle } | null = null;
+  /** Inode and change time of the socket that was covered last. */
+  #covered = '';
+  #refreshing: Promise<void> | null = null;
+  #isClosed = false;
+
+  constructor(options: TaskApiSocketOptions) {
+    this.#options = options;
+  }
+
+  /** Does what is still to be done; cheap when nothing is. */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = null;
+    });
+    return this.#refreshing;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#refreshing?.catch(() => {});
+    const listener = this.#listener;
+    this.#listener = null;
+    // Closing removes the socket file by its path, which goes through the descriptor.
+    listener?.server.close();
+    for (const connection of this.#connections) connection.destroy();
+    await listener?.directory.close();
+  }
+
+  async #refresh(): Promise<void> {
+    const { directory, record, run, socketPath } = this.#options;
+    if (this.#isClosed) return;
+    if (record.apiAccess === true && this.#listener === null) await this.#listen();
+    if (run.hidesDaemon === true && needsSocketCover(record, directory, socketPath)) await this.#cover();
+  }
+
+  async #listen(): Promise<void> {
+    const { uid, gid } = this.#options.record;
+    const directory = await open(this.#options.directory, 'r');
+    // Short, however deep the data directory lies.
+    const path = `/proc/self/fd/${directory.fd}/${TASK_SOCKET}`;
+    const server = createServer({ allowHalfOpen: true }, (client) => this.#relay(client));
+    try {
+      await rm(path, { force: true });
+      await once(server.listen(path), 'listening');
+      await chmod(path, 0o600);
+      if (uid !== null && gid !== null) await chown(path, uid, gid);
+    } catch (error) {
+      server.close();
+      await directory.close();
+      throw error;
+    }
+    // A failed accept, as for lack of descriptors, concerns that client alone.
+    server.on('error', () => {});
+    this.#listener = { server, directory };
+  }
+
+  #relay(client: Socket): void {
+    const daemon = connect({ path: this.#options.socketPath, allowHalfOpen: true });
+    for (const [from, to] of [
+      [client, daemon],
+      [daemon, client],
+    ] as const) {
+      this.#connections.add(from);
+      from.on('error', () => {});
+      from.once('close', () => {
+        this.#connections.delete(from);
+        to.destroySoon();
+      });
+      from.pipe(to);
+    }
+  }
+
+  async #cover(): Promise<void> {
+    const { run, socketPath } = this.#options;
+    const file = await stat(socketPath).catch(() => null);
+    const identity = `${file?.ino}/${file?.ctimeMs}`;
+    if (file === null || identity === this.#covered) return;
+    const inside = await firstInside(run);
+    if (inside === null || !isSetUp(inside)) return;
+    const [program = '', ...args] = mountCommand(inside, coverSocket(socketPath));
+    await runFile(program, args);
+    this.#covered = identity;
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Hides the daemon's files from a process task, inside the task's mount namespace.
+ *
+ * An empty read-only tmpfs covers the data directory and the directory of all tasks' secrets, and the task's own part of
+ * each is bound back at its usual path. This is no barrier for root, who can unmount it (docs/PROCESS_TASKS.md).
+ */
+import { dirname, join, relative } from 'node:path';
+import type { ProcessRecord } from '../task-directory.ts';
+import { quoted, type Surroundings, type TaskMount } from './namespaces.ts';
+
+/** Name of the socket in the directory of a task with API access. */
+export const TASK_SOCKET = 'api.sock';
+
+/** Whether `path` is `directory` or lies below it. */
+export function isWithin(directory: string, path: string): boolean {
+  const rest = relative(directory, path);
+  return rest !== '..' && !rest.startsWith('../');
+}
+
+/** Whether the API socket needs a cover of its own: it lies outside the data directory, and the task did not ask for it. */
+export function needsSocketCover(record: ProcessRecord, directory: string, socketPath: string): boolean {
+  const isMounted = record.surroundings?.mounts.some(({ source }) => source === socketPath) === true;
+  return record.apiAccess !== true && !isMounted && !isWithin(dataDirOf(directory), socketPath);
+}
+
+/** The shell command that makes the socket unreachable. The kernel drops the cover when a new daemon replaces the socket. */
+export function coverSocket(socketPath: string): string {
+  return `[ ! -S ${quoted(socketPath)} ] || mount --bind /dev/null ${quoted(socketPath)}`;
+}
+
+function dataDirOf(taskDirectory: string): string {
+  return dirname(dirname(taskDirectory));
+}
+
+/** A directory that is hidden but for `own`, and the descriptor through which the setup still reaches its content. */
+interface Cover {
+  readonly path: string;
+  readonly own: string;
+  readonly fd: number;
+}
+
+/** `surroundings` with the daemon's files hidden. `directory` is the task's own. */
+export function withHiddenFiles(
+  surroundings: Surroundings,
+  record: ProcessRecord,
+  directory: string,
+  socketPath: string,
+): Surroundings {
+  const dataDir = dataDirOf(directory);
+  const { secretsFolder: secrets } = record;
+  const covers: Cover[] = [
+    { path: dataDir, own: directory, fd: 7 },
+    ...(secrets === undefined ? [] : [{ path: dirname(secrets), own: secrets, fd: 8 }]),
+  ];
+  const isLinked = record.apiAccess === true && isWithin(dataDir, socketPath);
+  const prelude = [
+    'umask 022',
+    ...covers.map(({ path, fd }) => `exec ${fd}<${quoted(path)}`),
+    ...covers.flatMap(({ path, own, fd }) => [
+      // On a node without a tmpfs the secrets lie in the data directory, which is covered by now.
+      ...(path !== dataDir && isWithin(dataDir, path)
+        ? []
+        : [`mount -t tmpfs -o mode=755 tmpfs ${quoted(path)}`]),
+      `mkdir -p ${quoted(own)}`,
+      `mount --no-canonicalize --bind ${quoted(`/proc/self/fd/${fd}/${relative(path, own)}`)} ${quoted(own)}`,
+    ]),
+    ...(isLinked
+      ? [
+          `mkdir -p ${quoted(dirname(socketPath))}`,
+          `ln -s ${quoted(join(directory, TASK_SOCKET))} ${quoted(socketPath)}`,
+        ]
+      : []),
+    `mount -o remount,bind,ro ${quoted(dataDir)}`,
+    ...(needsSocketCover(record, directory, socketPath) ? [coverSocket(socketPath)] : []),
+  ];
+  return { ...surroundings, prelude, mounts: surroundings.mounts.map((mount) => beneath(covers, mount)) };
+}
+
+/** A service that binds a hidden path by name has asked for it: the source is taken from beneath the cover. */
+function beneath(covers: readonly Cover[], mount: TaskMount): TaskMount {
+  const { source } = mount;
+  const cover = covers.find(({ path }) => source !== undefined && isWithin(path, source));
+  if (source === undefined || cover === undefined) return mount;
+  const rest = relative(cover.path, source);
+  // A recursive bind of the directory itself would bring its cover along.
+  return { ...mount, source: `/proc/self/fd/${cover.fd}/${rest}`, recursive: mount.recursive && rest !== '' };
+}

@@ -1,0 +1,13 @@
+/** Signals as users name them. */
+import { constants } from 'node:os';
+import { SwarmdError } from '../../base/errors.ts';
+
+/** SIGTERM and the like from `TERM`, `SIGTERM`, `sigterm` or a number. */
+export function signalName(name: string): NodeJS.Signals {
+  const signals = constants.signals as Readonly<Record<string, number>>;
+  const full = /^\d+$/.test(name)
+    ? Object.keys(signals).find((known) => signals[known] === Number(name))
+    : name.toUpperCase().replace(/^(?!SIG)/, 'SIG');
+  if (full !== undefined && signals[full] !== undefined) return full as NodeJS.Signals;
+  throw new SwarmdError('INVALID_ARGUMENT', `signal ${name} does not exist on this node`);
+}

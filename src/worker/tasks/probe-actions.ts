@@ -1,0 +1,134 @@
+/** One run of a probe. Invariant: it ends within its time, whatever it met; what it began is ended with it. */
+import { request as httpRequest } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { connect } from 'node:net';
+import type { Clock } from '../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import type { TaskId } from '../../model/ids.ts';
+import type { Probe, ProbeAction } from '../../model/spec.ts';
+import { PROBE_TIMEOUT_MS, probeName, type ProbeResult } from '../core/probes.ts';
+import type { Runtime, TaskAddress } from '../types.ts';
+
+/** Kept of what a command prints, characters. */
+const OUTPUT_CHARACTERS_MAX = 200;
+
+/** What probes need of a runtime. */
+export type Probed = Pick<Runtime, 'open' | 'addressOf'>;
+
+/** Runs a probe against a task. Never rejects. */
+export async function runProbe(
+  runtime: Probed,
+  taskId: TaskId,
+  probe: Probe,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<ProbeResult> {
+  const { action, timeoutMs = PROBE_TIMEOUT_MS } = probe;
+  const inner = new AbortController();
+  const onAbort = (): void => inner.abort(signal.reason);
+  signal.addEventListener('abort', onAbort, { once: true });
+  const timer = clock.setTimer(timeoutMs, () =>
+    inner.abort(new SwarmdError('TIMEOUT', `no answer in ${timeoutMs} ms`)),
+  );
+  // What hangs in spite of its signal is left behind.
+  const ended = new Promise<never>((_, reject) => {
+    inner.signal.addEventListener('abort', () => reject(inner.signal.reason as Error), { once: true });
+  });
+  try {
+    const failure = await Promise.race([act(runtime, taskId, action, inner.signal), ended]);
+    return failure === '' ? { passed: true, output: '' } : { passed: false, output: named(action, failure) };
+  } catch (error) {
+    const reason = inner.signal.aborted ? inner.signal.reason : error;
+    return { passed: false, output: named(action, errorMessage(reason)) };
+  } finally {
+    timer.cancel();
+    signal.removeEventListener('abort', onAbort);
+    inner.abort();
+    ended.catch(() => {});
+  }
+}
+
+function named(action: ProbeAction, failure: string): string {
+  return `${probeName(action)}: ${failure}`;
+}
+
+/** Why it failed, '' when it did not. */
+async function act(
+  runtime: Probed,
+  taskId: TaskId,
+  action: ProbeAction,
+  signal: AbortSignal,
+): Promise<string> {
+  if (action.kind === 'exec') return await runCommand(runtime, taskId, action.command, signal);
+  const address = await runtime.addressOf(taskId, action.port, signal);
+  return action.kind === 'tcp' ? await dial(address, signal) : await get(address, action, signal);
+}
+
+function dial({ host, port }: TaskAddress, signal: AbortSignal): Promise<string> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, signal });
+    socket.once('connect', () => {
+      socket.destroy();
+      resolve('');
+    });
+    socket.once('error', (error) => resolve(error.message));
+  });
+}
+
+function get(
+  { host, port }: TaskAddress,
+  action: Extract<ProbeAction, { readonly kind: 'http' }>,
+  signal: AbortSignal,
+): Promise<string> {
+  const { path = '/', scheme = 'http', headers = {}, statusMin = 200, statusMax = 399 } = action;
+  const send = scheme === 'https' ? httpsRequest : httpRequest;
+  return new Promise((resolve) => {
+    const call = send({
+      host,
+      port,
+      path,
+      signal,
+      agent: false,
+      headers: { 'user-agent': 'swarmd-probe', ...headers },
+      // Tasks show whatever certificate they have: they are reached by address.
+      rejectUnauthorized: false,
+    });
+    call.once('response', (answer) => {
+      const { statusCode = 0 } = answer;
+      // The status is all that counts; a body may be endless.
+      answer.destroy();
+      resolve(statusCode >= statusMin && statusCode <= statusMax ? '' : `answered ${statusCode}`);
+    });
+    call.on('error', (error) => resolve(error.message));
+    call.end();
+  });
+}
+
+async function runCommand(
+  runtime: Probed,
+  taskId: TaskId,
+  command: readonly string[],
+  signal: AbortSignal,
+): Promise<string> {
+  const purpose = { kind: 'exec', command, env: [], tty: false, stdin: false, detach: false } as const;
+  const channel = await runtime.open(taskId, purpose, signal);
+  // The command ends with its channel.
+  const onAbort = (): void => channel.destroy();
+  signal.addEventListener('abort', onAbort, { once: true });
+  if (signal.aborted) onAbort();
+  channel.end();
+  let output = '';
+  let code = 0;
+  try {
+    for await (const frame of channel) {
+      if (frame.kind === 'exit') code = frame.code;
+      if (frame.kind === 'data')
+        output = (output + Buffer.from(frame.bytes).toString()).slice(-OUTPUT_CHARACTERS_MAX);
+    }
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+  }
+  if (code === 0) return '';
+  const last = output.trim().split('\n').at(-1) ?? '';
+  return last === '' ? `exit code ${code}` : `exit code ${code}, ${last}`;
+}

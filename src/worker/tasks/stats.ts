@@ -1,0 +1,73 @@
+/** What the running tasks of a node use, asked of their runtimes. Invariant: an answer takes no longer than its signal. */
+import type { Figures, Sample } from '../../model/metrics.ts';
+import type { Task } from '../../model/objects.ts';
+import type { TaskStats } from '../../model/task-io.ts';
+import type { LocalTask } from '../core/local-task.ts';
+import type { Runtime } from '../types.ts';
+
+/** Running tasks of a node of which figures are told. */
+export const MEASURED_TASKS_MAX = 1_000;
+/** Tasks asked about at once: an engine has other things to do. */
+const ASKED_AT_ONCE = 8;
+
+interface Measured {
+  readonly task: Task;
+  readonly stats: TaskStats;
+}
+
+/** Figures of the tasks that run; those that end meanwhile, or whose runtime does not answer, have none. */
+export async function taskFigures(
+  tasks: readonly LocalTask[],
+  runtimes: readonly Runtime[],
+  signal: AbortSignal,
+): Promise<Figures> {
+  const running = tasks.flatMap(({ task, runtime: kind, status }) => {
+    const runtime = runtimes.find((one) => one.kind === kind);
+    return task === null || runtime === undefined || status.state !== 'running' ? [] : [{ task, runtime }];
+  });
+  const left = running.slice(0, MEASURED_TASKS_MAX);
+  const measured: Measured[] = [];
+  const ask = async (): Promise<void> => {
+    for (let next = left.shift(); next !== undefined && !signal.aborted; next = left.shift()) {
+      const { task, runtime } = next;
+      const stats = await withinSignal(runtime.stats(task.id, signal), signal);
+      if (stats !== null) measured.push({ task, stats });
+    }
+  };
+  await Promise.all(Array.from({ length: ASKED_AT_ONCE }, ask));
+  return { ...samplesOf(measured), swarmd_metrics_tasks_left_out: running.length - measured.length };
+}
+
+/** Null where there is no answer, for whatever reason: a task that just ended is no failure. */
+function withinSignal<T>(answer: Promise<T | null>, signal: AbortSignal): Promise<T | null> {
+  return new Promise((resolve) => {
+    const giveUp = (): void => resolve(null);
+    signal.addEventListener('abort', giveUp, { once: true });
+    void answer
+      .catch(() => null)
+      .then((value) => {
+        signal.removeEventListener('abort', giveUp);
+        resolve(value);
+      });
+  });
+}
+
+function samplesOf(measured: readonly Measured[]): Figures {
+  const tell = (valueOf: (stats: TaskStats) => number | undefined): Sample[] =>
+    measured.flatMap(({ task, stats }) => {
+      const value = valueOf(stats);
+      return value === undefined
+        ? []
+        : [[value, task.serviceAnnotations.name, String(task.slot), task.id] as const];
+    });
+  return {
+    swarmd_task_cpu_seconds_total: tell(({ cpuNanos }) => cpuNanos / 1e9),
+    swarmd_task_memory_bytes: tell(({ memoryBytes }) => memoryBytes),
+    swarmd_task_memory_limit_bytes: tell(({ memoryLimitBytes }) => memoryLimitBytes || undefined),
+    swarmd_task_processes: tell(({ pids }) => pids),
+    swarmd_task_network_receive_bytes_total: tell(({ network }) => network?.receivedBytes),
+    swarmd_task_network_transmit_bytes_total: tell(({ network }) => network?.sentBytes),
+    swarmd_task_disk_read_bytes_total: tell(({ disk }) => disk?.readBytes),
+    swarmd_task_disk_written_bytes_total: tell(({ disk }) => disk?.writtenBytes),
+  };
+}

@@ -1,0 +1,206 @@
+/**
+ * What managers may ask of the tasks on this node, over the connections the worker holds to them: output, channels,
+ * statistics.
+ *
+ * Invariants: only managers are served; a reader that is slow slows nobody but itself; a task whose output cannot be
+ * read says why and leaves the others alone; an engine that is away is waited for by those who follow.
+ */
+import { connect, type Socket } from 'node:net';
+import { joinChannels } from '../../base/channel.ts';
+import { type Clock, sleep } from '../../base/clock.ts';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import type { Result } from '../../base/result.ts';
+import type { TaskId } from '../../model/ids.ts';
+import type {
+  ChannelFrame,
+  LinkRequest,
+  LogSelection,
+  LogWish,
+  TaskChannel,
+  TaskStats,
+  WorkerLogs,
+} from '../../model/task-io.ts';
+import {
+  readChannelRequest,
+  readLinkRequest,
+  readLogSelection,
+  readLogWishes,
+  readTaskIds,
+} from '../../model/validation/task-io-schema.ts';
+import type { RpcContext, RpcHandlers, RpcStream } from '../../rpc/types.ts';
+import { FrameChannel, unexpectedFrame, writeBytes } from '../runtime/frame-channel.ts';
+import type { Runtime, TaskAddress } from '../types.ts';
+
+export interface TaskStreamDependencies {
+  readonly clock: Clock;
+  /** The runtime that holds a task. NOT_FOUND when this node holds nothing of it. */
+  runtimeOf(taskId: TaskId, signal: AbortSignal): Promise<Runtime>;
+  /** Connects to a manager that wants to open channels. */
+  visit(request: LinkRequest): Promise<null>;
+}
+
+/** Wait before the output of a task is asked for again whose engine was away, milliseconds. */
+export const LOGS_RETRY_MS = 1_000;
+/** Time a connection to a port of a task may take, milliseconds. */
+export const DIAL_TIMEOUT_MS = 10_000;
+
+/** The handlers for the node's connections. */
+export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHandlers {
+  return {
+    notifications: {},
+    calls: {
+      'worker.stats': async (params, context) => {
+        requireManager(context);
+        return await statsOf(dependencies, parsed(readTaskIds(params)), context.signal);
+      },
+      'worker.link': async (params, context) => {
+        requireManager(context);
+        return await dependencies.visit(parsed(readLinkRequest(params)));
+      },
+    },
+    streams: {
+      'worker.logs': async (params, stream, context) => {
+        requireManager(context);
+        await serveLogs(dependencies, parsed(readLogSelection(params)), stream, context.signal);
+      },
+      'worker.channel': async (params, stream, context) => {
+        requireManager(context);
+        const { taskId, purpose } = parsed(readChannelRequest(params));
+        const runtime = await dependencies.runtimeOf(taskId, context.signal);
+        const channel =
+          purpose.kind === 'dial'
+            ? await dial(await runtime.addressOf(taskId, purpose.port, context.signal), context.signal)
+            : await runtime.open(taskId, purpose, context.signal);
+        // Frames from a manager have their shape: it checked them where they came in.
+        await joinChannels(stream as unknown as TaskChannel, channel);
+      },
+    },
+  };
+}
+
+function requireManager(context: RpcContext): void {
+  if (context.connection.peer?.role === 'manager') return;
+  throw new SwarmdError('PERMISSION_DENIED', 'only managers reach the tasks of a node');
+}
+
+function parsed<T>(result: Result<T>): T {
+  if (result.ok) return result.value;
+  throw new SwarmdError('INVALID_ARGUMENT', result.reason);
+}
+
+async function statsOf(
+  { runtimeOf }: TaskStreamDependencies,
+  taskIds: readonly TaskId[],
+  signal: AbortSignal,
+): Promise<readonly TaskStats[]> {
+  const found = await Promise.all(
+    taskIds.map(async (taskId) => {
+      try {
+        return await (await runtimeOf(taskId, signal)).stats(taskId, signal);
+      } catch (error) {
+        // A task that just ended uses nothing.
+        if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+        throw error;
+      }
+    }),
+  );
+  return found.filter((stats) => stats !== null);
+}
+
+/** Reads every task wished for, all at once, until the manager wishes for no more and all have ended. */
+async function serveLogs(
+  dependencies: TaskStreamDependencies,
+  selection: LogSelection,
+  stream: RpcStream,
+  signal: AbortSignal,
+): Promise<void> {
+  const reading = new Set<Promise<void>>();
+  let last: Promise<void> = Promise.resolve();
+  // One after the other: the bound of waiting writes is no bound of tasks.
+  const send = (message: WorkerLogs): Promise<void> => {
+    last = last.then(() => stream.write(message, signal));
+    return last;
+  };
+  for await (const message of stream) {
+    for (const wish of parsed(readLogWishes(message))) {
+      const read = readTask(dependencies, selection, wish, send, signal).finally(() => reading.delete(read));
+      // Its failure is the stream's: the loop or the wait below sees that.
+      read.catch(() => {});
+      reading.add(read);
+    }
+  }
+  await Promise.all(reading);
+}
+
+async function readTask(
+  { runtimeOf, clock }: TaskStreamDependencies,
+  selection: LogSelection,
+  { taskId, after, isNew }: LogWish,
+  send: (message: WorkerLogs) => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  const tail = isNew === true ? null : selection.tail;
+  let position = after;
+  for (;;) {
+    try {
+      const runtime = await runtimeOf(taskId, signal);
+      const request = { taskId, ...selection, tail, ...(position === undefined ? {} : { after: position }) };
+      for await (const batch of runtime.logs(request, signal)) {
+        await send({ kind: 'lines', taskId, ...batch });
+        position = batch.position;
+      }
+      // An engine that ends in good order ends its streams as if all were said.
+      const goesOn = selection.follow && (await runtime.inspect(taskId, signal))?.phase === 'running';
+      if (!goesOn) return await send({ kind: 'end', taskId, error: '' });
+    } catch (error) {
+      if (signal.aborted) throw error;
+      const isAway = error instanceof SwarmdError && error.details['waits'] === true;
+      if (!isAway || !selection.follow)
+        return await send({ kind: 'end', taskId, error: errorMessage(error) });
+    }
+    await sleep(clock, LOGS_RETRY_MS, signal);
+  }
+}
+
+/** A connection to a port of a task as a channel. */
+export async function dial(address: TaskAddress, signal: AbortSignal): Promise<TaskChannel> {
+  const socket = await connected(address, signal);
+  return new FrameChannel({
+    frames: async function* (): AsyncGenerator<ChannelFrame> {
+      // What was written to it must still go out.
+      for await (const bytes of socket.iterator({ destroyOnReturn: false }))
+        yield { kind: 'data', bytes: bytes as Buffer };
+    },
+    write: async (frame) => {
+      if (frame.kind !== 'data') throw unexpectedFrame(frame, 'a connection');
+      await writeBytes(socket, frame.bytes);
+    },
+    end: () => socket.end(),
+    release: (finished) => {
+      if (finished) socket.end();
+      else socket.destroy();
+    },
+  });
+}
+
+function connected({ host, port }: TaskAddress, signal: AbortSignal): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ host, port, allowHalfOpen: true });
+    const fail = (reason: string): void => {
+      socket.destroy();
+      signal.removeEventListener('abort', onAbort);
+      reject(new SwarmdError('UNAVAILABLE', `port ${port} of the task cannot be reached: ${reason}`));
+    };
+    const onAbort = (): void => fail('the caller gave up');
+    signal.addEventListener('abort', onAbort, { once: true });
+    socket.setTimeout(DIAL_TIMEOUT_MS, () => fail('no answer'));
+    socket.once('error', (error) => fail(error.message));
+    socket.once('connect', () => {
+      signal.removeEventListener('abort', onAbort);
+      socket.setTimeout(0);
+      socket.removeAllListeners('timeout');
+      socket.on('error', () => {});
+      resolve(socket);
+    });
+  });
+}

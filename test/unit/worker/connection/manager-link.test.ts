@@ -1,0 +1,173 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { ManualClock } from '../../../../src/base/clock.ts';
+import { SwarmdError } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/log.ts';
+import { seededRandom } from '../../../../src/base/random.ts';
+import {
+  CONNECT_TIMEOUT_MS,
+  LIVENESS_METHOD,
+  RECONNECT_CAP_MS,
+  type RelayRequest,
+} from '../../../../src/model/session/reconnect.ts';
+import { ManagerLink, type ManagerLinkDependencies } from '../../../../src/worker/connection/manager-link.ts';
+import { FakeManager } from '../../../support/fake-manager.ts';
+import { plainDescription } from '../../../support/worker-fixtures.ts';
+
+async function settle(): Promise<void> {
+  for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+function startLink(
+  t: TestContext,
+  addresses: readonly string[],
+  connect: ManagerLinkDependencies['connect'],
+) {
+  const clock = new ManualClock();
+  const link = new ManagerLink(
+    {
+      connect,
+      handlers: { calls: {}, streams: {}, notifications: {} },
+      clock,
+      random: seededRandom(1),
+      log: silentLogger,
+      nodeAddress: '',
+      rpcAddress: '',
+      description: () => plainDescription,
+      onMessage: () => Promise.resolve(),
+      nextReport: () => [],
+      onAcknowledged: () => {},
+      onCutOff: () => {},
+    },
+    addresses,
+  );
+  t.after(() => link.stop());
+  link.start();
+  return { link, clock };
+}
+
+test('however long no manager answers, each is retried within the wait that a new leader allows for', async (t) => {
+  const tries = new Map<string, number[]>(['m1', 'm2', 'm3'].map((address) => [address, []]));
+  let nowMs = 0;
+  const { clock } = startLink(t, [...tries.keys()], (address) => {
+    tries.get(address)?.push(nowMs);
+    return Promise.reject(new Error('refused'));
+  });
+  while (nowMs < 120_000) {
+    await settle();
+    nowMs += 100;
+    clock.advance(100);
+  }
+  for (const [address, at] of tries) {
+    const pauses = [...at.slice(1), nowMs].map((time, i) => time - (at[i] ?? 0));
+    assert.ok(Math.max(...pauses) <= RECONNECT_CAP_MS, `${address} was tried after ${pauses.join(', ')} ms`);
+  }
+});
+
+test('managers that are silent delay nothing, and a redirect leads to a leader that the node did not know', async (t) => {
+  const follower = new FakeManager('m3');
+  follower.notLeader = { leaderAddress: 'm4' };
+  const leader = new FakeManager('m4');
+  const abandoned: string[] = [];
+  const { link, clock } = startLink(t, ['m1', 'm2', 'm3'], (address, handlers, signal) => {
+    const manager = [follower, leader].find((one) => one.address === address);
+    if (manager !== undefined) return manager.connect(handlers, signal);
+    return new Promise((_resolve, reject) => {
+      signal.addEventListener('abort', () => {
+        abandoned.push(address);
+        reject(signal.reason as Error);
+      });
+    });
+  });
+  await settle();
+  assert.ok(link.connected && leader.hasSession, 'no time has passed');
+  clock.advance(CONNECT_TIMEOUT_MS);
+  assert.deepEqual(abandoned, ['m1', 'm2']);
+  assert.equal(leader.requests[0]?.description.dialsConcurrently, true);
+});
+
+test('a manager with two addresses gets one request, since a second session would end the first', async (t) => {
+  const leader = new FakeManager('m1');
+  startLink(t, ['m1', 'alias'], (_address, handlers, signal) => leader.connect(handlers, signal));
+  await settle();
+  assert.equal(leader.requests.length, 1);
+});
+
+test('a follower is asked again over the same connection, and to relay once its leader cannot be dialed', async (t) => {
+  const follower = new FakeManager('m2');
+  follower.notLeader = { leaderAddress: 'm1' };
+  let dials = 0;
+  const { clock } = startLink(t, ['m1', 'm2'], (address, handlers, signal) => {
+    if (address === 'm1') return Promise.reject(new Error('no route'));
+    dials++;
+    return follower.connect(handlers, signal);
+  });
+  await settle();
+  clock.advance(RECONNECT_CAP_MS);
+  await settle();
+  assert.deepEqual(
+    follower.requests.map((request) => (request as RelayRequest).relayTo),
+    [undefined, 'm1'],
+  );
+  assert.equal(dials, 1);
+});
+
+test('a heartbeat that times out while this process is stalled is repeated once before the session is given up', async (t) => {
+  const leader = new FakeManager('m1');
+  let heartbeats = 0;
+  const { link, clock } = startLink(t, ['m1'], async (_address, handlers, signal) => ({
+    ...(await leader.connect(handlers, signal)),
+    call: (_method, _params, { timeoutMs = 0 }) =>
+      new Promise((_resolve, reject) => {
+        heartbeats++;
+        clock.setTimer(timeoutMs, () => reject(new SwarmdError('TIMEOUT', 'no response')));
+      }),
+  }));
+  const pass = async (stallMs: number, runMs: number): Promise<void> => {
+    clock.stall(stallMs);
+    clock.advance(runMs);
+    await settle();
+  };
+  await settle();
+  await pass(0, leader.heartbeatMs);
+  await pass(60_000, 0);
+  await pass(0, 0);
+  assert.deepEqual([link.connected, heartbeats], [true, 2]);
+  await pass(60_000, 0);
+  assert.equal(link.connected, false);
+});
+
+for (const [outcome, expected] of [
+  ['arrives is repeated only after 5 s', [1_500, 6_600, 11_700]],
+  [
+    'is rejected, as by 0.1.0, is repeated once a late heartbeat',
+    [1_500, 3_200, 4_900, 6_600, 8_300, 10_000, 11_700],
+  ],
+] as const) {
+  test(`a liveness notice that ${outcome}, and the session stays`, async (t) => {
+    const leader = new FakeManager('m1');
+    leader.heartbeatMs = 1_000;
+    const follower = new FakeManager('m2');
+    follower.notLeader = { leaderAddress: 'm1' };
+    const notices: number[] = [];
+    let nowMs = 0;
+    const { link, clock } = startLink(t, ['m1', 'm2'], async (address, handlers, signal) => ({
+      ...(await (address === 'm1' ? leader : follower).connect(handlers, signal)),
+      call: (method) => {
+        if (method !== LIVENESS_METHOD)
+          return new Promise((resolve) => clock.setTimer(700, () => resolve({})));
+        assert.equal(address, 'm2');
+        notices.push(nowMs);
+        const isRejected = outcome.startsWith('is rejected');
+        return isRejected ? Promise.reject(new SwarmdError('NOT_FOUND', method)) : Promise.resolve(null);
+      },
+    }));
+    while (nowMs < 12_000) {
+      await settle();
+      nowMs += 100;
+      clock.advance(100);
+    }
+    assert.deepEqual(notices, expected);
+    assert.deepEqual([link.connected, leader.requests.length], [true, 1]);
+  });
+}

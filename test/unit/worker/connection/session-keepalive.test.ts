@@ -1,0 +1,202 @@
+import assert from 'node:assert/strict';
+import { afterEach, describe, it } from 'node:test';
+import { ManualClock } from '../../../../src/base/clock.ts';
+import { silentLogger } from '../../../../src/base/log.ts';
+import { seededRandom } from '../../../../src/base/random.ts';
+import type { Watch } from '../../../../src/rpc/types.ts';
+import { ManagerLink } from '../../../../src/worker/connection/manager-link.ts';
+import { WATCH_RETRY_MS } from '../../../../src/worker/connection/session-keepalive.ts';
+import { FakeManager } from '../../../support/fake-manager.ts';
+import { aWatch } from '../../../support/manager-fixtures.ts';
+import { plainDescription } from '../../../support/worker-fixtures.ts';
+
+const HEARTBEAT_MS = 1_000;
+const NEXT_MS = 8_000;
+
+async function settle(): Promise<void> {
+  for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+let links: ManagerLink[] = [];
+afterEach(async () => {
+  await Promise.all(links.map((link) => link.stop()));
+  links = [];
+});
+
+/** A link with its first session open, to a leader that wants a watch and then a heartbeat every eighth period. */
+async function aLink(openWatch: (token: string) => Promise<Watch>) {
+  const clock = new ManualClock();
+  const manager = new FakeManager('m1:2377');
+  Object.assign(manager, { heartbeatMs: HEARTBEAT_MS, nextMs: NEXT_MS, watch: 'secret' });
+  const opened: string[] = [];
+  const cutOffs: number[] = [];
+  const link = new ManagerLink(
+    {
+      connect: (_address, handlers, signal) => manager.connect(handlers, signal),
+      openWatch: (address, token) => {
+        opened.push(`${address} ${token}`);
+        return openWatch(token);
+      },
+      handlers: { calls: {}, streams: {}, notifications: {} },
+      clock,
+      random: seededRandom(1),
+      log: silentLogger,
+      nodeAddress: '',
+      rpcAddress: '',
+      description: () => plainDescription,
+      onMessage: () => Promise.resolve(),
+      nextReport: () => [],
+      onAcknowledged: () => {},
+      onCutOff: () => cutOffs.push(clock.monotonicMs()),
+    },
+    [manager.address],
+  );
+  links.push(link);
+  link.start();
+  await settle();
+  const pass = async (ms: number): Promise<void> => {
+    for (let left = ms; left > 0; left -= 100) {
+      clock.advance(Math.min(100, left));
+      await settle();
+    }
+  };
+  return { link, manager, opened, cutOffs, pass };
+}
+
+describe('the watch of a session', () => {
+  it('lets heartbeats be further apart, while the leader counts as heard', async () => {
+    const { link, manager, opened, cutOffs, pass } = await aLink(() => Promise.resolve(aWatch()));
+    await pass(HEARTBEAT_MS);
+    assert.deepEqual(opened, ['m1:2377 secret']);
+    await pass(HEARTBEAT_MS);
+    assert.equal(manager.heartbeats, 2);
+    await pass(NEXT_MS - 100);
+    assert.equal(manager.heartbeats, 2);
+    assert.ok(link.isHeard);
+    await pass(100);
+    assert.equal(manager.heartbeats, 3);
+    assert.equal(opened.length, 1);
+    assert.deepEqual(cutOffs, []);
+  });
+
+  it('carries eight heartbeats of nine where the leader answers there, and none while a whole one is needed', async () => {
+    const asked: (() => void)[] = [];
+    let isAnswering = true;
+    const ask = (): Promise<void> =>
+      new Promise((resolve) => {
+        asked.push(resolve);
+        if (isAnswering) resolve();
+      });
+    const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ask }));
+    manager.shortBeats = 8;
+    await pass(2 * HEARTBEAT_MS);
+    const whole = manager.heartbeats;
+    await pass(8 * NEXT_MS);
+    assert.deepEqual([asked.length, manager.heartbeats], [8, whole]);
+    await pass(NEXT_MS);
+    assert.deepEqual([asked.length, manager.heartbeats], [8, whole + 1]);
+    isAnswering = false;
+    await pass(NEXT_MS);
+    assert.deepEqual([asked.length, manager.heartbeats], [9, whole + 1]);
+    assert.ok(link.isHeard);
+    await pass(2 * HEARTBEAT_MS);
+    assert.equal(
+      manager.heartbeats,
+      whole + 2,
+      'one that is not answered in time is followed by a whole one',
+    );
+    await pass(NEXT_MS);
+    assert.equal(asked.length, 10);
+    manager.assign('incremental', [], [], { withdrawal: 7 });
+    await settle();
+    assert.equal(manager.confirmed, 7, 'that routes follow is told at once');
+    assert.deepEqual(cutOffs, []);
+  });
+
+  it('carries those of managers in a large cluster, which are a period apart', async () => {
+    const answers: (() => void)[] = [];
+    const ask = (): Promise<void> => new Promise((resolve) => answers.push(resolve));
+    const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ask }));
+    Object.assign(manager, { shortBeats: 8, nextMs: HEARTBEAT_MS });
+    await pass(2 * HEARTBEAT_MS);
+    const whole = manager.heartbeats;
+    for (let period = 1; period <= 8; period++) {
+      await pass(HEARTBEAT_MS);
+      assert.equal(answers.length, period);
+      answers.at(-1)?.();
+      assert.ok(link.isHeard);
+    }
+    assert.equal(manager.heartbeats, whole);
+    await pass(HEARTBEAT_MS);
+    assert.equal(manager.heartbeats, whole + 1);
+    assert.deepEqual(cutOffs, []);
+  });
+
+  it('is not needed in a small cluster: a node that is cut off knows that it hears nothing within a second', async () => {
+    const { link, manager, pass } = await aLink(() => Promise.reject(new Error('there are none here')));
+    Object.assign(manager, { nextMs: 650, watch: undefined });
+    await pass(HEARTBEAT_MS);
+    manager.silent = true;
+    await pass(900);
+    assert.ok(link.isHeard);
+    await pass(100);
+    assert.ok(!link.isHeard);
+  });
+
+  it('is followed by a heartbeat at once when it is lost, and by a new one', async () => {
+    const watches = [aWatch(), aWatch()] as const;
+    let next = 0;
+    const { manager, opened, pass } = await aLink(() => Promise.resolve(watches[next++] as Watch));
+    await pass(4 * HEARTBEAT_MS);
+    const before = manager.heartbeats;
+    watches[0].lose(2_000);
+    await settle();
+    await pass(1);
+    assert.equal(manager.heartbeats, before + 1);
+    assert.equal(opened.length, 2);
+    assert.ok(manager.hasSession);
+  });
+
+  it('a node whose leader is gone with it is cut off six periods after the last answer of its machine', async () => {
+    const watch = aWatch();
+    const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve(watch));
+    await pass(6 * HEARTBEAT_MS);
+    manager.down = true;
+    await pass(2_000);
+    watch.lose(2_000);
+    await settle();
+    assert.ok(!link.isHeard);
+    await pass(3_900);
+    assert.deepEqual(cutOffs, []);
+    await pass(100);
+    assert.deepEqual(cutOffs, [12_000]);
+  });
+
+  it('one that cannot be opened, or does not last, is left alone for a while: heartbeats stay as they are', async () => {
+    for (const openWatch of [
+      () => Promise.reject(new Error('refused')),
+      () => {
+        const watch = aWatch();
+        watch.lose(0);
+        return Promise.resolve(watch);
+      },
+    ]) {
+      const { manager, opened, pass } = await aLink(openWatch);
+      await pass(5 * HEARTBEAT_MS);
+      assert.equal(opened.length, 1);
+      assert.ok(manager.heartbeats >= 5);
+      await pass(WATCH_RETRY_MS);
+      assert.equal(opened.length, 2);
+    }
+  });
+
+  it('ends with the session', async () => {
+    const watch = aWatch();
+    const { manager, pass } = await aLink(() => Promise.resolve(watch));
+    await pass(2 * HEARTBEAT_MS);
+    assert.ok(!watch.isClosed());
+    manager.endSession();
+    await settle();
+    assert.ok(watch.isClosed());
+  });
+});

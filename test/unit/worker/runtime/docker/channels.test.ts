@@ -1,0 +1,48 @@
+/** Commands beside a task, on an engine that answers as scripted. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { PassThrough } from 'node:stream';
+import { test } from 'node:test';
+import type Dockerode from 'dockerode';
+import { systemClock } from '../../../../../src/base/clock.ts';
+import type { TaskChannel } from '../../../../../src/model/task-io.ts';
+import { DockerChannels } from '../../../../../src/worker/runtime/docker/channels.ts';
+import type { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
+
+/** A command about which the engine tells `states`, one for each question. */
+function command(...states: object[]): Promise<TaskChannel> {
+  const engine = {
+    json: (method: string) => Promise.resolve(method === 'GET' ? states.shift() : { Id: 'e1' }),
+    stream: () => Promise.resolve(new PassThrough()),
+  } as unknown as DockerEngine;
+  // Every control group has this in its name: all processes count as the container's.
+  const container = { Id: '/' } as Dockerode.ContainerInspectInfo;
+  const purpose = {
+    kind: 'exec',
+    command: ['sleep'],
+    env: [],
+    tty: false,
+    stdin: false,
+    detach: false,
+  } as const;
+  return new DockerChannels(engine, systemClock()).open(container, purpose, AbortSignal.timeout(15_000));
+}
+
+test('a signal waits until the engine knows the process of the command', async (context) => {
+  const child = spawn('sleep', ['30']);
+  context.after(() => child.kill('SIGKILL'));
+  const ended = once(child, 'exit');
+  const channel = await command(
+    { Running: false, ExitCode: null, Pid: 0 },
+    { Running: true, ExitCode: null, Pid: 0 },
+    { Running: true, ExitCode: null, Pid: child.pid },
+  );
+  await channel.write({ kind: 'signal', name: 'TERM' });
+  assert.deepEqual(await ended, [null, 'SIGTERM']);
+});
+
+test('the number of a process that has ended is not signalled: another may have it now', async () => {
+  const channel = await command({ Running: false, ExitCode: 0, Pid: process.pid });
+  await assert.rejects(channel.write({ kind: 'signal', name: 'CONT' }), /it has ended/);
+});

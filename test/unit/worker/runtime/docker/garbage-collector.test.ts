@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { silentLogger } from '../../../../../src/base/log.ts';
+import type { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
+import {
+  DockerGarbage,
+  type Leftover,
+  sweep,
+} from '../../../../../src/worker/runtime/docker/garbage-collector.ts';
+
+const keep = { imageMs: 100, volumeMs: null };
+const needs = { images: new Set(['now']), services: new Set(['alive']), tasks: new Set<string>() };
+const image = (name: string, neededAt: number): Leftover => ({
+  kind: 'image',
+  name,
+  serviceId: 's',
+  neededAt,
+});
+const volume = (name: string, serviceId: string): Leftover => ({
+  kind: 'volume',
+  name,
+  serviceId,
+  neededAt: 0,
+});
+
+test('an image is over some time after nothing needs it, rollbacks included', () => {
+  const { kept, over } = sweep(
+    [image('now', 0), image('recent', 950), image('old', 899)],
+    needs,
+    keep,
+    1_000,
+  );
+  assert.deepEqual(kept, [image('now', 1_000), image('recent', 950)]);
+  assert.deepEqual(over, [image('old', 899)]);
+});
+
+test('volumes are kept unless a time is set, and while their service is there', () => {
+  const volumes = [volume('a', 'alive'), volume('b', 'gone')];
+  const names = (volumeMs: number | null) =>
+    sweep(volumes, needs, { ...keep, volumeMs }, 1_000).over.map(({ name }) => name);
+  assert.deepEqual(names(null), []);
+  assert.deepEqual(names(500), ['b']);
+});
+
+test('a volume that two services share stays while one of them is there', () => {
+  const volumes = [volume('a', 'alive'), volume('a', 'gone')];
+  assert.deepEqual(sweep(volumes, needs, { ...keep, volumeMs: 500 }, 1_000).over, []);
+});
+
+test('a clock that was set back keeps nothing for ever', () => {
+  const [one] = sweep([image('x', 9_000)], needs, keep, 1_000).kept;
+  assert.equal(one?.neededAt, 1_000);
+});
+
+test('tasks that start concurrently all get into the file', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'swarmd-garbage-'));
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  const path = join(folder, 'leftovers.json');
+  const warnings: string[] = [];
+  const log = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+  const garbage = new DockerGarbage({} as DockerEngine, path, keep, log);
+  const volumes = Array.from({ length: 30 }, (_, index) => volume(`v${index}`, 'alive'));
+  await garbage.note([]);
+  await Promise.all(volumes.map((one) => garbage.note([one])));
+  assert.deepEqual(warnings, []);
+  assert.deepEqual(JSON.parse(await readFile(path, 'utf8')), volumes);
+});

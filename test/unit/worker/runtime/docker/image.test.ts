@@ -1,0 +1,120 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { ManualClock } from '../../../../../src/base/clock.ts';
+import { silentLogger } from '../../../../../src/base/log.ts';
+import { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
+import { pullError } from '../../../../../src/worker/runtime/docker/errors.ts';
+import {
+  DockerImages,
+  REFRESH_BACKOFF_MS,
+  REFRESH_TIMEOUT_MS,
+} from '../../../../../src/worker/runtime/docker/image.ts';
+import { waitFor } from '../../../../support/wait.ts';
+
+const ID = `sha256:${'b'.repeat(64)}`;
+const PULLED = { Id: ID, RepoDigests: [`r.example/app@sha256:${'c'.repeat(64)}`] };
+const CONTAINERD = { Id: ID, RepoDigests: [`r.example/app@${ID}`] };
+
+type Response = readonly [status: number, body: object] | 'silence';
+
+/** An engine that has one image, or none, and counts what it is asked to pass on to the registry. */
+async function engineWith(t: TestContext, image: object | null) {
+  const registry = {
+    pull: [200, { status: 'Downloaded' }] as Response,
+    manifest: [404, { message: 'manifest unknown' }] as Response,
+    requests: [] as string[],
+  };
+  const server = createServer(({ url = '' }, response) => {
+    const kind = url.includes('/images/create') ? 'pull' : url.includes('/distribution/') ? 'manifest' : null;
+    if (kind !== null) registry.requests.push(kind);
+    const local: Response = image === null ? [404, { message: 'No such image' }] : [200, image];
+    const reply = kind === null ? local : registry[kind];
+    if (reply !== 'silence')
+      response.writeHead(reply[0], { 'Content-Type': 'application/json' }).end(JSON.stringify(reply[1]));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close().closeAllConnections());
+  const clock = new ManualClock();
+  const engine = new DockerEngine(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`, {
+    clock,
+    log: silentLogger,
+    labels: [],
+    onEvent: () => {},
+    onConnected: () => {},
+  });
+  const images = new DockerImages(engine, clock);
+  const ensure = (name = 'r.example/app:1') => images.ensure(name, new AbortController().signal);
+  return { registry, clock, ensure };
+}
+
+test('an unpinned tag is pulled for each task, a pinned image is not', async (t) => {
+  const { registry, ensure } = await engineWith(t, PULLED);
+  assert.deepEqual([await ensure(), await ensure()], [{ isNew: false }, { isNew: false }]);
+  await ensure(`r.example/app:1@${ID}`);
+  assert.deepEqual(registry.requests, ['pull', 'pull']);
+});
+
+test('an image that was built or tagged on the node is not replaced', async (t) => {
+  for (const RepoDigests of [[], null, [`nginx@${ID}`]]) {
+    const { registry, ensure } = await engineWith(t, { Id: ID, RepoDigests });
+    assert.deepEqual(await ensure(), { isNew: false });
+    assert.deepEqual(registry.requests, []);
+  }
+});
+
+test('with the containerd store, the registry says whether the image is a local build', async (t) => {
+  const { registry, ensure } = await engineWith(t, CONTAINERD);
+  assert.match((await ensure()).note ?? '', /its registry does not have that image/);
+  registry.manifest = [200, { Descriptor: { digest: ID } }];
+  assert.deepEqual([await ensure(), await ensure()], [{ isNew: false }, { isNew: false }]);
+  assert.deepEqual(registry.requests, ['manifest', 'manifest', 'pull', 'pull']);
+
+  const known = await engineWith(t, { ...CONTAINERD, Identity: { Pull: [{ Repository: 'r.example/app' }] } });
+  await known.ensure();
+  assert.deepEqual(known.registry.requests, ['pull']);
+});
+
+test("a silent registry delays one task; the node's copy is used and reported", async (t) => {
+  const { registry, clock, ensure } = await engineWith(t, PULLED);
+  registry.pull = 'silence';
+  const first = ensure();
+  await waitFor('the pull', () => registry.requests.length === 1);
+  clock.advance(REFRESH_TIMEOUT_MS);
+  assert.match((await first).note ?? '', /^uses this node's copy of r\.example\/app:1: .*no answer/);
+  assert.match((await ensure()).note ?? '', /^uses this node's copy/);
+  assert.equal(registry.requests.length, 1);
+  registry.pull = [200, {}];
+  clock.advance(REFRESH_BACKOFF_MS);
+  assert.deepEqual(await ensure(), { isNew: false });
+});
+
+test("a registry's 429, 502 and 503 are retried, by whichever status the engine reports them", async (t) => {
+  const { registry, ensure } = await engineWith(t, null);
+  const failures: Response[] = [
+    [500, { message: 'received unexpected HTTP status: 502 Bad Gateway' }],
+    [503, { message: 'received unexpected HTTP status: 503 Service Unavailable' }],
+    [403, { message: 'denied: pull rate limit exceeded' }],
+    [429, { message: 'error from registry: You have reached your unauthenticated pull rate limit.' }],
+    [
+      200,
+      {
+        error:
+          'unexpected status from GET request to https://r.example/v2/app/blobs/x: 503 Service Unavailable',
+      },
+    ],
+  ];
+  for (const failure of failures) {
+    registry.pull = failure;
+    await assert.rejects(ensure(), { code: 'UNAVAILABLE', message: /^the registry of image .* is busy/ });
+  }
+});
+
+test("an image's name does not decide what its error means", () => {
+  const refused = 'Get "https://r.example/v2/forbidden/manifests/1": connection refused';
+  assert.equal(pullError('r.example/forbidden:1', refused).code, 'UNAVAILABLE');
+  assert.equal(pullError('toomanyrequests:1', 'manifest for toomanyrequests:1 not found').code, 'NOT_FOUND');
+  assert.equal(pullError('a', 'no basic auth credentials').code, 'PERMISSION_DENIED');
+});

@@ -1,0 +1,38 @@
+/** Many may follow the output of one task: what nobody wrote wakes nobody, and costs no look at the disk. */
+import assert from 'node:assert/strict';
+import { appendFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { it } from 'node:test';
+import { systemClock } from '../../../../../src/base/clock.ts';
+import { readLogs } from '../../../../../src/worker/runtime/process/log-reader.ts';
+import { LogRecorder } from '../../../../../src/worker/runtime/process/logs.ts';
+
+it('followers are woken by growth alone, and miss none', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'swarmd-logs-'));
+  t.after(() => rm(folder, { recursive: true }));
+  for (const stream of ['stdout', 'stderr']) await writeFile(join(folder, `${stream}.log`), '');
+  const clock = systemClock();
+  const recorder = new LogRecorder(folder, { clock });
+  t.after(() => recorder.close());
+  const stop = new AbortController();
+  const request = { follow: true, tail: null, sinceMs: null };
+  const follow = (): AsyncGenerator<{ readonly records: readonly { readonly line: string }[] }> =>
+    readLogs(folder, recorder, request, { clock, signal: stop.signal });
+  await recorder.look();
+  let woken = 0;
+  const release = recorder.onGrowth(() => woken++);
+  const followers = Array.from({ length: 20 }, follow);
+  const first = followers.map((follower) => follower.next());
+  await recorder.look();
+  assert.equal(woken, 0);
+  await appendFile(join(folder, 'stdout.log'), 'one\n');
+  for (const step of await Promise.all(first)) assert.equal(step.value?.records[0]?.line, 'one');
+  assert.ok(woken > 0);
+  release();
+  const second = followers.map((follower) => follower.next());
+  await appendFile(join(folder, 'stderr.log'), 'two\n');
+  for (const step of await Promise.all(second)) assert.equal(step.value?.records[0]?.line, 'two');
+  stop.abort();
+  for (const follower of followers) await follower.return(undefined);
+});

@@ -1,0 +1,112 @@
+import assert from 'node:assert/strict';
+import { createServer } from 'node:net';
+import { test } from 'node:test';
+import { ManualClock, systemClock } from '../../../../src/base/clock.ts';
+import type { PortConfig } from '../../../../src/model/spec.ts';
+import {
+  ACCEPT_WAIT_MS,
+  LISTEN_WAIT_MS,
+  parseListeners,
+  readListeners,
+  TaskSockets,
+} from '../../../../src/worker/tasks/listening-sockets.ts';
+import type { RuntimeTaskState } from '../../../../src/worker/types.ts';
+import { waitFor } from '../../../support/wait.ts';
+import { makeTask } from '../../../support/worker-fixtures.ts';
+
+const HEAD = '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid';
+
+test('listening sockets and what waits at them, from the kernel’s table', () => {
+  const text = [
+    HEAD,
+    '   0: 0100007F:1F90 00000000:0000 0A 00000000:00000003 00:00000000 00000000     0',
+    '   1: 0100007F:1F90 0100007F:A2C4 01 00000000:00000000 00:00000000 00000000     0',
+    '   2: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A 00000000:00000000 00:0',
+  ].join('\n');
+  assert.deepEqual(
+    [...parseListeners(text)],
+    [
+      [8080, 3],
+      [80, 0],
+    ],
+  );
+});
+
+test('this process is seen to listen', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  const port = await waitFor('a port', () => {
+    const address = server.address();
+    return typeof address === 'object' ? address?.port : undefined;
+  });
+  if (process.platform === 'linux') assert.equal((await readListeners(process.pid))?.get(port), 0);
+});
+
+const tcp = (targetPort: number): PortConfig => ({
+  protocol: 'tcp',
+  targetPort,
+  publishedPort: 8_000 + targetPort,
+  publishMode: 'ingress',
+});
+const running = (ports: RuntimeTaskState['ports'] = []): RuntimeTaskState => ({
+  taskId: makeTask().id,
+  phase: 'running',
+  container: { containerId: 'c', pid: 7 },
+  ports,
+  error: '',
+});
+
+test('a task is waited for until it listens on each port, a process on the ports it was given', async () => {
+  const tables = [
+    new Map([[80, 0]]),
+    new Map([[80, 0]]),
+    new Map([
+      [80, 0],
+      [81, 0],
+    ]),
+  ]; // prettier-ignore
+  const read = (): Promise<Map<number, number>> =>
+    Promise.resolve(
+      tables.length > 1 ? (tables.shift() as Map<number, number>) : (tables[0] as Map<number, number>),
+    );
+  const { signal } = new AbortController();
+  const sockets = new TaskSockets(read, systemClock());
+  assert.deepEqual(
+    await sockets.listening(makeTask({ endpointPorts: [tcp(80), tcp(81)] }), running(), signal),
+    [],
+  );
+  assert.equal(tables.length, 1);
+  const spec = { ...makeTask().spec, runtime: 'process' as const };
+  const given = running([{ protocol: 'tcp', targetPort: 5_000, hostPort: 81 }]);
+  assert.deepEqual(
+    await sockets.listening(makeTask({ spec, endpointPorts: [tcp(5_000)] }), given, signal),
+    [],
+  );
+});
+
+test('the waits end: in time, with the process, and where nothing can be told', async () => {
+  const clock = new ManualClock();
+  const { signal } = new AbortController();
+  const task = makeTask({ endpointPorts: [tcp(80)] });
+  const busy = new TaskSockets(() => Promise.resolve(new Map([[80, 2]])), clock);
+  const none = new TaskSockets(() => Promise.resolve(new Map()), clock);
+  for (const [wait, limitMs] of [
+    [busy.accepted(task, running(), signal), ACCEPT_WAIT_MS],
+    [none.listening(task, running(), signal), LISTEN_WAIT_MS],
+  ] as const) {
+    let ended = false;
+    const left = wait.then((ports) => {
+      ended = true;
+      return ports;
+    });
+    for (let passedMs = 0; !ended; passedMs += 250) {
+      assert.ok(passedMs <= limitMs + 1_000);
+      await new Promise((resolve) => setImmediate(resolve));
+      clock.advance(250);
+    }
+    assert.deepEqual(await left, [80]);
+  }
+  const blind = new TaskSockets(() => Promise.resolve(null), clock);
+  assert.deepEqual(await blind.listening(task, running(), signal), []);
+  assert.deepEqual(await none.listening(task, { ...running(), phase: 'exited' }, signal), []);
+});
