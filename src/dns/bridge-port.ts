@@ -2,7 +2,7 @@
  * A private network namespace that is plugged into a task network's bridge, like a container.
  *
  * It accepts packets for the gateway's address but never claims that address in ARP, so it receives only the frames that
- * the node's rules redirect to its hardware address (`network/plan-dns.ts`). Sockets in it are out of reach of the host's
+ * the node's rules redirect to its hardware address (`network/plan/dns.ts`). Sockets in it are out of reach of the host's
  * INPUT chain, of other machines and of the host's own port 53.
  */
 import { execFile } from 'node:child_process';

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { SwarmdError } from '../base/errors.ts';
-import type { CommandResult, CommandRunner } from '../network/commands.ts';
+import type { CommandResult, CommandRunner } from '../network/kernel/commands.ts';
 import type { KernelFacts, KernelFeature } from './core/host-facts.ts';
 import { readIptables } from './core/iptables-rules.ts';
 import { readNftables } from './core/nftables-rules.ts';

@@ -11,9 +11,9 @@ import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import { DOCTOR_NODES_MAX, type VxlanMeasurement, type VxlanRun } from '../model/doctor.ts';
-import type { CommandRunner } from '../network/commands.ts';
-import { deviceIndex, openPacketSocket, type PacketSocket } from '../network/packet-socket.ts';
-import { VXLAN_OVERHEAD_BYTES } from '../network/plan-state.ts';
+import type { CommandRunner } from '../network/kernel/commands.ts';
+import { deviceIndex, openPacketSocket, type PacketSocket } from '../network/kernel/packet-socket.ts';
+import { VXLAN_OVERHEAD_BYTES } from '../network/plan/types.ts';
 
 /** A run that the leader does not close is removed after this time, milliseconds. */
 export const VXLAN_RUN_TTL_MS = 45_000;

@@ -9,8 +9,8 @@ import type { Logger } from '../base/log.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import { ContainerResolver } from './container-resolver.ts';
 import type { EngineNetworks } from './engine-networks.ts';
-import { engineNetworkName } from './plan.ts';
-import { bareAddress, taskMac } from './plan-family.ts';
+import { engineNetworkName } from './plan/networks.ts';
+import { bareAddress, taskMac } from './plan/family.ts';
 
 interface Attached {
   readonly network: string;

@@ -3,7 +3,7 @@
  * A container's name servers cannot be changed through the engine, which also rewrites the file at every start.
  *
  * Invariants: only the engine's own file is edited, and only while it names the engine's resolver; that resolver stays
- * listed until the DNS server can reach it through the container's link (`plan-resolvers.ts`).
+ * listed until the DNS server can reach it through the container's link (`plan/resolvers.ts`).
  */
 import {
   closeSync,
@@ -22,7 +22,7 @@ import {
 import { dirname } from 'node:path';
 import { ENGINE_RESOLVER, editEngineResolvConf } from '../model/network/resolv-conf.ts';
 import type { ContainerDns } from './engine-networks.ts';
-import { namespaceLink } from './plan-resolvers.ts';
+import { namespaceLink } from './plan/resolvers.ts';
 
 /** The container can write to the file. A larger one is left alone. */
 const FILE_BYTES_MAX = 16_384;

@@ -13,21 +13,21 @@ import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
-import type { CommandRunner } from './commands.ts';
+import type { CommandRunner } from './kernel/commands.ts';
 import type { EngineNetwork, EngineNetworks } from './engine-networks.ts';
 import { HostFirewall } from './host-firewall.ts';
-import type { KernelView } from './kernel-view.ts';
-import type { KernelEvent } from './kernel-watch.ts';
-import type { NftSession } from './kernel-session.ts';
-import { Losses } from './losses.ts';
+import type { KernelView } from './kernel/view.ts';
+import type { KernelEvent } from './kernel/monitor.ts';
+import type { NftSession } from './kernel/session.ts';
+import { Losses } from './drift.ts';
 import { applySteps } from './network-steps.ts';
 import { observeNetworks, whilePending } from './observe.ts';
-import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan.ts';
-import { tunnelAddress } from './plan-family.ts';
-import { firewallNeeds } from './plan-iptables.ts';
-import { forwardingRemoval } from './plan-kernel.ts';
-import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan-state.ts';
-import type { NetworkRung } from './rung.ts';
+import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan/networks.ts';
+import { tunnelAddress } from './plan/family.ts';
+import { firewallNeeds } from './plan/iptables.ts';
+import { forwardingRemoval } from './plan/vxlan.ts';
+import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan/types.ts';
+import type { NetworkRung } from './capabilities.ts';
 import { ServiceRules } from './service-rules.ts';
 import { taskNetworking } from './task-networking.ts';
 import type { TunnelPeer, Wireguard } from './wireguard.ts';
@@ -46,7 +46,7 @@ export interface OverlayOptions {
   readonly preparedKeepMs?: number;
   /** Whether tasks are told to ask the DNS server on their gateway. Default: on the overlay rung. */
   readonly gatewayDns?: boolean;
-  /** The bridges are made by `kernel-networks.ts`, not by an engine. Default false. */
+  /** The bridges are made by `kernel/bridges.ts`, not by an engine. Default false. */
   readonly ownBridges?: boolean;
   /** Whether queries to the gateways are redirected to the DNS server's bridge ports. Default false. */
   readonly redirectsDns?: boolean;

@@ -1,5 +1,5 @@
 /**
- * The port to whatever makes a network's bridge: the container engine, or `kernel-networks.ts` on a node without one.
+ * The port to whatever makes a network's bridge: the container engine, or `kernel/bridges.ts` on a node without one.
  *
  * Invariants: only networks that carry the label `swarmd.network` are listed or removed; every call is idempotent
  * as far as the engine allows.

@@ -6,12 +6,12 @@
  */
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import type { CommandRunner } from './commands.ts';
+import type { CommandRunner } from './kernel/commands.ts';
 import type { EngineNetworks } from './engine-networks.ts';
-import type { KernelView } from './kernel-view.ts';
-import { engineRules, restoreEngineRules, translatedBridges } from './plan-engine-rules.ts';
-import { type FirewallBridge, type FirewallNeeds, planIptables } from './plan-iptables.ts';
-import { MESH_MARK, MESH_MASK } from './plan-mesh.ts';
+import type { KernelView } from './kernel/view.ts';
+import { engineRules, restoreEngineRules, translatedBridges } from './plan/engine-rules.ts';
+import { type FirewallBridge, type FirewallNeeds, planIptables } from './plan/iptables.ts';
+import { MESH_MARK, MESH_MASK } from './plan/mesh.ts';
 
 export interface HostFirewallDependencies {
   readonly engine: Pick<EngineNetworks, 'list'> | null;

@@ -1,10 +1,10 @@
 /** Carries out what the plan of task networks says: with the engine, and by commands. */
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import type { CommandRunner } from './commands.ts';
+import type { CommandRunner } from './kernel/commands.ts';
 import type { EngineNetworks } from './engine-networks.ts';
-import { ENGINE_CHAINS } from './plan-engine-rules.ts';
-import type { NetworkStep } from './plan-state.ts';
+import { ENGINE_CHAINS } from './plan/engine-rules.ts';
+import type { NetworkStep } from './plan/types.ts';
 
 export interface StepDependencies {
   readonly engine: EngineNetworks | null;

@@ -1,8 +1,8 @@
 /** Looks at all that the plan of task networks is compared with. */
 import type { Clock } from '../base/clock.ts';
 import type { EngineNetwork } from './engine-networks.ts';
-import type { KernelView } from './kernel-view.ts';
-import type { DesiredNetworks, ObservedNetworks } from './plan-state.ts';
+import type { KernelView } from './kernel/view.ts';
+import type { DesiredNetworks, ObservedNetworks } from './plan/types.ts';
 
 /** While a pass waits for the engine, routing changes are applied at this interval, milliseconds. */
 export const ENGINE_WAIT_POLL_MS = 100;

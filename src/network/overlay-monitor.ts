@@ -9,8 +9,8 @@ import { type Clock, sleep } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
-import { openPacketSocket } from './packet-socket.ts';
-import { gatewayMac } from './plan-family.ts';
+import { openPacketSocket } from './kernel/packet-socket.ts';
+import { gatewayMac } from './plan/family.ts';
 import {
   afterRound,
   arpProbe,
@@ -21,7 +21,7 @@ import {
   overlayPaths,
   type Silence,
   silenceWarnings,
-} from './plan-probes.ts';
+} from './plan/probes.ts';
 
 /** Pause between two rounds of the overlay probe, milliseconds. */
 export const PROBE_INTERVAL_MS = 5_000;

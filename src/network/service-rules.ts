@@ -9,16 +9,16 @@ import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { RoutingState } from '../worker/types.ts';
-import type { CommandRunner } from './commands.ts';
-import { KernelRules } from './kernel-rules.ts';
-import type { NftSession } from './kernel-session.ts';
-import type { KernelView } from './kernel-view.ts';
-import { LoopbackWay } from './loopback-way.ts';
-import { planRules, type RulePlan } from './plan-services.ts';
-import type { RuleSettings } from './plan-state.ts';
-import { groupTasks, type TaskGroups } from './plan-tasks.ts';
-import { bareAddress, bridgeName } from './plan-family.ts';
-import { TrackedConnections } from './tracked-connections.ts';
+import type { CommandRunner } from './kernel/commands.ts';
+import { KernelRules } from './kernel/rules.ts';
+import type { NftSession } from './kernel/session.ts';
+import type { KernelView } from './kernel/view.ts';
+import { LoopbackWay } from './loopback-route.ts';
+import { planRules, type RulePlan } from './plan/services.ts';
+import type { RuleSettings } from './plan/types.ts';
+import { groupTasks, type TaskGroups } from './plan/endpoints.ts';
+import { bareAddress, bridgeName } from './plan/family.ts';
+import { TrackedConnections } from './kernel/netlink/conntrack.ts';
 
 export interface ServiceRulesDependencies {
   readonly nft: NftSession;

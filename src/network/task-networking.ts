@@ -7,8 +7,8 @@
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { TaskNamespace, TaskNetworking } from '../worker/types.ts';
-import { engineNetworkName } from './plan.ts';
-import { bareAddress, bridgeName, taskMac } from './plan-family.ts';
+import { engineNetworkName } from './plan/networks.ts';
+import { bareAddress, bridgeName, taskMac } from './plan/family.ts';
 
 type Attachment = TaskNetworking['attachments'][number];
 

@@ -13,8 +13,8 @@ import { canCreateNetworkNamespace } from '../system/network-namespace.ts';
 import type { LocalTask } from '../worker/core/local-task.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import type { OverlayNetworks } from './driver.ts';
-import { dnsClients, dnsGateways, withResolverConfig } from './plan-resolvers.ts';
-import type { NetworkRung } from './rung.ts';
+import { dnsClients, dnsGateways, withResolverConfig } from './plan/resolvers.ts';
+import type { NetworkRung } from './capabilities.ts';
 
 const ENGINE_CONFIG = '/etc/docker/daemon.json';
 

@@ -8,7 +8,7 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { SwarmdError } from '../base/errors.ts';
 import { WIREGUARD_DEVICE as DEVICE, WIREGUARD_PORT } from '../model/doctor.ts';
-import type { CommandRunner } from './commands.ts';
+import type { CommandRunner } from './kernel/commands.ts';
 
 /** Another node of an encrypted network. */
 export interface TunnelPeer {

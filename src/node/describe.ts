@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { NodeDescription } from '../model/objects.ts';
-import type { NetworkRung } from '../network/rung.ts';
+import type { NetworkRung } from '../network/capabilities.ts';
 import type { Runtime } from '../worker/types.ts';
 import { version } from '../system/program.ts';
 

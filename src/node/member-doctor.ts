@@ -21,7 +21,7 @@ import {
 } from '../model/doctor.ts';
 import { formatIpAddress, parseIpAddress } from '../model/network/ip-address.ts';
 import { unansweredPaths } from '../network/overlay-monitor.ts';
-import { overlayPaths } from '../network/plan-probes.ts';
+import { overlayPaths } from '../network/plan/probes.ts';
 import { redirectsDns } from '../network/task-resolvers.ts';
 import { type HostPort, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';

@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { systemClock } from '../../src/base/clock.ts';
-import { type KernelEvent, KernelWatch } from '../../src/network/kernel-watch.ts';
+import { type KernelEvent, KernelWatch } from '../../src/network/kernel/monitor.ts';
 import { waitFor } from './wait.ts';
 
 const CHANGES = [

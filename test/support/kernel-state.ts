@@ -3,7 +3,7 @@
  * what the kernel numbers or chooses itself.
  */
 import { execFileSync } from 'node:child_process';
-import { text } from '../../src/network/plan-json.ts';
+import { text } from '../../src/network/plan/json.ts';
 
 const LISTS = [
   ['rules', 'nft -j -s list ruleset'],

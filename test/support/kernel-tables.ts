@@ -3,11 +3,11 @@
  * after each change, by text alone and with the bulk by netlink, and whether netlink did its part.
  */
 import { execFileSync } from 'node:child_process';
-import { systemCommands } from '../../src/network/commands.ts';
-import { KernelRules } from '../../src/network/kernel-rules.ts';
-import { kernelSession, type NftSession } from '../../src/network/kernel-session.ts';
-import { kernelView } from '../../src/network/netlink-view.ts';
-import { planRules } from '../../src/network/plan-services.ts';
+import { systemCommands } from '../../src/network/kernel/commands.ts';
+import { KernelRules } from '../../src/network/kernel/rules.ts';
+import { kernelSession, type NftSession } from '../../src/network/kernel/session.ts';
+import { kernelView } from '../../src/network/kernel/netlink/view.ts';
+import { planRules } from '../../src/network/plan/services.ts';
 import { endpoint, network, routing, service } from './routing.ts';
 
 const SERVICES = 120;

@@ -3,11 +3,11 @@
  * namespace of its own.
  */
 import { execFileSync } from 'node:child_process';
-import { systemCommands } from '../../src/network/commands.ts';
-import { kernelSession } from '../../src/network/kernel-session.ts';
-import type { KernelView } from '../../src/network/kernel-view.ts';
-import { kernelView } from '../../src/network/netlink-view.ts';
-import { toolView } from '../../src/network/tool-view.ts';
+import { systemCommands } from '../../src/network/kernel/commands.ts';
+import { kernelSession } from '../../src/network/kernel/session.ts';
+import type { KernelView } from '../../src/network/kernel/view.ts';
+import { kernelView } from '../../src/network/kernel/netlink/view.ts';
+import { toolView } from '../../src/network/kernel/iproute/view.ts';
 
 const signal = AbortSignal.timeout(30_000);
 

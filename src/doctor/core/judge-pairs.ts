@@ -7,7 +7,7 @@ import {
   type VxlanMeasurement,
   WIREGUARD_PORT,
 } from '../../model/doctor.ts';
-import { VXLAN_OVERHEAD_BYTES } from '../../network/plan-state.ts';
+import { VXLAN_OVERHEAD_BYTES } from '../../network/plan/types.ts';
 import { check, counted, listed, shellWord } from './checks.ts';
 import { blame, type Finding, finding } from './findings.ts';
 import {

@@ -14,7 +14,7 @@ import { type DnsClient, type DnsFacts, NO_DNS_FACTS } from '../../../src/dns/fa
 import { ASKERS_MAX, DnsForwarder } from '../../../src/dns/forwarder.ts';
 import { type DnsDependencies, type DnsOptions, DnsServer } from '../../../src/dns/server.ts';
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
-import { dnsGateways } from '../../../src/network/plan-resolvers.ts';
+import { dnsGateways } from '../../../src/network/plan/resolvers.ts';
 import { freePort } from '../../support/free-port.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';
 import { waitFor } from '../../support/wait.ts';

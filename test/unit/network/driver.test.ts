@@ -6,17 +6,17 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { defaultTaskSpec } from '../../../src/model/defaults.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
-import { type CommandRunner, systemCommands } from '../../../src/network/commands.ts';
+import { type CommandRunner, systemCommands } from '../../../src/network/kernel/commands.ts';
 import { type OverlayOptions, OverlayNetworks } from '../../../src/network/driver.ts';
-import type { KernelEvent } from '../../../src/network/kernel-watch.ts';
+import type { KernelEvent } from '../../../src/network/kernel/monitor.ts';
 import type {
   EngineNetwork,
   EngineNetworks,
   EngineNetworkSpec,
 } from '../../../src/network/engine-networks.ts';
 import { ENGINE_WAIT_POLL_MS } from '../../../src/network/observe.ts';
-import { detectRung, type NetworkRung } from '../../../src/network/rung.ts';
-import { toolView } from '../../../src/network/tool-view.ts';
+import { detectRung, type NetworkRung } from '../../../src/network/capabilities.ts';
+import { toolView } from '../../../src/network/kernel/iproute/view.ts';
 import { aTask } from '../../support/builders.ts';
 import { endpoint, network, routing } from '../../support/routing.ts';
 import { waitFor } from '../../support/wait.ts';

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { recordPorts } from '../../../src/model/network/port-addresses.ts';
 import type { PortConfig } from '../../../src/model/spec.ts';
-import { engineRules, restoreEngineRules } from '../../../src/network/plan-engine-rules.ts';
-import { type FirewallNeeds, firewallNeeds, planIptables } from '../../../src/network/plan-iptables.ts';
-import type { NftTable } from '../../../src/network/plan-nft.ts';
-import { planRules } from '../../../src/network/plan-services.ts';
-import type { RuleSettings } from '../../../src/network/plan-state.ts';
+import { engineRules, restoreEngineRules } from '../../../src/network/plan/engine-rules.ts';
+import { type FirewallNeeds, firewallNeeds, planIptables } from '../../../src/network/plan/iptables.ts';
+import type { NftTable } from '../../../src/network/plan/nft.ts';
+import { planRules } from '../../../src/network/plan/services.ts';
+import type { RuleSettings } from '../../../src/network/plan/types.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';
 
 const ingress = network('ingress', 4096, { ingress: true, peerList: [['192.0.2.2', '10.16.0.3/24']] });

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import type { CommandRunner } from '../../../src/network/commands.ts';
-import { parseKernelEvent } from '../../../src/network/kernel-watch.ts';
-import { kernelNetworks, parseBridgeNetworks } from '../../../src/network/kernel-networks.ts';
+import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
+import { parseKernelEvent } from '../../../src/network/kernel/monitor.ts';
+import { kernelNetworks, parseBridgeNetworks } from '../../../src/network/kernel/bridges.ts';
 import { ServiceRules } from '../../../src/network/service-rules.ts';
-import { toolView } from '../../../src/network/tool-view.ts';
+import { toolView } from '../../../src/network/kernel/iproute/view.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';
 
 const signal = new AbortController().signal;

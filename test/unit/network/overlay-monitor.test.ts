@@ -12,7 +12,7 @@ import {
   PATHS_PER_ROUND,
   SILENT_PATHS_MAX,
   SILENT_ROUNDS_MIN,
-} from '../../../src/network/plan-probes.ts';
+} from '../../../src/network/plan/probes.ts';
 import { type LogLine, recordingLogger } from '../../support/manager-fixtures.ts';
 import { network } from '../../support/routing.ts';
 

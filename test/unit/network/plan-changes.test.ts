@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { EndpointRecord } from '../../../src/model/session/messages.ts';
-import { desiredNetworks, planForwarding } from '../../../src/network/plan.ts';
-import { lostTargets, planRules, type RulePlan } from '../../../src/network/plan-services.ts';
-import { groupTasks, type TaskGroups } from '../../../src/network/plan-tasks.ts';
+import { desiredNetworks, planForwarding } from '../../../src/network/plan/networks.ts';
+import { lostTargets, planRules, type RulePlan } from '../../../src/network/plan/services.ts';
+import { groupTasks, type TaskGroups } from '../../../src/network/plan/endpoints.ts';
 import { endpoint, network, routing, service } from '../../support/routing.ts';
 
 const peerList = [['192.0.2.2', '10.16.0.3/24']] as const;

@@ -7,14 +7,14 @@ import {
   engineNetworkName,
   planForwarding,
   planNetworks,
-} from '../../../src/network/plan.ts';
+} from '../../../src/network/plan/networks.ts';
 import type {
   DesiredNetworks,
   ForwardingEntry,
   NetworkStep,
   ObservedNetworks,
   OverlaySettings,
-} from '../../../src/network/plan-state.ts';
+} from '../../../src/network/plan/types.ts';
 import { endpoint, network } from '../../support/routing.ts';
 
 const settings: OverlaySettings = {

@@ -9,7 +9,7 @@ import {
   type ResolverConfig,
 } from '../../../src/model/network/resolv-conf.ts';
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
-import { dnsClients, dnsGateways, withResolverConfig } from '../../../src/network/plan-resolvers.ts';
+import { dnsClients, dnsGateways, withResolverConfig } from '../../../src/network/plan/resolvers.ts';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
 import { resolvConfFiles } from '../../../src/worker/runtime/docker/resolv-conf.ts';
 import { withoutResolveModule } from '../../../src/worker/runtime/process/sandbox/etc.ts';

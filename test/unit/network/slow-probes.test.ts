@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import type { CommandRunner } from '../../../src/network/commands.ts';
-import { detectRung, type NetworkRung } from '../../../src/network/rung.ts';
+import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
+import { detectRung, type NetworkRung } from '../../../src/network/capabilities.ts';
 import { Wireguard } from '../../../src/network/wireguard.ts';
 
 /** Probes a host on which every command succeeds, except that `slow` times out the first `times` times. */

@@ -81,7 +81,7 @@ const refused: readonly (readonly [path: string, source: string])[] = [
   ['src/worker/agent.ts', "import type { x } from '../raft/types.ts';"],
   ['src/worker/agent.ts', "import { x } from '../network/driver.ts';"],
   ['src/worker/core/step.ts', "import { x } from '../agent.ts';"],
-  ['src/network/plan.ts', "import { x } from './apply.ts';"],
+  ['src/network/plan/networks.ts', "import { x } from './apply.ts';"],
   ['src/dns/resolve.ts', "import { x } from './server.ts';"],
   ['src/ingress/balance.ts', "import { x } from './proxy.ts';"],
   ['src/stack/parse.ts', "import { x } from '../rpc/types.ts';"],
@@ -103,7 +103,7 @@ const refused: readonly (readonly [path: string, source: string])[] = [
   ['src/cli/main.ts', "import chalk from 'chalk';"],
   ['src/manager/state/store.ts', "import { readFileSync } from 'node:fs';"],
   ['src/manager/state/store.ts', "import { randomBytes } from 'node:crypto';"],
-  ['src/network/plan.ts', "import * as net from 'node:net';"],
+  ['src/network/plan/networks.ts', "import * as net from 'node:net';"],
 ];
 
 for (const [path, source] of refused) {
@@ -125,7 +125,7 @@ const accepted: readonly (readonly [path: string, source: string])[] = [
   ['src/worker/core/step.ts', "import type { Task } from '../../model/objects.ts';"],
   ['src/worker/agent.ts', "import type { X } from '../network/types.ts';"],
   ['src/worker/runtime/docker/runtime.ts', "import Docker from 'dockerode';"],
-  ['src/network/plan.ts', "import { isIPv4 } from 'node:net';"],
+  ['src/network/plan/networks.ts', "import { isIPv4 } from 'node:net';"],
   ['src/http/server.ts', "import type { Api } from '../manager/api/services.ts';"],
   ['src/node/node.ts', "import { Manager } from '../manager/manager.ts';"],
   ['src/cli/main.ts', "import { Client } from '../http/client.ts';"],

@@ -1,0 +1,106 @@
+/**
+ * Task networks on a node without a container engine: plain Linux bridges in the place of an engine's networks.
+ *
+ * Owns the bridges whose alias starts with `swarmd-net`; the alias says what an engine would keep in labels.
+ * Invariants: nothing else is listed or removed; a bridge that has devices of tasks is in use and stays.
+ */
+import { SwarmdError } from '../../base/errors.ts';
+import type { CommandRunner } from './commands.ts';
+import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../engine-networks.ts';
+import { number, parseList, record, text } from '../plan/json.ts';
+
+const MARK = 'swarmd-net';
+
+/** Bridges made with `ip`. */
+export function kernelNetworks(commands: CommandRunner): EngineNetworks {
+  const run = async (signal: AbortSignal, ...argv: string[]): Promise<string> => {
+    const result = await commands(argv, { signal });
+    if (result.exitCode === 0) return result.stdout;
+    throw new SwarmdError('RUNTIME', `"${argv.join(' ')}" failed: ${result.stderr}`);
+  };
+  return {
+    async create(spec, signal) {
+      const { bridge, driver } = spec;
+      if (driver !== undefined) {
+        throw new SwarmdError(
+          'RUNTIME',
+          `network ${spec.name} needs a container engine for its driver ${driver}`,
+        );
+      }
+      await run(signal, 'ip', 'link', 'add', bridge, 'type', 'bridge');
+      try {
+        for (const argv of setup(spec)) await run(signal, ...argv);
+      } catch (error) {
+        // Half a bridge would be taken for a network.
+        await run(signal, 'ip', 'link', 'del', 'dev', bridge);
+        throw error;
+      }
+    },
+    async list(signal) {
+      return parseBridgeNetworks(await run(signal, 'ip', '-j', '-d', 'addr', 'show', 'type', 'bridge'));
+    },
+    async connect(network, { container }) {
+      throw new SwarmdError(
+        'RUNTIME',
+        `container ${container} cannot join ${network}: there is no container engine`,
+      );
+    },
+    async disconnect() {},
+    async remove(engineId, signal) {
+      const bridges = await run(signal, 'ip', '-j', 'link', 'show', 'type', 'bridge');
+      if (!parseList(bridges).some((link) => link['ifname'] === engineId)) return 'removed';
+      const ports = parseList(await run(signal, 'ip', '-j', '-d', 'link', 'show', 'master', engineId));
+      if (ports.some((port) => record(port['linkinfo'])['info_kind'] !== 'vxlan')) return 'in-use';
+      await run(signal, 'ip', 'link', 'del', 'dev', engineId);
+      return 'removed';
+    },
+  };
+}
+
+/** The commands that make a new bridge the network `spec`. */
+function setup(spec: EngineNetworkSpec): readonly (readonly string[])[] {
+  const { bridge, nodeId, networkId, name, subnet, subnet6 = '-', gateway6 } = spec;
+  const reach = spec.internal ? 'internal' : 'open';
+  const length = (cidr: string): string => cidr.slice(cidr.indexOf('/'));
+  const alias = [MARK, nodeId, networkId, name, subnet, subnet6, reach].join(' ');
+  return [
+    ['ip', 'link', 'set', 'dev', bridge, 'mtu', String(spec.mtu), 'alias', alias],
+    ['ip', 'addr', 'add', `${spec.gateway}${length(subnet)}`, 'dev', bridge],
+    ...(gateway6 === undefined
+      ? []
+      : [
+          ['ip', '-6', 'addr', 'add', `${gateway6}${length(subnet6)}`, 'dev', bridge, 'nodad'],
+          ['sysctl', '-qw', 'net.ipv6.conf.all.forwarding=1'],
+        ]),
+    ['sysctl', '-qw', 'net.ipv4.ip_forward=1'],
+    ['ip', 'link', 'set', 'dev', bridge, 'up'],
+  ];
+}
+
+/** Our networks from `ip -j -d addr show type bridge`. */
+export function parseBridgeNetworks(output: string): EngineNetwork[] {
+  return parseList(output).flatMap((link) => {
+    const [mark, nodeId = '', networkId = '', name = '', subnet = '', subnet6 = '', reach = ''] = text(
+      link['ifalias'],
+    ).split(' ');
+    if (mark !== MARK) return [];
+    const addresses = Array.isArray(link['addr_info']) ? link['addr_info'].map(record) : [];
+    const own = (family: string): string =>
+      text(addresses.find((one) => one['family'] === family && one['scope'] === 'global')?.['local']);
+    const bridge = text(link['ifname']);
+    return [
+      {
+        engineId: bridge,
+        bridge,
+        nodeId,
+        networkId,
+        name,
+        subnet,
+        gateway: own('inet'),
+        ...(subnet6 === '-' ? {} : { subnet6, gateway6: own('inet6') }),
+        mtu: number(link['mtu']),
+        internal: reach === 'internal',
+      },
+    ];
+  });
+}

@@ -1,0 +1,157 @@
+/**
+ * Looks at the kernel's network with `ip`, `bridge` and `iptables`: a process each time.
+ *
+ * Invariants: output is parsed defensively; a command that is absent reads as nothing there.
+ */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { CommandRunner } from '../commands.ts';
+import type { BridgePort, KernelView } from '../view.ts';
+import { number, parseList, record, text } from '../../plan/json.ts';
+import { parseRouting, type RouteEntry, routingQuestions } from '../../plan/routes.ts';
+import { type ForwardingEntry, type ObservedDevice, type ObservedRoute } from '../../plan/types.ts';
+
+export function toolView(commands: CommandRunner): KernelView {
+  const read = async (signal: AbortSignal, ...argv: string[]): Promise<string> => {
+    const result = await commands(argv, { signal });
+    if (result.exitCode !== 0) {
+      throw new SwarmdError('INTERNAL', `"${argv.join(' ')}" failed: ${result.stderr}`);
+    }
+    return result.stdout;
+  };
+  return {
+    async links(signal) {
+      const [vxlan, bridges, entries] = await Promise.all([
+        read(signal, 'ip', '-j', '-d', 'link', 'show', 'type', 'vxlan'),
+        read(signal, 'ip', '-j', 'link', 'show', 'type', 'bridge'),
+        read(signal, 'bridge', '-j', 'fdb', 'show'),
+      ]);
+      return {
+        devices: parseDevices(vxlan, parseForwardingEntries(entries)),
+        bridges: parseBridges(bridges),
+      };
+    },
+    async ports(signal) {
+      const { exitCode, stdout } = await commands(['bridge', '-j', '-d', 'link', 'show'], { signal });
+      return exitCode === 0 ? parsePorts(stdout) : [];
+    },
+    async routes(signal) {
+      const result = await optional(commands(['ip', '-j', '-4', 'route', 'show'], { signal }));
+      return parseRoutes(result?.stdout ?? '');
+    },
+    async ownRouting(signal) {
+      const found = new Map<string, RouteEntry>();
+      for (const [family, flag] of [
+        ['ip', '-4'],
+        ['ip6', '-6'],
+      ] as const) {
+        // A family or a kind of entry that the kernel lacks holds nothing.
+        const argv = ['ip', flag, '-j', '-force', '-batch', '-'];
+        const { stdout } = await commands(argv, { signal, input: routingQuestions[family] });
+        for (const [key, entry] of parseRouting(family, stdout)) found.set(key, entry);
+      }
+      return found;
+    },
+    async ruleListing(argv, signal) {
+      const rules = await optional(commands(argv, { signal }));
+      return rules === null || rules.exitCode !== 0 ? null : rules.stdout.split('\n');
+    },
+    reportsRuleChanges: async () => false,
+    async settings(keys, signal) {
+      if (keys.length === 0) return new Map();
+      // -e: keys of bridges that do not exist yet are no error.
+      const result = await optional(commands(['sysctl', '-e', ...keys], { signal }));
+      return parseSettings(result?.stdout ?? '');
+    },
+    generation: () => null,
+  };
+}
+
+/** VXLAN devices from `ip -j -d link show type vxlan`, with their forwarding entries by device name. */
+export function parseDevices(
+  output: string,
+  entries: ReadonlyMap<string, readonly ForwardingEntry[]>,
+): ObservedDevice[] {
+  return parseList(output).flatMap((link) => {
+    const name = text(link['ifname']);
+    const info = record(record(link['linkinfo'])['info_data']);
+    if (name === '') return [];
+    return [
+      {
+        name,
+        vni: number(info['id']),
+        local: text(info['local'] ?? info['local6']),
+        port: number(info['port']),
+        mtu: number(link['mtu']),
+        master: text(link['master']),
+        up: isUp(link),
+        learning: info['learning'] === true,
+        alias: text(link['ifalias']),
+        forwarding: entries.get(name) ?? [],
+      },
+    ];
+  });
+}
+
+function isUp({ flags }: Record<string, unknown>): boolean {
+  return Array.isArray(flags) && flags.includes('UP');
+}
+
+/** Hardware address by name from `ip -j link show type bridge`, '' for those that are down. */
+export function parseBridges(output: string): ReadonlyMap<string, string> {
+  return new Map(
+    parseList(output).map((link) => [text(link['ifname']), isUp(link) ? text(link['address']) : '']),
+  );
+}
+
+/** Entries that name a peer, by device, from `bridge -j fdb show`. */
+export function parseForwardingEntries(output: string): ReadonlyMap<string, readonly ForwardingEntry[]> {
+  const byDevice = new Map<string, ForwardingEntry[]>();
+  for (const entry of parseList(output)) {
+    const [device, mac, peer] = [text(entry['ifname']), text(entry['mac']), text(entry['dst'])];
+    const isLearned = !['static', 'permanent'].includes(text(entry['state']));
+    if (device === '' || mac === '' || peer === '' || isLearned) continue;
+    const entries = byDevice.get(device);
+    if (entries === undefined) byDevice.set(device, [{ mac, peer }]);
+    else entries.push({ mac, peer });
+  }
+  return byDevice;
+}
+
+/** Devices on bridges from `bridge -j -d link show`. */
+export function parsePorts(output: string): BridgePort[] {
+  return parseList(output).flatMap((port) => {
+    const [name, bridge] = [text(port['ifname']), text(port['master'])];
+    return name === '' || bridge === '' ? [] : [{ name, bridge, hairpin: port['hairpin'] !== false }];
+  });
+}
+
+/** Routes from `ip -j -4 route show`. */
+export function parseRoutes(output: string): ObservedRoute[] {
+  return parseList(output).flatMap((route) => {
+    const [prefix, device] = [text(route['dst']), text(route['dev'])];
+    if (prefix === '') return [];
+    const cidr = prefix === 'default' ? '' : prefix.includes('/') ? prefix : `${prefix}/32`;
+    return [{ prefix: cidr, device, gateway: text(route['gateway']) }];
+  });
+}
+
+/** `key = value` lines. */
+export function parseSettings(output: string): ReadonlyMap<string, string> {
+  const lines = output.split('\n').filter((line) => line.includes('='));
+  return new Map(
+    lines.map((line) => {
+      const [key = '', value = ''] = line.split('=');
+      return [key.trim(), value.trim()];
+    }),
+  );
+}
+
+/** Null for a command that is not installed. */
+async function optional<T>(result: Promise<T>): Promise<T | null> {
+  try {
+    return await result;
+  } catch (error) {
+    if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
+    throw error;
+  }
+}

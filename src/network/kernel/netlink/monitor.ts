@@ -1,0 +1,155 @@
+/**
+ * Hears from the kernel itself what `kernel/monitor.ts` tells, without the processes of `ip monitor` and `nft monitor`.
+ *
+ * Invariant: when some of what the kernel told was lost, something of ours may be, too.
+ *
+ * @see linux/include/uapi/linux/rtnetlink.h, netfilter/nfnetlink.h
+ */
+import { systemLibrary } from '../../../system/libc.ts';
+import {
+  NETLINK_NETFILTER,
+  NETLINK_ROUTE,
+  type NetlinkMessage,
+  NetlinkSocket,
+  readAttributes,
+  readText,
+} from '../../../system/netlink.ts';
+import { ENGINE_TABLE, FIREWALLD_TABLE } from '../../host-firewall.ts';
+import type { KernelEvent } from '../monitor.ts';
+import {
+  AF_BRIDGE,
+  type DeviceName,
+  familyOf,
+  forwardingEntry,
+  neighbourRecord,
+  routeRecord,
+} from './records.ts';
+import { isDoorChain } from '../../plan/frontends.ts';
+import { forwardingRemoval } from '../../plan/vxlan.ts';
+import { ownEntries, ROUTE_PROTOCOL } from '../../plan/routes.ts';
+import { TABLE } from '../../plan/services.ts';
+
+/** Links, neighbours, and in IPv4 and IPv6 routes and policy rules. */
+const ROUTE_GROUPS = [1, 3, 7, 8, 11, 19];
+const NFTABLES_GROUPS = [7];
+const [NEWLINK, DELLINK, GETLINK, DELRULE, DELTABLE, DELFILTER] = [16, 17, 18, 33, 0x0a02, 0x0a08];
+const [NEWCHAIN, NEWFILTER] = [0x0a03, 0x0a06];
+/** The chains of iptables that swarmd's place among the rules depends on, and those of the engine. */
+const SHARED_CHAIN = /^(FORWARD$|POSTROUTING$|DOCKER|SWARMD-)/;
+const [NEWROUTE, DELROUTE, NEWNEIGH, DELNEIGH] = [24, 25, 28, 29];
+/** Neighbours change all the time by themselves. */
+const IGNORED = [NEWROUTE, NEWNEIGH];
+const OWN_DEVICE = /^(sw|vx)\d+$/;
+const IFF_UP = 1;
+const EVERYTHING = 0xffffffff;
+const [IFLA_IFNAME, IFLA_MASTER] = [3, 10];
+const FRA_PROTOCOL = 21;
+const [NFTA_TABLE_NAME, NFTA_RULE_CHAIN, NFTA_CHAIN_NAME] = [1, 2, 3];
+
+/** Tells `listener` until the returned function is called; null where this cannot be had. */
+export function watchByNetlink(listener: (event: KernelEvent) => void): (() => void) | null {
+  const library = systemLibrary();
+  if (library === null) return null;
+  const ends: (() => void)[] = [];
+  const end = (): void => {
+    for (const one of ends.splice(0).reverse()) one();
+  };
+  const open = (protocol: number): NetlinkSocket => {
+    const socket = new NetlinkSocket(library, protocol);
+    ends.push(() => socket.close());
+    return socket;
+  };
+  try {
+    const questions = open(NETLINK_ROUTE);
+    const names = new Map<number, string>();
+    const deviceName = (index: number): string => {
+      const name = names.get(index) ?? nameOf(questions, index);
+      names.set(index, name);
+      return name;
+    };
+    for (const [protocol, groups, ignored] of [
+      [NETLINK_ROUTE, ROUTE_GROUPS, IGNORED],
+      [NETLINK_NETFILTER, NFTABLES_GROUPS, []],
+    ] as const) {
+      const hear = open(protocol).hear(groups, ignored, (messages) => {
+        if (messages === null) return listener({ kind: 'lost' });
+        for (const message of messages) {
+          if (message.type === NEWLINK || message.type === DELLINK) names.delete(message.body.readInt32LE(4));
+          const event = readEvent(message, deviceName);
+          if (event !== null) listener(event);
+        }
+      });
+      ends.push(hear);
+    }
+    return end;
+  } catch {
+    end();
+    return null;
+  }
+}
+
+/** The name of a device, '' when it is gone already. */
+function nameOf(questions: NetlinkSocket, index: number): string {
+  const header = Buffer.alloc(16);
+  header.writeInt32LE(index, 4);
+  try {
+    const [link] = questions.ask(GETLINK, header);
+    return readText(readAttributes(link?.body, 16).get(IFLA_IFNAME));
+  } catch {
+    return '';
+  }
+}
+
+/** What a message means; null: it does not concern us. */
+export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName): KernelEvent | null {
+  switch (type) {
+    case DELROUTE: {
+      if (body[5] !== ROUTE_PROTOCOL) return null;
+      return goneEntry(body, routeRecord(body, deviceName));
+    }
+    case DELNEIGH: {
+      if (body[0] !== AF_BRIDGE) return goneEntry(body, neighbourRecord(body, deviceName));
+      const entry = forwardingEntry(body);
+      if (entry === null) return null;
+      return { kind: 'gone', removal: forwardingRemoval(deviceName(body.readInt32LE(4)), entry) };
+    }
+    case DELTABLE:
+      return readText(readAttributes(body, 4).get(NFTA_TABLE_NAME)) === TABLE ? { kind: 'lost' } : null;
+    case NEWCHAIN:
+    case NEWFILTER:
+    case DELFILTER: {
+      const rule = readAttributes(body, 4);
+      const table = readText(rule.get(NFTA_TABLE_NAME));
+      const chain = readText(rule.get(type === NEWCHAIN ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN));
+      // A flush deletes rules. swarmd changes its own rules for services constantly, so those do not count.
+      if (table === TABLE) return type === DELFILTER && !isDoorChain(chain) ? { kind: 'lost' } : null;
+      const isShared = table === ENGINE_TABLE || table === FIREWALLD_TABLE || SHARED_CHAIN.test(chain);
+      return isShared || (type === DELFILTER && chain === 'INPUT') ? { kind: 'firewall' } : null;
+    }
+    case DELRULE:
+      return readAttributes(body, 12).get(FRA_PROTOCOL)?.[0] === ROUTE_PROTOCOL ? { kind: 'lost' } : null;
+    case DELLINK: {
+      const device = readText(readAttributes(body, 16).get(IFLA_IFNAME));
+      return OWN_DEVICE.test(device) ? { kind: 'lost' } : null;
+    }
+    case NEWLINK: {
+      const link = readAttributes(body, 16);
+      const [device, master] = [readText(link.get(IFLA_IFNAME)), link.get(IFLA_MASTER)?.readUInt32LE(0) ?? 0];
+      // Its routes go without a word. One that is new comes with everything changed.
+      const [flags, changed] = [body.readUInt32LE(8), body.readUInt32LE(12)];
+      const isTakenDown = changed !== EVERYTHING && (changed & IFF_UP) !== 0 && (flags & IFF_UP) === 0;
+      if (isTakenDown && OWN_DEVICE.test(device)) return { kind: 'lost' };
+      if (master === 0 || /^vx\d+$/.test(device)) return null;
+      const bridge = deviceName(master);
+      return /^sw\d+$/.test(bridge) ? { kind: 'port', device, bridge } : null;
+    }
+    default:
+      return null;
+  }
+}
+
+function goneEntry(body: Buffer, record: Record<string, unknown>): KernelEvent | null {
+  const family = familyOf(body);
+  const [entry] = family === null ? [] : ownEntries(family, [record]).values();
+  return entry === undefined ? null : { kind: 'gone', removal: entry.remove };
+}

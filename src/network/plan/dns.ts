@@ -1,0 +1,50 @@
+/**
+ * PURE: the rules that deliver queries for a gateway's port 53 to the DNS server's own bridge port (`dns/bridge-port.ts`).
+ *
+ * Only the frame's destination changes, so a query is bridged like traffic between two containers and never enters the
+ * host's INPUT chain. Invariant: only frames from this node's own containers are redirected.
+ */
+import type { AssignedNetwork } from '../../model/session/messages.ts';
+import { familyNetworks, gatewayMac } from './family.ts';
+import type { NftChain, NftTable } from './nft.ts';
+
+const TRANSPORTS = 'meta l4proto { tcp, udp }';
+/** Before connection tracking, and before `br_netfilter` shows bridged packets to the IP rules. */
+const HOOK = 'type filter hook prerouting priority -300';
+
+/** `02:5e:` and the gateway's four octets: the hardware address of the DNS server's bridge port. */
+export function resolverMac(gateway: string): string {
+  return `02:5e${gatewayMac(gateway).slice('02:5d'.length)}`;
+}
+
+/** The chains to add to swarmd's table of `family`. */
+function dnsChains(networks: Iterable<AssignedNetwork>, family: NftTable['family']): [string, NftChain][] {
+  if (family === 'ip6') return [];
+  const overlays = familyNetworks(networks, 'ip');
+  const chains = (hookRules: string[], rules: string[]): [string, NftChain][] => [
+    ['dns_gateways', { hook: '', rules }],
+    ['dns', { hook: HOOK, rules: hookRules.map((match) => `${match} jump dns_gateways`) }],
+  ];
+  if (family === 'bridge') {
+    return chains(
+      [`ether type ip ${TRANSPORTS} th dport 53 iifname != "vx*"`],
+      overlays.map(
+        ({ subnet, gateway }) =>
+          `ip daddr ${gateway} ip saddr ${subnet} ether daddr set ${resolverMac(gateway)}`,
+      ),
+    );
+  }
+  // The gateway is a local address, so the engine's DNAT of a published port 53 would capture tracked queries.
+  return chains(
+    [`${TRANSPORTS} th dport 53`, `${TRANSPORTS} th sport 53`],
+    overlays.flatMap(({ subnet, gateway }) => [
+      `ip daddr ${gateway} ip saddr ${subnet} ${TRANSPORTS} th dport 53 notrack`,
+      `ip saddr ${gateway} ip daddr ${subnet} ${TRANSPORTS} th sport 53 notrack`,
+    ]),
+  );
+}
+
+/** `table` with the chains for DNS. */
+export function withDnsChains(table: NftTable, networks: Iterable<AssignedNetwork>): NftTable {
+  return { ...table, chains: new Map([...table.chains, ...dnsChains(networks, table.family)]) };
+}

@@ -1,0 +1,21 @@
+/** PURE: endpoints by service, so that plans find what they made of a service whose tasks are as they were. */
+import type { EndpointRecord } from '../../model/session/messages.ts';
+
+export type TaskGroups = ReadonlyMap<string, readonly EndpointRecord[]>;
+
+/** The groups of `endpoints`; one with the same records as in `before` is the same array. */
+export function groupTasks(endpoints: Iterable<EndpointRecord>, before: TaskGroups = new Map()): TaskGroups {
+  const groups = new Map<string, EndpointRecord[]>();
+  for (const endpoint of endpoints) {
+    const group = groups.get(endpoint.serviceId);
+    if (group === undefined) groups.set(endpoint.serviceId, [endpoint]);
+    else group.push(endpoint);
+  }
+  const same = new Map<string, readonly EndpointRecord[]>(groups);
+  for (const [serviceId, group] of groups) {
+    const old = before.get(serviceId);
+    if (old?.length === group.length && old.every((endpoint, i) => endpoint === group[i]))
+      same.set(serviceId, old);
+  }
+  return same;
+}

@@ -1,0 +1,103 @@
+/** PURE: networks as one address family sees them, and the names and addresses derived from them. */
+import { createHash } from 'node:crypto';
+import { formatIpAddress, parseIpAddress } from '../../model/network/ip-address.ts';
+import type { NetworkAttachment } from '../../model/objects.ts';
+import type { AssignedNetwork } from '../../model/session/messages.ts';
+
+/** A network with the addresses it has in one family. */
+export interface FamilyNetwork {
+  readonly id: string;
+  readonly family: 'ip' | 'ip6';
+  readonly vni: number;
+  readonly internal: boolean;
+  readonly ingress: boolean;
+  readonly subnet: string;
+  /** This node's own address there. */
+  readonly gateway: string;
+  /** Hardware address of this node's bridge. */
+  readonly mac: string;
+  /** Hardware and IP address of the bridges elsewhere, with the node they belong to. */
+  readonly peers: readonly {
+    readonly nodeId: string;
+    readonly address: string;
+    readonly gateway: string;
+    readonly mac: string;
+  }[];
+  /** The address of an attachment in this family, '' for none. */
+  addressOf(attachment: Pick<NetworkAttachment, 'address' | 'address6'>): string;
+}
+
+/** The address part of `10.0.0.5/24`. */
+export function bareAddress(address: string): string {
+  return address.split('/', 1)[0] as string;
+}
+
+/** Name of a network's bridge. */
+export function bridgeName({ vni }: { readonly vni: number }): string {
+  return `sw${vni}`;
+}
+
+/** `02:42:` and the four octets in hex: the hardware address a task has on a network. */
+export function taskMac(address: string): string {
+  return macOf('02:42', address);
+}
+
+/** `02:5d:` and the four octets in hex: the hardware address of a node's bridge on a network. */
+export function gatewayMac(address: string): string {
+  return macOf('02:5d', address);
+}
+
+function macOf(prefix: string, address: string): string {
+  const octets = address.split('.').map((octet) => Number(octet).toString(16).padStart(2, '0'));
+  return `${prefix}:${octets.join(':')}`;
+}
+
+/** The group that a question for the IPv6 address goes to. @see RFC 4291 §2.7.1 */
+export function solicitedAddress(address: string): string {
+  const low = (parseIpAddress(address)?.value ?? 0n) & 0xff_ffffn;
+  return formatIpAddress({ version: 6, value: (0xff02n << 112n) | (0x1_ff00_0000n + low) });
+}
+
+/** Address of a node inside the tunnel of encrypted networks. */
+export function tunnelAddress(nodeId: string): string {
+  const digest = createHash('sha256').update(nodeId).digest('hex').slice(0, 28);
+  return formatIpAddress({ version: 6, value: BigInt(`0xfd5d${digest}`) });
+}
+
+/** The networks that have `family`, by identifier. */
+export function familyNetworks(networks: Iterable<AssignedNetwork>, family: 'ip' | 'ip6'): FamilyNetwork[] {
+  const addressOf: FamilyNetwork['addressOf'] =
+    family === 'ip' ? ({ address }) => bareAddress(address) : ({ address6 }) => bareAddress(address6 ?? '');
+  return [...networks]
+    .flatMap((network): FamilyNetwork[] => {
+      const subnet = family === 'ip' ? network.subnet : network.subnet6;
+      if (subnet === undefined || network.driver !== undefined) return [];
+      const { id, vni, internal, ingress } = network;
+      return [
+        {
+          id,
+          family,
+          vni,
+          internal,
+          ingress,
+          subnet,
+          gateway: bareAddress(family === 'ip' ? network.gateway : (network.gateway6 ?? '')),
+          mac: gatewayMac(bareAddress(network.gateway)),
+          peers: network.peers.flatMap((peer) => {
+            const gateway = bareAddress(family === 'ip' ? peer.gateway : (peer.gateway6 ?? ''));
+            if (gateway === '') return [];
+            return [
+              {
+                nodeId: peer.nodeId,
+                address: peer.address,
+                gateway,
+                mac: gatewayMac(bareAddress(peer.gateway)),
+              },
+            ];
+          }),
+          addressOf,
+        },
+      ];
+    })
+    .toSorted((a, b) => a.vni - b.vni);
+}

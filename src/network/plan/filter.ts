@@ -1,0 +1,163 @@
+/**
+ * PURE: what may be forwarded to and from task networks, as rules of swarmd's nftables tables. See docs/FIREWALL.md.
+ *
+ * Invariants: a packet of an established connection meets one rule; networks do not reach one another, nor internal ones the
+ * outside; a task is reached over the ingress network only by nodes, and at the ports that its service publishes.
+ */
+import { allPorts, isBound } from '../../model/network/port-addresses.ts';
+import type { RoutingState } from '../../worker/types.ts';
+import { targetsOn } from './frontends.ts';
+import { bridgeName, type FamilyNetwork } from './family.ts';
+import { type NftChain, type NftSet, plainSet } from './nft.ts';
+import type { RuleSettings } from './types.ts';
+import type { TaskGroups } from './endpoints.ts';
+
+/** Sets and chains to add to a table. */
+export interface TablePart {
+  readonly sets: readonly (readonly [string, NftSet])[];
+  readonly chains: readonly (readonly [string, NftChain])[];
+}
+
+/** Neighbour discovery and multicast listener reports are bridged, and so pass the forward hook. */
+const LINK_CONTROL = 'icmpv6 type 130-143 accept';
+
+/** The forward hook of one family. `refusals` reject connections to virtual IPs that have no task. */
+export function forwardFilter(
+  routing: RoutingState,
+  endpoints: TaskGroups,
+  networks: readonly FamilyNetwork[],
+  settings: RuleSettings,
+  refusals: readonly string[],
+): TablePart {
+  const names = (some: readonly FamilyNetwork[]): string[] => some.map((one) => `"${bridgeName(one)}"`);
+  const ingress = networks.find((network) => network.ingress);
+  const toIngress = ingress === undefined ? null : ingressFilter(routing, endpoints, ingress, settings);
+  const rules = [
+    'ct state established,related accept',
+    ...refusals,
+    'oifname @ingress goto to_ingress',
+    'iifname . oifname @within accept',
+    'iifname @internal drop',
+    'oifname @internal drop',
+    // A port that the engine publishes in host mode.
+    'ct status dnat accept',
+    'iifname @bridges oifname @bridges drop',
+  ];
+  return {
+    sets: [
+      ['bridges', plainSet('ifname', names(networks))],
+      ['internal', plainSet('ifname', names(networks.filter(({ internal }) => internal)))],
+      ['ingress', plainSet('ifname', names(ingress === undefined ? [] : [ingress]))],
+      [
+        'within',
+        plainSet(
+          'ifname . ifname',
+          names(networks).map((name) => `${name} . ${name}`),
+        ),
+      ],
+      ...(toIngress?.sets ?? []),
+    ],
+    chains: [
+      ['to_ingress', { hook: '', rules: toIngress?.rules ?? [] }],
+      ['forward', { hook: 'type filter hook forward priority -10', rules }],
+    ],
+  };
+}
+
+/**
+ * What a node sends is accepted without looking at the port. It has checked the connection itself, and may know of a task
+ * sooner or longer than this node does: a dropped packet would fail a request during an update.
+ */
+function ingressFilter(
+  routing: RoutingState,
+  endpoints: TaskGroups,
+  ingress: FamilyNetwork,
+  settings: RuleSettings,
+): { readonly sets: TablePart['sets']; readonly rules: readonly string[] } {
+  const { family } = ingress;
+  const exposed = new Set<string>();
+  for (const service of routing.services.values()) {
+    for (const { protocol, targetPort, publishMode } of service.ports) {
+      if (publishMode !== 'ingress') continue;
+      for (const { address } of targetsOn(ingress, endpoints.get(service.id) ?? [], settings.nodeId)) {
+        exposed.add(`${address} . ${protocol} . ${targetPort}`);
+      }
+    }
+  }
+  const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
+  return {
+    sets: [
+      [
+        'gateways',
+        plainSet(
+          'ether_addr',
+          ingress.peers.map(({ mac }) => mac),
+        ),
+      ],
+      ['exposed', plainSet(`${type} . inet_proto . inet_service`, exposed)],
+    ],
+    rules: [
+      'ct status dnat accept',
+      'iifname != @ingress drop',
+      'ether saddr @gateways accept',
+      `${family} daddr . meta l4proto . th dport @exposed accept`,
+      // Name resolution.
+      ...['daddr', 'saddr'].map(
+        (end) =>
+          `${family} ${end} ${ingress.gateway} meta l4proto { tcp, udp } th ${end === 'daddr' ? 'dport' : 'sport'} 53 accept`,
+      ),
+      ...(family === 'ip6' ? [LINK_CONTROL] : []),
+      'drop',
+    ],
+  };
+}
+
+/** For the IPv6 table, where the ingress network has no IPv6: tasks could still reach one another at link-local addresses. */
+export function linkLocalFilter(ingress: FamilyNetwork): TablePart {
+  const rules = [`oifname "${bridgeName(ingress)}" drop`];
+  return { sets: [], chains: [['link_local', { hook: 'type filter hook forward priority -10', rules }]] };
+}
+
+/** The part of the bridge table. `ingress` has the ingress network once for each of its families. */
+export function bridgeFilter(ingress: readonly FamilyNetwork[], settings: RuleSettings): TablePart {
+  const [first] = ingress;
+  if (first === undefined) return { sets: [], chains: [] };
+  const rules = [
+    // Nodes are trusted by their hardware address, which a task must not take.
+    'ether saddr @gateways iifname != "vx*" drop',
+    // Where bridged packets bypass the forward hook, tasks do not reach one another here at all.
+    ...(settings.features.bridgeNetfilter ? [] : ingress).map(
+      ({ family, subnet, gateway }) =>
+        `${family} daddr ${subnet} ${family} saddr != ${gateway} ${family} daddr != ${gateway} ether saddr != @gateways ether daddr != @gateways drop`,
+    ),
+  ];
+  return {
+    sets: [['gateways', plainSet('ether_addr', [first.mac, ...first.peers.map(({ mac }) => mac)])]],
+    chains: [['ingress_guard', { hook: 'type filter hook prerouting priority -200', rules }]],
+  };
+}
+
+/**
+ * Protects the IPv4 loopback address, before replies get their original address back. `route_localnet` on the ingress bridge
+ * would let tasks reach what the host keeps to itself. And engines before 28 translate a neighbour's packet to 127.0.0.1
+ * like the host's own, which would open a host-mode port on that address.
+ */
+export function loopbackGuard(routing: RoutingState): TablePart {
+  const ports = [...routing.services.values()]
+    .flatMap((service) => allPorts(service).filter((port) => isBound(port) && port.publishedPort !== 0))
+    .map(({ protocol, publishedPort }) => `${protocol} . ${publishedPort}`);
+  const rules = ['iifname "sw*" drop', 'iifname != "lo" meta l4proto . th dport @bound_ports drop'];
+  return {
+    sets: [['bound_ports', plainSet('inet_proto . inet_service', ports)]],
+    chains: [
+      ['to_loopback', { hook: '', rules }],
+      [
+        'guard',
+        {
+          hook: 'type filter hook prerouting priority -300',
+          rules: ['ip daddr 127.0.0.0/8 goto to_loopback'],
+        },
+      ],
+    ],
+  };
+}

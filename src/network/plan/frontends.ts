@@ -1,0 +1,141 @@
+/**
+ * PURE: the chains that choose a task for a new connection.
+ *
+ * A door is something that connections come to: a virtual address or a published port. Without affinity its tasks take
+ * turns. With it, each task has a set of the clients it answered of late; a client in none of them is given a task by
+ * its address, so that different nodes choose the same one.
+ */
+import type { EndpointRecord } from '../../model/session/messages.ts';
+import type { FamilyNetwork } from './family.ts';
+import type { NftChain, NftSet } from './nft.ts';
+import { Remembered } from './memo.ts';
+
+/** A task behind a door. */
+export interface DoorTarget {
+  readonly taskId: string;
+  readonly nodeId: string;
+  readonly address: string;
+  /** Whether the task runs on this node. */
+  readonly local: boolean;
+}
+
+export interface Door {
+  /** Unique among the doors of a family: an address, or `tcp-80`. */
+  readonly id: string;
+  /** Protocol and port of the tasks; null: those of the connection. */
+  readonly port: { readonly protocol: string; readonly number: number } | null;
+  readonly targets: readonly DoorTarget[];
+  readonly sticky: boolean;
+  /** Statement before the translation, with a blank after it; default none. */
+  readonly mark?: string;
+}
+
+const knownTargets = new Remembered<readonly EndpointRecord[], readonly DoorTarget[]>();
+
+/** The addresses of `endpoints` on `network`, sorted by task. */
+export function targetsOn(
+  network: FamilyNetwork,
+  endpoints: readonly EndpointRecord[],
+  nodeId: string,
+): readonly DoorTarget[] {
+  const { family, id } = network;
+  return knownTargets.of(endpoints, `${family} ${id} ${nodeId}`, () =>
+    findTargets(network, endpoints, nodeId),
+  );
+}
+
+function findTargets(
+  network: FamilyNetwork,
+  endpoints: readonly EndpointRecord[],
+  nodeId: string,
+): DoorTarget[] {
+  return endpoints
+    .flatMap((endpoint) => {
+      const attachment = endpoint.networks.find(({ networkId }) => networkId === network.id);
+      const address = attachment === undefined ? '' : network.addressOf(attachment);
+      return address === ''
+        ? []
+        : [{ taskId: endpoint.taskId, nodeId: endpoint.nodeId, address, local: endpoint.nodeId === nodeId }];
+    })
+    .toSorted((a, b) => (a.taskId < b.taskId ? -1 : 1));
+}
+
+/** How long a client keeps its task without a new connection. */
+const STICKY_TIMEOUT = '3h';
+const STICKY_CLIENTS_MAX = 65_536;
+
+/** Name of the chain of a door. */
+export function doorChain(id: string): string {
+  return `d_${id.replaceAll(/[^0-9a-zA-Z]/g, '_')}`;
+}
+
+export function isDoorChain(name: string): boolean {
+  return name.startsWith('d_');
+}
+
+const knownChains = new Remembered<readonly DoorTarget[], NftChain>();
+
+/** Chains and sets of all doors. */
+export function doorChains(
+  doors: readonly Door[],
+  family: 'ip' | 'ip6',
+): readonly [Iterable<readonly [string, NftSet]>, Iterable<readonly [string, NftChain]>] {
+  const sets = new Map<string, NftSet>();
+  const chains = new Map<string, NftChain>();
+  for (const door of doors) {
+    const name = doorChain(door.id);
+    if (door.targets.length === 0) continue;
+    if (!door.sticky || door.targets.length === 1) {
+      const { mark, port } = door;
+      const rest = `${family} ${mark} ${port?.protocol} ${port?.number}`;
+      const isPlain = port === null && (mark ?? '') === '' && door.targets.length > 1;
+      const chain = (): NftChain => ({
+        hook: '',
+        rules: [translation(door, door.targets, family)],
+        ...(isPlain ? { turns: door.targets.map(({ address }) => address) } : {}),
+      });
+      chains.set(name, knownChains.of(door.targets, rest, chain));
+      continue;
+    }
+    const rules: string[] = [];
+    const choices: string[] = [];
+    for (const [index, target] of door.targets.entries()) {
+      const own = `${name}_${target.address.replaceAll(/[.:]/g, '_')}`;
+      const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
+      const options = [
+        `type ${type}`,
+        `size ${STICKY_CLIENTS_MAX}`,
+        'flags dynamic,timeout',
+        `timeout ${STICKY_TIMEOUT}`,
+      ];
+      sets.set(own, { kind: 'set', options, elements: new Map() });
+      chains.set(own, {
+        hook: '',
+        rules: [`update @${own} { ${family} saddr } ${translation(door, [target], family)}`],
+      });
+      rules.push(`${family} saddr @${own} goto ${own}`);
+      choices.push(`${index} : goto ${own}`);
+    }
+    rules.push(`jhash ${family} saddr mod ${door.targets.length} seed 0x5d vmap { ${choices.join(', ')} }`);
+    chains.set(name, { hook: '', rules });
+  }
+  return [sets, chains];
+}
+
+function translation(door: Door, targets: readonly DoorTarget[], family: 'ip' | 'ip6'): string {
+  const { port, mark = '' } = door;
+  const protocol = port === null ? '' : `meta l4proto ${port.protocol} `;
+  const bare = port === null ? 'dnat to' : `dnat ${family} addr . port to`;
+  const target = ({ address }: DoorTarget): string =>
+    port === null ? address : `${address} . ${port.number}`;
+  const [first] = targets;
+  if (targets.length === 1 && first !== undefined) {
+    const one =
+      port === null
+        ? first.address
+        : `${family === 'ip' ? first.address : `[${first.address}]`}:${port.number}`;
+    return `${mark}${protocol}dnat to ${one}`;
+  }
+  const choices = targets.map((one, index) => `${index} : ${target(one)}`).join(', ');
+  return `${mark}${protocol}${bare} numgen inc mod ${targets.length} map { ${choices} }`;
+}

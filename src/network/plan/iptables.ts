@@ -1,0 +1,160 @@
+/**
+ * PURE: swarmd's chains in the filter table of iptables, and the `iptables-restore` lines that put them in place.
+ *
+ * An accept in swarmd's own nftables table cannot override a drop in another table, so traffic that the engine's rules or
+ * the FORWARD policy would drop is accepted here. See docs/FIREWALL.md.
+ *
+ * Invariants: DOCKER-USER is evaluated before anything is accepted; no other chain is changed, except for the jumps to ours;
+ * the plan for a table that is as desired is empty.
+ */
+import { allPorts } from '../../model/network/port-addresses.ts';
+import type { AssignedNetwork, ServiceRecord } from '../../model/session/messages.ts';
+import { bridgeName } from './family.ts';
+import { MESH_MARK, MESH_MASK } from './mesh.ts';
+
+/** A bridge of an overlay network. */
+export interface FirewallBridge {
+  readonly name: string;
+  readonly internal: boolean;
+  readonly ingress: boolean;
+  readonly ipv6: boolean;
+}
+
+/** What the host's firewall has to know of this node. */
+export interface FirewallNeeds {
+  readonly bridges: readonly FirewallBridge[];
+  /** Ports on which the user-space proxy may accept connections. */
+  readonly ports: readonly { readonly protocol: string; readonly port: number }[];
+}
+
+const USER_CHAIN = 'DOCKER-USER';
+
+interface OwnChain {
+  readonly name: string;
+  readonly parent: 'FORWARD' | 'INPUT';
+  /** As `iptables -S` prints them after the chain's name. None: the chain is removed. */
+  readonly rules: readonly string[];
+  /** Whether the jump may stay at this index among the parent's other rules. */
+  fits(others: readonly string[], index: number): boolean;
+  /** The index at which a jump is inserted. */
+  place(others: readonly string[]): number;
+}
+
+/** The needs of a node with these networks and services. `foreignPorts`, as `tcp/80`, are another program's. */
+export function firewallNeeds(
+  networks: Iterable<AssignedNetwork>,
+  services: Iterable<ServiceRecord>,
+  foreignPorts: ReadonlySet<string>,
+): FirewallNeeds {
+  const bridges = [...networks]
+    .filter(({ driver }) => driver === undefined)
+    .toSorted((a, b) => a.vni - b.vni)
+    .map((network) => ({
+      name: bridgeName(network),
+      internal: network.internal,
+      ingress: network.ingress,
+      ipv6: network.subnet6 !== undefined,
+    }));
+  const ports = [...services]
+    .flatMap(allPorts)
+    .filter(({ publishMode, protocol }) => publishMode === 'ingress' && protocol !== 'sctp')
+    .map(({ protocol, publishedPort: port }) => ({ protocol, port }))
+    .filter(({ protocol, port }) => port !== 0 && !foreignPorts.has(`${protocol}/${port}`))
+    .toSorted((a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol));
+  return { bridges, ports };
+}
+
+/** The rules of `chain` in the output of `iptables -S`, without its name. */
+function rulesOf(listing: readonly string[], chain: string): string[] {
+  const prefix = `-A ${chain} `;
+  return listing.filter((line) => line.startsWith(prefix)).map((line) => line.slice(prefix.length));
+}
+
+/** The lines that turn the filter table of `listing` into what `needs` asks for, as one transaction. */
+export function planIptables(needs: FirewallNeeds, listing: readonly string[]): string[] {
+  const parents = { FORWARD: rulesOf(listing, 'FORWARD'), INPUT: rulesOf(listing, 'INPUT') };
+  const hasUserChain = listing.includes(`-N ${USER_CHAIN}`);
+  const chains = [
+    forwardChain(needs.bridges, hasUserChain && !parents.FORWARD.includes(`-j ${USER_CHAIN}`)),
+    outboundChain(needs.bridges),
+    inputChain(hasUserChain ? needs.ports : []),
+  ];
+  const lines: string[] = [];
+  for (const chain of chains) {
+    const { name, parent, rules } = chain;
+    const exists = listing.includes(`-N ${name}`);
+    if (rules.join('\n') !== rulesOf(listing, name).join('\n')) {
+      lines.push(`${exists ? '-F' : '-N'} ${name}`, ...rules.map((rule) => `-A ${name} ${rule}`));
+    }
+    const jump = `-j ${name}`;
+    const others = parents[parent].filter((rule) => rule !== jump);
+    const jumps = parents[parent].length - others.length;
+    if (rules.length > 0 && jumps === 1 && chain.fits(others, parents[parent].indexOf(jump))) continue;
+    lines.push(...Array<string>(jumps).fill(`-D ${parent} ${jump}`));
+    if (rules.length === 0) {
+      if (exists) lines.push(`-X ${name}`);
+      parents[parent] = others;
+      continue;
+    }
+    const index = chain.place(others);
+    lines.push(`-I ${parent} ${index + 1} ${jump}`);
+    parents[parent] = others.toSpliced(index, 0, jump);
+  }
+  return lines;
+}
+
+/**
+ * Accepts the mesh and traffic within a network. It follows DOCKER-USER and precedes the engine's rules, which drop packets
+ * between bridges. `callsUserChain`: FORWARD has lost its jump to DOCKER-USER, as after a flush.
+ */
+function forwardChain(bridges: readonly FirewallBridge[], callsUserChain: boolean): OwnChain {
+  const place = (others: readonly string[]): number => others.indexOf(`-j ${USER_CHAIN}`) + 1;
+  const rules = [
+    ...(callsUserChain ? [`-i sw+ -j ${USER_CHAIN}`, `! -i sw+ -o sw+ -j ${USER_CHAIN}`] : []),
+    `-m connmark --mark 0x${MESH_MARK.toString(16)}/${MESH_MASK} -j ACCEPT`,
+    ...bridges.map(({ name }) => `-i ${name} -o ${name} -j ACCEPT`),
+  ];
+  return {
+    name: 'SWARMD-FORWARD',
+    parent: 'FORWARD',
+    rules: bridges.length === 0 ? [] : rules,
+    place,
+    fits: (others, index) =>
+      index >= place(others) && !others.slice(place(others), index).some((rule) => /-j DOCKER/.test(rule)),
+  };
+}
+
+/**
+ * Lets tasks reach the outside where no rule of an engine does. It is last, so it overrides only the chain's policy: the
+ * administrator's rules and the engine's isolation of its bridges come first.
+ */
+function outboundChain(bridges: readonly FirewallBridge[]): OwnChain {
+  return {
+    name: 'SWARMD-OUTBOUND',
+    parent: 'FORWARD',
+    rules: bridges
+      .filter(({ internal }) => !internal)
+      .flatMap(({ name }) => [
+        `-i ${name} ! -o sw+ -j ACCEPT`,
+        `-o ${name} -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT`,
+      ]),
+    place: (others) => others.length,
+    fits: (others, index) => index === others.length,
+  };
+}
+
+/** Connections that the proxy accepts are not forwarded, so they are shown to DOCKER-USER here. This chain accepts nothing. */
+function inputChain(ports: FirewallNeeds['ports']): OwnChain {
+  const rules = [
+    '-m conntrack ! --ctstate NEW -j RETURN',
+    '-i lo -j RETURN',
+    ...ports.map(({ protocol, port }) => `-p ${protocol} -m ${protocol} --dport ${port} -j ${USER_CHAIN}`),
+  ];
+  return {
+    name: 'SWARMD-INPUT',
+    parent: 'INPUT',
+    rules: ports.length === 0 ? [] : rules,
+    place: () => 0,
+    fits: () => true,
+  };
+}

@@ -1,0 +1,219 @@
+/**
+ * PURE: published ports in the kernel: any node takes the connection, the task sees the client's own address.
+ *
+ * The node that was called translates the destination and routes the packets through the node of the task. There the
+ * connection is marked with the node it came from, and answers are routed back the same way by that mark.
+ *
+ * Invariants: a task on the node itself is preferred; clients that nodes reach by another way (nodes themselves and
+ * tasks) are translated, and only those; without routing by mark, all are.
+ */
+import { allPorts, mappingOf } from '../../model/network/port-addresses.ts';
+import type { RoutingState } from '../../worker/types.ts';
+import { type Door, doorChain, type DoorTarget, targetsOn } from './frontends.ts';
+import { bridgeName, type FamilyNetwork } from './family.ts';
+import type { NftChain, NftSet } from './nft.ts';
+import {
+  defaultRoute,
+  hostRoute,
+  knownNeighbour,
+  markRule,
+  ownPacketsRule,
+  type RouteEntry,
+} from './routes.ts';
+import type { RuleSettings } from './types.ts';
+import { Remembered } from './memo.ts';
+import type { TaskGroups } from './endpoints.ts';
+
+/** First octet of the marks of connections to published ports; the rest says which node they came by. */
+export const MESH_MARK = 0x5d000000;
+export const MESH_MASK = '0xff000000';
+const CALLED_HERE = `0x${MESH_MARK.toString(16)}`;
+
+/** The part of the rules that the mesh adds. */
+export interface MeshPlan {
+  readonly doors: readonly Door[];
+  readonly sets: readonly (readonly [string, NftSet])[];
+  readonly prerouting: readonly string[];
+  readonly output: readonly string[];
+  readonly postrouting: readonly string[];
+  readonly chains: readonly (readonly [string, NftChain])[];
+  readonly routes: readonly RouteEntry[];
+}
+
+const NOTHING: MeshPlan = {
+  doors: [],
+  sets: [],
+  prerouting: [],
+  output: [],
+  postrouting: [],
+  chains: [],
+  routes: [],
+};
+
+/** The mesh over the ingress network among `networks`; nothing where there is none. */
+export function planMesh(
+  routing: RoutingState,
+  endpoints: TaskGroups,
+  networks: readonly FamilyNetwork[],
+  family: 'ip' | 'ip6',
+  settings: RuleSettings,
+): MeshPlan {
+  const ingress = networks.find((network) => network.ingress);
+  if (ingress === undefined) return NOTHING;
+  const bridge = bridgeName(ingress);
+  const doors = meshDoors(routing, endpoints, ingress, settings);
+  const nodes = family === 'ip' ? [settings.address, ...ingress.peers.map(({ address }) => address)] : [];
+  const known = new Set(nodes.filter((address) => !address.includes(':') && address !== ''));
+  const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
+  const published = portMaps(doors, type);
+  // The gateway of a network is the node's own business: its name server and, for published ports, the proxy.
+  const called = `${family} daddr != @networks fib daddr type local meta l4proto . th dport vmap @published`;
+  const bound = `fib daddr type local ${family} daddr . meta l4proto . th dport vmap @bound`;
+  // A neighbour can address a packet to 127.0.0.1, which must not count as the host's own.
+  const outside = family === 'ip' ? 'ip daddr != 127.0.0.0/8 ' : 'ip6 daddr != ::1 ';
+  const sent = `ct mark ${CALLED_HERE} oifname "${bridge}"`;
+  const { policyRouting } = settings.features;
+  // In IPv6 no packet of the loopback address leaves the loopback device.
+  const proxied = family === 'ip' && settings.loopback === true ? '' : outside;
+  const own = {
+    doors,
+    prerouting: [`${outside}${bound}`, called],
+    output: [`${proxied}${bound}`, `${proxied}${called}`],
+  };
+  if (!policyRouting) return { ...NOTHING, ...own, sets: published, postrouting: [`${sent} masquerade`] };
+  const ways = ingress.peers.map((peer) => ({
+    ...peer,
+    mark: MESH_MARK + hostPart(peer.mac),
+  }));
+  return {
+    ...own,
+    sets: [
+      ...published,
+      [
+        'nodes',
+        { kind: 'set', options: [`type ${type}`], elements: new Map([...known].map((one) => [one, ''])) },
+      ],
+      [
+        'ways',
+        {
+          kind: 'map',
+          options: ['type ether_addr : mark'],
+          elements: new Map(ways.map(({ mac, mark }) => [mac, `0x${mark.toString(16)}`])),
+        },
+      ],
+    ],
+    postrouting: [
+      `${sent} fib saddr type local masquerade`,
+      `${sent} ${family} saddr @nodes masquerade`,
+      `${sent} ${family} saddr @networks masquerade`,
+    ],
+    chains: [
+      [
+        'marks',
+        {
+          hook: 'type filter hook prerouting priority -150',
+          rules: [
+            // A task may answer by another of its networks: engines choose the default route by rules of their own.
+            `iifname "sw*" ct direction reply ct mark and ${MESH_MASK} == ${CALLED_HERE} ct mark != ${CALLED_HERE} meta mark set ct mark`,
+            `iifname "${bridge}" ct state new ${family} saddr != ${ingress.subnet} ct mark set ether saddr map @ways`,
+          ],
+        },
+      ],
+    ],
+    routes: meshRoutes(endpoints, ingress, ways, family, settings),
+  };
+}
+
+/** A published port; `addresses` are those of this family on which it answers, or null for all. */
+interface MeshDoor extends Door {
+  readonly addresses: readonly string[] | null;
+}
+
+/** The maps that lead a connection to its port's chain: `published` on every address, `bound` on some. */
+function portMaps(doors: readonly MeshDoor[], addressType: string): MeshPlan['sets'] {
+  const [published, bound] = [new Map<string, string>(), new Map<string, string>()];
+  for (const { id, addresses } of doors) {
+    const [port, verdict] = [id.replace('-', ' . '), `goto ${doorChain(id)}`];
+    if (addresses === null) published.set(port, verdict);
+    for (const address of addresses ?? []) bound.set(`${address} . ${port}`, verdict);
+  }
+  const type = 'inet_proto . inet_service : verdict';
+  return [
+    ['published', { kind: 'map', options: [`type ${type}`], elements: published }],
+    ['bound', { kind: 'map', options: [`type ${addressType} . ${type}`], elements: bound }],
+  ];
+}
+
+function meshDoors(
+  routing: RoutingState,
+  endpoints: TaskGroups,
+  ingress: FamilyNetwork,
+  settings: RuleSettings,
+): MeshDoor[] {
+  const doors = new Map<string, MeshDoor>();
+  for (const service of [...routing.services.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
+    const tasks = endpoints.get(service.id) ?? [];
+    for (const config of allPorts(service)) {
+      const { protocol, publishedPort, targetPort, publishMode, proxyProtocol, hostIps } = config;
+      const id = `${protocol}-${publishedPort}`;
+      if (publishMode !== 'ingress' || publishedPort === 0 || doors.has(id)) continue;
+      const all = targetsOn(ingress, tasks, settings.nodeId);
+      // A task that is reached at a port of its node, or wants a header, is the proxy's.
+      const isMapped = tasks.some(
+        ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
+      );
+      const proxied = all.length < tasks.length || isMapped;
+      const local = all.filter((target) => target.local);
+      const isFree = (suffix: string): boolean =>
+        settings.foreignPorts?.has(`${protocol}/${publishedPort}${suffix}`) !== true;
+      const addresses =
+        hostIps?.filter((ip) => ip.includes(':') === (ingress.family === 'ip6') && isFree(`@${ip}`)) ?? null;
+      const isOpen = addresses === null ? isFree('') : addresses.length > 0;
+      const targets = !isOpen || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
+      const port = { protocol, number: targetPort };
+      const sticky = service.sessionAffinity === 'client-ip';
+      doors.set(id, { id, port, addresses, targets, sticky, mark: `ct mark set ${CALLED_HERE} ` });
+    }
+  }
+  return [...doors.values()].filter(({ targets }) => targets.length > 0);
+}
+
+/** The number of a bridge within its network: its hardware address ends with its IPv4 address. */
+function hostPart(mac: string): number {
+  return Number.parseInt(mac.split(':').slice(3).join(''), 16);
+}
+
+const knownRoutes = new Remembered<readonly DoorTarget[], readonly RouteEntry[]>();
+
+/** To tasks elsewhere through their node, and back to clients through the node that they called. */
+function meshRoutes(
+  endpoints: TaskGroups,
+  ingress: FamilyNetwork,
+  ways: readonly {
+    readonly nodeId: string;
+    readonly gateway: string;
+    readonly mac: string;
+    readonly mark: number;
+  }[],
+  family: 'ip' | 'ip6',
+  settings: RuleSettings,
+): RouteEntry[] {
+  const bridge = bridgeName(ingress);
+  const gateways = new Map(ways.map(({ nodeId, gateway }) => [nodeId, gateway]));
+  const way = JSON.stringify([bridge, ...gateways]);
+  const there = [...endpoints.values()].flatMap((tasks) => {
+    const targets = targetsOn(ingress, tasks, settings.nodeId);
+    return knownRoutes.of(targets, way, () =>
+      targets.flatMap(({ nodeId, address, local }) => {
+        const gateway = gateways.get(nodeId);
+        return local || gateway === undefined ? [] : [hostRoute(family, address, gateway, bridge)];
+      }),
+    );
+  });
+  const back = ways.flatMap(({ gateway, mac, mark }) => [
+    knownNeighbour(family, gateway, mac, bridge),
+    defaultRoute(family, gateway, bridge, mark),
+    markRule(family, mark, mark),
+  ]);
+  return [...there, ...back, ownPacketsRule(family, MESH_MARK, MESH_MASK)];
+}

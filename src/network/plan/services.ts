@@ -1,0 +1,292 @@
+/**
+ * PURE: virtual addresses and published ports as kernel rules, from the routing state of one node.
+ *
+ * A connection to a virtual address, or to a published port of the node, is sent on to a task by destination NAT.
+ *
+ * Invariants: a task is a target exactly while it has an endpoint record; a virtual address leads nowhere but from
+ * containers of its own network and from the host itself; the caller's address is kept wherever the answer finds the
+ * same way back; a port with a target that only the user-space proxy reaches is left to the proxy.
+ */
+import type { ServiceRecord } from '../../model/session/messages.ts';
+import type { RoutingState } from '../../worker/types.ts';
+import { withDnsChains } from './dns.ts';
+import { type Door, doorChain, doorChains, type DoorTarget, targetsOn } from './frontends.ts';
+import { bridgeName, type FamilyNetwork, familyNetworks, solicitedAddress } from './family.ts';
+import { bridgeFilter, forwardFilter, linkLocalFilter, loopbackGuard, type TablePart } from './filter.ts';
+import { type MeshPlan, planMesh } from './mesh.ts';
+import { type NftChain, type NftSet, type NftTable, plainSet as set } from './nft.ts';
+import { localRoute, proxiedNeighbour, type RouteEntry } from './routes.ts';
+import type { RuleSettings } from './types.ts';
+import { groupTasks, type TaskGroups } from './endpoints.ts';
+
+/** Name of our tables, one a family. */
+export const TABLE = 'swarmd';
+
+/** All that should be in the kernel for services. */
+export interface RulePlan {
+  readonly tables: readonly NftTable[];
+  readonly routes: ReadonlyMap<string, RouteEntry>;
+  /** What connections are sent to, by door. */
+  readonly targets: ReadonlySet<readonly DoorTarget[]>;
+}
+
+/** Connections that were sent on and need their source translated, where bridged packets do not pass the rules. */
+const VIP_MARK = '0x5e000000';
+const PROTOCOLS = 'meta l4proto { tcp, udp, sctp }';
+/**
+ * How long the kernel remembers connections to tasks that both sides closed, instead of its 30 and 120 seconds.
+ *
+ * When a container ends, Docker lists the connections of its address and then drops one after the other. One that a
+ * client opened in between, from a port whose last connection was listed, is dropped in its place, and its answer never
+ * arrives. A task ends a second after the last connection was sent to it: nothing closed must be remembered then.
+ * With the kernel's own times 2,000 new connections a second also fill its table.
+ */
+const CLOSED = ['protocol tcp', 'policy = { last_ack : 5, time_wait : 1 }'];
+
+/**
+ * The rules for `routing` on the node of `settings`. `endpoints` are those of `routing`; given as grouped after the last
+ * plan, services whose tasks did not change cost little.
+ */
+export function planRules(
+  routing: RoutingState,
+  settings: RuleSettings,
+  endpoints: TaskGroups = groupTasks(routing.endpoints.values()),
+): RulePlan {
+  const tables: NftTable[] = [];
+  const routes = new Map<string, RouteEntry>();
+  const targets = new Set<readonly DoorTarget[]>();
+  const silent = new Set<string>();
+  const silent6 = new Set<string>();
+  const ingress: FamilyNetwork[] = [];
+  for (const family of ['ip', 'ip6'] as const) {
+    const networks = familyNetworks(routing.networks.values(), family);
+    if (networks.length === 0) continue;
+    const doors = virtualDoors(routing, endpoints, networks, settings);
+    const mesh = planMesh(routing, endpoints, networks, family, settings);
+    const filter = forwardFilter(routing, endpoints, networks, settings, refusals(family));
+    const guard = family === 'ip' ? [loopbackGuard(routing)] : [];
+    tables.push(withParts(serviceTable(family, networks, doors, mesh, settings), filter, ...guard));
+    ingress.push(...networks.filter((network) => network.ingress));
+    for (const { network, address } of doors) {
+      const device = bridgeName(network);
+      const entry = family === 'ip' ? localRoute(address) : proxiedNeighbour(address, device);
+      routes.set(entry.key, entry);
+      if (family === 'ip') silent.add(address);
+      else silent6.add(`"vx${network.vni}" . ${solicitedAddress(address)}`);
+    }
+    for (const entry of mesh.routes) routes.set(entry.key, entry);
+    for (const door of [...doors, ...mesh.doors]) targets.add(door.targets);
+  }
+  const [first, second] = ingress;
+  if (first !== undefined && second === undefined) {
+    const empty: NftTable = { family: 'ip6', name: TABLE, sets: new Map(), chains: new Map() };
+    tables[1] = withParts(tables[1] ?? empty, linkLocalFilter(first));
+  }
+  if (tables.length > 0) {
+    tables.push(withParts(bridgeTable(silent, silent6), bridgeFilter(ingress, settings)));
+  }
+  if (settings.redirectsDns !== true) return { tables, routes, targets };
+  return { tables: tables.map((table) => withDnsChains(table, routing.networks.values())), routes, targets };
+}
+
+function withParts(table: NftTable, ...parts: TablePart[]): NftTable {
+  return {
+    ...table,
+    sets: new Map([...table.sets, ...parts.flatMap(({ sets }) => sets)]),
+    chains: new Map([...table.chains, ...parts.flatMap(({ chains }) => chains)]),
+  };
+}
+
+/** Addresses that connections are sent to by `before` and not by `after`, with their nodes. */
+export function lostTargets(before: RulePlan, after: RulePlan): ReadonlyMap<string, string> {
+  const lost = new Map<string, string>();
+  for (const targets of before.targets) {
+    if (after.targets.has(targets)) continue;
+    for (const { address, nodeId } of targets) lost.set(address, nodeId);
+  }
+  if (lost.size === 0) return lost;
+  for (const targets of after.targets) for (const { address } of targets) lost.delete(address);
+  return lost;
+}
+
+interface VirtualDoor extends Door {
+  readonly network: FamilyNetwork;
+  readonly address: string;
+}
+
+/** One door a service and network in VIP mode, also where no task answers now. */
+function virtualDoors(
+  routing: RoutingState,
+  endpoints: TaskGroups,
+  networks: readonly FamilyNetwork[],
+  settings: RuleSettings,
+): VirtualDoor[] {
+  const byId = new Map(networks.map((network) => [network.id as string, network]));
+  const doors: VirtualDoor[] = [];
+  for (const service of routing.services.values()) {
+    if (service.mode !== 'vip') continue;
+    for (const virtual of service.virtualIps) {
+      const network = byId.get(virtual.networkId);
+      const address = network === undefined ? '' : network.addressOf(virtual);
+      if (network === undefined || network.ingress || address === '') continue;
+      const targets = targetsOn(network, endpoints.get(service.id) ?? [], settings.nodeId);
+      doors.push({ ...doorOf(service), id: address, network, address, targets });
+    }
+  }
+  return doors.toSorted((a, b) => (a.address < b.address ? -1 : 1));
+}
+
+function doorOf(service: ServiceRecord): Pick<Door, 'sticky' | 'port'> {
+  return { sticky: service.sessionAffinity === 'client-ip', port: null };
+}
+
+function policy(...options: string[]): NftSet {
+  return { kind: 'ct timeout', options, elements: new Map() };
+}
+
+function map(type: string, elements: Iterable<readonly [string, string]>): NftSet {
+  return { kind: 'map', options: [`type ${type}`], elements: new Map(elements) };
+}
+
+function serviceTable(
+  family: 'ip' | 'ip6',
+  networks: readonly FamilyNetwork[],
+  doors: readonly VirtualDoor[],
+  mesh: MeshPlan,
+  settings: RuleSettings,
+): NftTable {
+  const address = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
+  const open = doors.filter(({ targets }) => targets.length > 0);
+  const itself = open.flatMap(({ targets }) => targets.filter(({ local }) => local));
+  const mark = settings.features.bridgeNetfilter ? '' : `ct mark set ${VIP_MARK} `;
+  const chain = (hook: string, ...rules: string[]): NftChain => ({ hook, rules });
+  const [sets, chains] = doorChains([...open.map((door) => ({ ...door, mark })), ...mesh.doors], family);
+  return {
+    family,
+    name: TABLE,
+    sets: new Map<string, NftSet>([
+      [
+        'virtual',
+        set(
+          address,
+          doors.map((door) => door.address),
+        ),
+      ],
+      [
+        'itself',
+        set(
+          `${address} . ${address}`,
+          itself.map((one) => `${one.address} . ${one.address}`),
+        ),
+      ],
+      [
+        'networks',
+        set(
+          address,
+          networks.map(({ subnet }) => subnet),
+          'flags interval',
+        ),
+      ],
+      [
+        'services',
+        map(
+          `ifname . ${address} : verdict`,
+          open.map((door) => [
+            `"${bridgeName(door.network)}" . ${door.address}`,
+            `goto ${doorChain(door.id)}`,
+          ]),
+        ),
+      ],
+      [
+        'host',
+        map(
+          `${address} : verdict`,
+          open.map((door) => [door.address, `goto ${doorChain(door.id)}`]),
+        ),
+      ],
+      ...(settings.features.connectionTimes
+        ? [['closed', policy(...CLOSED, `l3proto ${family}`)] as const]
+        : []),
+      ...mesh.sets,
+      ...sets,
+    ]),
+    chains: new Map<string, NftChain>([
+      ...chains,
+      [
+        'prerouting',
+        chain(
+          'type nat hook prerouting priority -110',
+          `${PROTOCOLS} iifname . ${family} daddr vmap @services`,
+          ...mesh.prerouting,
+        ),
+      ],
+      [
+        'output',
+        chain(
+          'type nat hook output priority -110',
+          `${PROTOCOLS} ${family} daddr vmap @host`,
+          ...mesh.output,
+        ),
+      ],
+      [
+        'postrouting',
+        chain(
+          'type nat hook postrouting priority 90',
+          ...(settings.features.connectionTimes
+            ? [`${family} daddr @networks meta l4proto tcp ct timeout set "closed"`]
+            : []),
+          `${family} saddr . ${family} daddr @itself masquerade`,
+          `${family} saddr @virtual masquerade`,
+          ...(mark === '' ? [] : [`ct mark ${VIP_MARK} masquerade`]),
+          ...mesh.postrouting,
+          ...leaving(family, networks, settings.translated?.[family] ?? []),
+        ),
+      ],
+      ['input_refuse', chain('type filter hook input priority -10', ...refusals(family))],
+      ...mesh.chains,
+    ]),
+  };
+}
+
+/** A virtual IP without a task refuses at once instead of leaving the caller to wait. */
+function refusals(family: 'ip' | 'ip6'): string[] {
+  return [
+    `${family} daddr @virtual ct state new meta l4proto tcp reject with tcp reset`,
+    `${family} daddr @virtual ct state new meta l4proto { udp, sctp } reject`,
+  ];
+}
+
+/** What tasks send to the outside leaves with the node's address, unless a rule of the engine has the bridge `translated`. */
+function leaving(
+  family: 'ip' | 'ip6',
+  networks: readonly FamilyNetwork[],
+  translated: readonly string[],
+): string[] {
+  return networks
+    .filter((network) => !network.internal && !translated.includes(bridgeName(network)))
+    .map((network) => `${family} saddr ${network.subnet} oifname != "${bridgeName(network)}" masquerade`);
+}
+
+/** Each host answers for virtual addresses itself: questions about them do not cross to the others. */
+function bridgeTable(silent: Iterable<string>, silent6: Iterable<string>): NftTable {
+  const chain = (hook: string, device: string): NftChain => ({
+    hook: `type filter hook ${hook} priority 0`,
+    rules: [
+      `${device} "vx*" ether type arp arp daddr ip @virtual drop`,
+      `${device} . ip6 daddr @solicited drop`,
+    ],
+  });
+  return {
+    family: 'bridge',
+    name: TABLE,
+    sets: new Map([
+      ['virtual', set('ipv4_addr', silent)],
+      ['solicited', set('ifname . ipv6_addr', silent6)],
+    ]),
+    chains: new Map([
+      ['forward', chain('forward', 'oifname')],
+      ['output', chain('output', 'oifname')],
+      ['input', chain('input', 'iifname')],
+    ]),
+  };
+}

@@ -1,0 +1,71 @@
+/** Refusals of an engine to create a network that swarmd overcomes. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { type TestContext, test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
+import type { EngineNetworkSpec } from '../../../src/network/engine-networks.ts';
+import { applySteps } from '../../../src/network/network-steps.ts';
+import { dockerEngineNetworks } from '../../../src/worker/runtime/docker/networks.ts';
+
+const spec: EngineNetworkSpec = {
+  name: '0sw-ingress',
+  networkId: 'ingress',
+  nodeId: 'node-a',
+  bridge: 'sw4096',
+  subnet: '10.16.0.0/24',
+  gateway: '10.16.0.2',
+  mtu: 1450,
+  internal: false,
+  unprotected: true,
+};
+
+/** Creates the network on an engine that refuses with what `refusal` returns. Resolves with the failures and the requests. */
+async function create(
+  t: TestContext,
+  refusal: (body: string, commands: readonly string[]) => string | null,
+): Promise<{ readonly failures: number; readonly bodies: readonly string[] }> {
+  const [bodies, lines]: [string[], string[]] = [[], []];
+  const server = createServer((request, response) => {
+    void text(request).then((body) => {
+      bodies.push(body);
+      const message = refusal(body, lines);
+      response.writeHead(message === null ? 201 : 500).end(JSON.stringify({ Id: 'id', message }));
+    });
+  }).listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  await once(server, 'listening');
+  const engine = dockerEngineNetworks({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
+  const commands: CommandRunner = async (argv) => {
+    lines.push(argv.join(' '));
+    return { exitCode: 0, stdout: '', stderr: '' };
+  };
+  const step = { kind: 'create-network', networkId: spec.networkId, spec, isBridgeNew: true } as const;
+  const failures = await applySteps([step], { engine, commands, logger: silentLogger }, t.signal);
+  return { failures: failures.size, bodies };
+}
+
+test('an engine that does not know the gateway mode is asked without it', async (t) => {
+  const isUnprotected = (body: string): boolean => body.includes('nat-unprotected');
+  const { failures, bodies } = await create(t, (body) =>
+    isUnprotected(body) ? 'unknown gateway mode nat-unprotected' : null,
+  );
+  assert.deepEqual([failures, bodies.map(isUnprotected)], [0, [true, false]]);
+});
+
+test('an engine whose chains were flushed gets them back', async (t) => {
+  const { failures } = await create(t, (_, commands) =>
+    commands.includes('iptables -w 5 -t nat -N DOCKER')
+      ? null
+      : 'iptables: No chain/target/match by that name.',
+  );
+  assert.equal(failures, 0);
+});
+
+test('any other refusal is reported at once', async (t) => {
+  const { failures, bodies } = await create(t, () => 'Pool overlaps with other one on this address space');
+  assert.deepEqual([failures, bodies.length], [1, 1]);
+});
