@@ -14,7 +14,7 @@ import { systemClock } from '../src/base/clock.ts';
 import { silentLogger } from '../src/base/log.ts';
 import { recordedPid } from '../src/data-plane/files.ts';
 import { DataPlane } from '../src/data-plane/supervisor.ts';
-import { NO_DNS_FACTS } from '../src/dns/facts.ts';
+import { NO_DNS_FACTS } from '../src/dns/settings.ts';
 import type { RoutingState } from '../src/worker/types.ts';
 import { deployWeb, restartTenTimes } from '../test/e2e/lib/daemon-restarts.ts';
 import { startOneHost } from '../test/e2e/lib/one-host.ts';

@@ -4,7 +4,7 @@ import { errorMessage } from '../base/errors.ts';
 import { keepMemoryLow } from '../system/trim-memory.ts';
 import { setInherited } from '../system/inherited-fds.ts';
 import { FIRST_INHERITED_FD, INHERITED_VARIABLE } from './launch.ts';
-import { PlaneProcess } from './plane-process.ts';
+import { PlaneProcess } from './process.ts';
 
 /** Starts the process; `argv` is as in `process.argv`. Resolves with the exit code 1 if it cannot start. */
 export async function main(argv: readonly string[]): Promise<number> {

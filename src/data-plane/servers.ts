@@ -7,12 +7,12 @@ import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
-import { type DnsFacts, NO_DNS_FACTS } from '../dns/facts.ts';
+import { type DnsFacts, NO_DNS_FACTS } from '../dns/settings.ts';
 import { DnsServer } from '../dns/server.ts';
 import { IngressProxy } from '../ingress/proxy.ts';
 import type { ListenerCounts, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
 import { applyDiffs, NO_ROUTING, type RoutingDiff } from './routing-diff.ts';
-import { hasWork } from './work.ts';
+import { hasWork } from './demand.ts';
 
 /** Time without a connected daemon after which the data plane treats its records as possibly stale, milliseconds. */
 export const STALE_AFTER_MS = 10_000;

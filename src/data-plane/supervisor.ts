@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { sameData } from '../base/deep-equal.ts';
-import type { DnsFacts } from '../dns/facts.ts';
+import type { DnsFacts } from '../dns/settings.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { CONTROL_SOCKET, initialSocket, recordedPid } from './files.ts';
 import { launch } from './launch.ts';
@@ -18,7 +18,7 @@ import { HEALTH_INTERVAL_MS, PlaneLink, SettingsError } from './link.ts';
 import type { PlaneCommand, PlaneLabels, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
 import { diffRouting, NO_ROUTING } from './routing-diff.ts';
 import { killPlane, stopDataPlane } from './stop.ts';
-import { hasWork } from './work.ts';
+import { hasWork } from './demand.ts';
 
 /** Longest wait between attempts to start the data-plane process, milliseconds. The first restart is immediate. */
 export const RESTART_DELAY_MAX_MS = 5_000;

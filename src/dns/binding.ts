@@ -8,7 +8,7 @@ import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { BridgePort } from './bridge-port.ts';
-import type { DnsGateway } from './facts.ts';
+import type { DnsGateway } from './settings.ts';
 import { DnsListener, type MessageHandler } from './listener.ts';
 
 /** One address the server listens on, or tries to. */

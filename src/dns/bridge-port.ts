@@ -10,7 +10,7 @@ import { writeFileSync } from 'node:fs';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Random } from '../base/random.ts';
 import { deviceIndex, NetworkNamespace } from '../system/network-namespace.ts';
-import type { BridgePortSpec, DnsGateway } from './facts.ts';
+import type { BridgePortSpec, DnsGateway } from './settings.ts';
 
 const PATH = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin';
 const COMMAND_TIMEOUT_MS = 60_000;

@@ -11,7 +11,7 @@ import { BoundSocket, isIPv6, Socket } from 'node:net';
 import type { Clock, Timer } from '../base/clock.ts';
 import { type Random, randomBelow } from '../base/random.ts';
 import { NetworkNamespace } from '../system/network-namespace.ts';
-import { AnswerCache } from './answer-cache.ts';
+import { AnswerCache } from './upstream-cache.ts';
 import { frame, type Transport } from './listener.ts';
 
 export interface Upstream {

@@ -16,11 +16,11 @@ import type { RoutingState } from '../worker/types.ts';
 import { AddressChecks, type Probe } from './address-checks.ts';
 import { Binding, type DnsListenerStatus } from './binding.ts';
 import { bareAnswer, encodeAnswer, type Query, readQuery } from './codec.ts';
-import { type DnsClient, type DnsFacts, type DnsGateway, NO_DNS_FACTS } from './facts.ts';
+import { type DnsClient, type DnsFacts, type DnsGateway, NO_DNS_FACTS } from './settings.ts';
 import { DnsForwarder, type ForwarderOptions, type Upstream, upstreamsAt } from './forwarder.ts';
 import { HostUpstreams } from './host-upstreams.ts';
 import type { MessageOrigin } from './listener.ts';
-import { RecentAnswers } from './recent-answers.ts';
+import { RecentAnswers } from './response-cache.ts';
 import { ANSWER_TTL_S, type Asker, resolveName, targetsAsked } from './resolve.ts';
 import { NameTable, type NameTarget } from './table.ts';
 

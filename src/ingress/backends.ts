@@ -14,7 +14,7 @@ import {
   restBackend,
   type Turn,
   wakeBackend,
-} from './balance.ts';
+} from './balancer.ts';
 import type { End } from './proxy-protocol.ts';
 import type { Backend } from './table.ts';
 

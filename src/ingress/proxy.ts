@@ -14,7 +14,7 @@ import { systemLibrary } from '../system/libc.ts';
 import { openRing } from '../system/ring.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { PortBackends } from './backends.ts';
-import { Relay } from './relay.ts';
+import { Relay } from './relay/relay.ts';
 import { buildIngressTable, portKey, type PublishedPort } from './table.ts';
 import { TcpPort } from './tcp-port.ts';
 import { nodeSockets, type TcpSockets } from './tcp-sockets.ts';

@@ -9,7 +9,7 @@ import { systemErrorCode } from '../base/errors.ts';
 import { Slots } from '../base/slab.ts';
 import type { PortBackends } from './backends.ts';
 import { proxyHeader } from './proxy-protocol.ts';
-import { Reach, type ReachOptions } from './reach.ts';
+import { Reach, type ReachOptions } from './backend-dialer.ts';
 import type { TcpListener, TcpSocket, TcpSockets } from './tcp-sockets.ts';
 
 /** Bounds of one TCP port. */

@@ -9,7 +9,7 @@
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import type { Clock, Timer } from '../base/clock.ts';
 import { bindUdp } from '../system/listeners.ts';
-import { backendKey } from './balance.ts';
+import { backendKey } from './balancer.ts';
 import type { PortBackends } from './backends.ts';
 import type { Backend } from './table.ts';
 import { isWithoutIpv6 } from './tcp-port.ts';

@@ -4,7 +4,7 @@
  * Invariant: a task is created only after the DNS server knows it and listens on its gateway, so its first lookup works.
  */
 import { readFileSync } from 'node:fs';
-import type { DnsFacts } from '../dns/facts.ts';
+import type { DnsFacts } from '../dns/settings.ts';
 import type { Task } from '../model/objects.ts';
 import { parseEngineDns, parseResolvConf } from '../model/network/resolv-conf.ts';
 import { taskStateRank } from '../model/task-state.ts';

@@ -14,7 +14,7 @@ import { DATA_PATH_PORT } from '../model/defaults.ts';
 import type { Figures } from '../model/metrics.ts';
 import type { AssignedNetwork, ManagerPeer } from '../model/session/messages.ts';
 import { planeCommand } from '../data-plane/command.ts';
-import { planeFigures } from '../data-plane/figures.ts';
+import { planeFigures } from '../data-plane/metrics.ts';
 import { DataPlane } from '../data-plane/supervisor.ts';
 import { VxlanProbe } from '../doctor/vxlan-probe.ts';
 import { systemCommands } from '../network/kernel/commands.ts';

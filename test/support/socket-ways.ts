@@ -1,6 +1,6 @@
 /** What published TCP ports can be made of on this machine. */
 import { systemClock } from '../../src/base/clock.ts';
-import { Relay } from '../../src/ingress/relay.ts';
+import { Relay } from '../../src/ingress/relay/relay.ts';
 import { nodeSockets, type TcpSockets } from '../../src/ingress/tcp-sockets.ts';
 import { systemLibrary } from '../../src/system/libc.ts';
 import { openRing } from '../../src/system/ring.ts';

@@ -1,5 +1,5 @@
 /** PURE: how the tasks and attached containers of a node resolve names, and what the DNS server must know for that. */
-import type { DnsClient, DnsGateway } from '../../dns/facts.ts';
+import type { DnsClient, DnsGateway } from '../../dns/settings.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
 import { STACK_LABEL, type Task } from '../../model/objects.ts';

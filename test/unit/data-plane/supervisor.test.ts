@@ -17,7 +17,7 @@ import {
   type DataPlaneOptions,
   RESTART_DELAY_MAX_MS,
 } from '../../../src/data-plane/supervisor.ts';
-import { NO_DNS_FACTS } from '../../../src/dns/facts.ts';
+import { NO_DNS_FACTS } from '../../../src/dns/settings.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { askTcp, askUdp } from '../../integration/lib/dns-query.ts';
 import { freePort } from '../../support/free-port.ts';

@@ -10,7 +10,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import type { DnsListenerStatus } from '../../../src/dns/binding.ts';
-import { type DnsClient, type DnsFacts, NO_DNS_FACTS } from '../../../src/dns/facts.ts';
+import { type DnsClient, type DnsFacts, NO_DNS_FACTS } from '../../../src/dns/settings.ts';
 import { ASKERS_MAX, DnsForwarder } from '../../../src/dns/forwarder.ts';
 import { type DnsDependencies, type DnsOptions, DnsServer } from '../../../src/dns/server.ts';
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';

@@ -83,7 +83,7 @@ const refused: readonly (readonly [path: string, source: string])[] = [
   ['src/worker/core/step.ts', "import { x } from '../agent.ts';"],
   ['src/network/plan/networks.ts', "import { x } from './apply.ts';"],
   ['src/dns/resolve.ts', "import { x } from './server.ts';"],
-  ['src/ingress/balance.ts', "import { x } from './proxy.ts';"],
+  ['src/ingress/balancer.ts', "import { x } from './proxy.ts';"],
   ['src/stack/parse.ts', "import { x } from '../rpc/types.ts';"],
   ['src/http/server.ts', "import { x } from '../manager/api/services.ts';"],
   ['src/node/node.ts', "import { x } from '../cli/main.ts';"],

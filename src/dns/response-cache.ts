@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { type Random, randomBelow } from '../base/random.ts';
-import { copyToKeep } from './answer-cache.ts';
+import { copyToKeep } from './upstream-cache.ts';
 import { ANSWER_TTL_S } from './resolve.ts';
 
 /** Questions remembered; when there are more, all are forgotten. */

@@ -3,19 +3,19 @@
  *
  * Invariant: the memory is used within one call of a socket's method, and is there as long as the kit.
  */
-import type { Clock } from '../base/clock.ts';
-import { Slots } from '../base/slab.ts';
-import { SOL_SOCKET, type SystemLibrary } from '../system/libc.ts';
-import type { Ring } from '../system/ring.ts';
+import type { Clock } from '../../base/clock.ts';
+import { Slots } from '../../base/slab.ts';
+import { SOL_SOCKET, type SystemLibrary } from '../../system/libc.ts';
+import type { Ring } from '../../system/ring.ts';
 import {
   type AddressFamily,
   readSocketAddress,
   SOCKET_ADDRESS_BYTES,
   writeSocketAddress,
-} from '../system/socket-address.ts';
-import { Watcher } from '../system/epoll.ts';
-import type { End } from './proxy-protocol.ts';
-import { KEEP_ALIVE_S, type TcpSocket } from './tcp-sockets.ts';
+} from '../../system/socket-address.ts';
+import { Watcher } from '../../system/epoll.ts';
+import type { End } from '../proxy-protocol.ts';
+import { KEEP_ALIVE_S, type TcpSocket } from '../tcp-sockets.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.
 export const SO_REUSEADDR = 2;

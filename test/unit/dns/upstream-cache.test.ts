@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { AddressChecks, CHECK_LIFE_MS, CHECKS_MAX } from '../../../src/dns/address-checks.ts';
-import { AnswerCache, CACHED_ANSWERS_MAX, copyToKeep, lifeOf } from '../../../src/dns/answer-cache.ts';
+import { AnswerCache, CACHED_ANSWERS_MAX, copyToKeep, lifeOf } from '../../../src/dns/upstream-cache.ts';
 
 const QUESTION = Buffer.from([1, 97, 0, 0, 1, 0, 1]);
 

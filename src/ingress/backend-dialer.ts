@@ -5,7 +5,7 @@
  * another one is over, or when this node itself cannot connect; whatever else was being connected then is given up.
  */
 import type { Clock, Timer } from '../base/clock.ts';
-import { backendKey } from './balance.ts';
+import { backendKey } from './balancer.ts';
 import type { PortBackends } from './backends.ts';
 import type { Backend } from './table.ts';
 import type { DialOutcome, TcpSocket, TcpSockets } from './tcp-sockets.ts';

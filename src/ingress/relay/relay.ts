@@ -3,8 +3,8 @@
  */
 import { lookup } from 'node:dns';
 import { getSystemErrorName } from 'node:util';
-import type { Clock, Timer } from '../base/clock.ts';
-import { inherit, offer } from '../system/inherited-fds.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { inherit, offer } from '../../system/inherited-fds.ts';
 import {
   AF_INET6,
   EAGAIN,
@@ -13,11 +13,11 @@ import {
   SOCK_STREAM,
   SOL_SOCKET,
   type SystemLibrary,
-} from '../system/libc.ts';
-import type { Ring } from '../system/ring.ts';
-import { socketAddressBytes } from '../system/socket-address.ts';
-import { EPOLLIN, type Watched } from '../system/epoll.ts';
-import type { End } from './proxy-protocol.ts';
+} from '../../system/libc.ts';
+import type { Ring } from '../../system/ring.ts';
+import { socketAddressBytes } from '../../system/socket-address.ts';
+import { EPOLLIN, type Watched } from '../../system/epoll.ts';
+import type { End } from '../proxy-protocol.ts';
 import {
   createKit,
   endOf,
@@ -31,8 +31,8 @@ import {
   systemAddress,
   type SystemAddress,
   TCP_NODELAY,
-} from './relay-kit.ts';
-import { RelaySocket } from './relay-socket.ts';
+} from './context.ts';
+import { RelaySocket } from './socket.ts';
 import {
   BACKLOG,
   type DialOutcome,
@@ -41,7 +41,7 @@ import {
   type TcpListener,
   type TcpSocket,
   type TcpSockets,
-} from './tcp-sockets.ts';
+} from '../tcp-sockets.ts';
 
 /** No descriptor, no memory: this node's shortages, which do not end by trying again at once. */
 const SHORTAGES: ReadonlySet<number> = new Set([12, 23, 24, 105]);

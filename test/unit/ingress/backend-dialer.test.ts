@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { PortBackends } from '../../../src/ingress/backends.ts';
-import { Reach } from '../../../src/ingress/reach.ts';
+import { Reach } from '../../../src/ingress/backend-dialer.ts';
 import type { Backend } from '../../../src/ingress/table.ts';
 import type { DialOutcome, TcpSocket, TcpSockets } from '../../../src/ingress/tcp-sockets.ts';
 

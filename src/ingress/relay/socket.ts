@@ -17,11 +17,19 @@
  * watcher, whoever has them, the pipes of a socket with it; work for one event is bounded.
  */
 import { getSystemErrorName } from 'node:util';
-import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, EAGAIN, SOL_SOCKET } from '../system/libc.ts';
-import { type Ring, RING_BUFFER_BYTES, type RingSocket } from '../system/ring.ts';
-import { socketAddressBytes } from '../system/socket-address.ts';
-import { EPOLLERR, EPOLLET, EPOLLHUP, EPOLLIN, EPOLLOUT, EPOLLRDHUP, type Watched } from '../system/epoll.ts';
-import type { End } from './proxy-protocol.ts';
+import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, EAGAIN, SOL_SOCKET } from '../../system/libc.ts';
+import { type Ring, RING_BUFFER_BYTES, type RingSocket } from '../../system/ring.ts';
+import { socketAddressBytes } from '../../system/socket-address.ts';
+import {
+  EPOLLERR,
+  EPOLLET,
+  EPOLLHUP,
+  EPOLLIN,
+  EPOLLOUT,
+  EPOLLRDHUP,
+  type Watched,
+} from '../../system/epoll.ts';
+import type { End } from '../proxy-protocol.ts';
 import {
   BUFFER_BYTES,
   endOf,
@@ -32,8 +40,8 @@ import {
   SO_LINGER,
   type SystemAddress,
   TCP_NODELAY,
-} from './relay-kit.ts';
-import { type DialOutcome, outcomeOf, type TcpSocket } from './tcp-sockets.ts';
+} from './context.ts';
+import { type DialOutcome, outcomeOf, type TcpSocket } from '../tcp-sockets.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.
 const EINPROGRESS = 115;

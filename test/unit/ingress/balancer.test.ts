@@ -12,7 +12,7 @@ import {
   restBackend,
   type Turn,
   wakeBackend,
-} from '../../../src/ingress/balance.ts';
+} from '../../../src/ingress/balancer.ts';
 import type { Backend } from '../../../src/ingress/table.ts';
 
 function backends(count: number): Backend[] {
