@@ -149,7 +149,7 @@ export class SwarmdCommand extends Command {
   /** The managers name the fields of a spec; who typed a flag looks for that. */
   async #inItsWords(error: unknown): Promise<unknown> {
     if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') return error;
-    const { withFlags } = await import('../stack/typed-names.ts');
+    const { withFlags } = await import('../compose/field-names.ts');
     const has = (flag: string): boolean => this.options.some((option) => option.long === `--${flag}`);
     const { details, cause } = error;
     return new SwarmdError(error.code, withFlags(error.message, has), { details, cause });

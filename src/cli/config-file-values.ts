@@ -1,6 +1,6 @@
 /** The keys of the configuration file, derived from the flags, and its entries as the values of those flags. */
 import type { Option } from 'commander';
-import type { YamlNode } from '../stack/yaml-tree.ts';
+import type { YamlNode } from '../compose/yaml/tree.ts';
 import type { SwarmdCommand } from './command.ts';
 import { configError, isNull, pathOf, textOf } from './config-file.ts';
 

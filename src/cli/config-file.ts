@@ -8,7 +8,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { assert } from '../base/assert.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
-import type { MappingEntry, Mark, parseYaml, YamlNode } from '../stack/yaml-tree.ts';
+import type { MappingEntry, Mark, parseYaml, YamlNode } from '../compose/yaml/tree.ts';
 import { type SwarmdCommand, UsageError } from './command.ts';
 import type { Outside } from './context.ts';
 import { inheritedFlags } from './inherited-flags.ts';
@@ -33,7 +33,7 @@ export function withConfigFile(program: SwarmdCommand, outside: Outside): void {
     // `install` reads the default file whatever the environment names.
     const paths = [namedConfigPath(command as SwarmdCommand, outside), defaultConfigPath(outside)];
     if (paths.some((path) => path !== undefined && needsParser(path)))
-      parse = (await import('../stack/yaml-tree.ts')).parseYaml;
+      parse = (await import('../compose/yaml/tree.ts')).parseYaml;
   });
 }
 

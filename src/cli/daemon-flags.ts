@@ -6,7 +6,7 @@ import { parseGenericResources } from '../model/placement/generic-resources.ts';
 import type { ClusterSpec } from '../model/spec.ts';
 import type { NodeOptions } from '../node/types.ts';
 import { formatAddress, parseEndpoint } from '../rpc/address.ts';
-import { compact } from '../stack/reader.ts';
+import { compact } from '../compose/yaml/reader.ts';
 import { UsageError, fullName, SwarmdCommand } from './command.ts';
 import { withConfigFlag } from './config-file.ts';
 import { type ConfigKey, configKeysOf, flagValueOf } from './config-file-values.ts';

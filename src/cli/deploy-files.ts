@@ -1,7 +1,7 @@
-/** Finds out which versions of its secrets and configs a stack is deployed with (stack/file-versions.ts). */
+/** Finds out which versions of its secrets and configs a stack is deployed with (compose/file-versions.ts). */
 import { SwarmdError } from '../base/errors.ts';
 import type { SecretSpec } from '../model/spec.ts';
-import { contentChanged, type ExistingObjects } from '../stack/diff.ts';
+import { contentChanged, type ExistingObjects } from '../compose/diff.ts';
 import {
   type FileKind,
   fileKinds,
@@ -10,8 +10,8 @@ import {
   nextVersion,
   versionsOf,
   withFileName,
-} from '../stack/file-versions.ts';
-import type { StackPlan } from '../stack/load-stack.ts';
+} from '../compose/file-versions.ts';
+import type { StackPlan } from '../compose/load-stack.ts';
 import type { ApiConnection } from './context.ts';
 import { onLatest } from './latest.ts';
 

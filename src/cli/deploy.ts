@@ -11,9 +11,9 @@ import {
   type Prerequisites,
   type ServiceChange,
   servicesToPrune,
-} from '../stack/diff.ts';
-import type { StackPlan } from '../stack/load-stack.ts';
-import type { IdsByName } from '../stack/resolve.ts';
+} from '../compose/diff.ts';
+import type { StackPlan } from '../compose/load-stack.ts';
+import type { IdsByName } from '../compose/resolve.ts';
 import type { ApiConnection, Outside } from './context.ts';
 import { chooseVersions, type StackObject, type VersionedPlan } from './deploy-files.ts';
 import { OVERTAKEN_MAX } from './latest.ts';

@@ -1,10 +1,10 @@
 /** The values of service flags: parsers that throw UsageError naming the flag. */
 import type { EndpointSpec, Mount, PortConfig } from '../model/spec.ts';
 import type { Result } from '../base/result.ts';
-import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../stack/ports.ts';
+import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../compose/service/ports.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../model/quantities.ts';
-import { splitShellWords } from '../stack/shell-words.ts';
-import { PROPAGATIONS } from '../stack/volume-syntax.ts';
+import { splitShellWords } from '../compose/service/shell-words.ts';
+import { PROPAGATIONS } from '../compose/service/volume-syntax.ts';
 import { UsageError } from './command.ts';
 
 /** The options of a command as commander gives them, read by name. */

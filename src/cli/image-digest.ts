@@ -10,7 +10,7 @@ import type { Service } from '../model/objects.ts';
 import { platformMatches } from '../model/placement/platform.ts';
 import { mapContainers, podContainers } from '../model/pod.ts';
 import type { Placement, ServiceSpec } from '../model/spec.ts';
-import { STACK_IMAGE_LABEL } from '../stack/service.ts';
+import { STACK_IMAGE_LABEL } from '../compose/service/service.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
 import { endpointOf } from './host.ts';

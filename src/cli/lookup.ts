@@ -2,8 +2,8 @@
 import { SwarmdError } from '../base/errors.ts';
 import { nodeNetwork } from '../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../model/objects.ts';
-import { didYouMean } from '../stack/compose-error.ts';
-import type { IdsByName } from '../stack/resolve.ts';
+import { didYouMean } from '../compose/compose-error.ts';
+import type { IdsByName } from '../compose/resolve.ts';
 import type { ApiConnection, Outside } from './context.ts';
 
 function byName<T extends { readonly id: string; readonly spec: { readonly name: string } }>(

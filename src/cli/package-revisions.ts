@@ -7,7 +7,7 @@
 import { SwarmdError } from '../base/errors.ts';
 import { isNewerDataError, rejectNewerFormat } from '../base/stored-format.ts';
 import { STACK_LABEL } from '../model/objects.ts';
-import { type OptionValues, type Package, readPackage } from '../stack/package.ts';
+import { type OptionValues, type Package, readPackage } from '../compose/package/package.ts';
 import type { ApiConnection } from './context.ts';
 import { listConfigs } from './lookup.ts';
 

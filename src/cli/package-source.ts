@@ -1,7 +1,7 @@
 /** Gets a package from a file, from standard input or from the web. */
 import { hash } from 'node:crypto';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
-import { type Package, PACKAGE_BYTES_MAX, readPackage } from '../stack/package.ts';
+import { type Package, PACKAGE_BYTES_MAX, readPackage } from '../compose/package/package.ts';
 import type { Outside } from './context.ts';
 import { readSource } from './stack-files.ts';
 

@@ -1,6 +1,6 @@
 /** Flags that say where tasks go, besides docker's: strategy, preferred constraints, affinities. */
 import type { AffinityTerm, Placement, TaskSpec } from '../model/spec.ts';
-import { compact } from '../stack/reader.ts';
+import { compact } from '../compose/yaml/reader.ts';
 import type { SwarmdCommand } from './command.ts';
 import { UsageError } from './command.ts';
 import { commaPairs, type FlagReader } from './flag-values.ts';

@@ -9,10 +9,10 @@ import type {
   TaskSpec,
 } from '../model/spec.ts';
 import { imageReferenceProblem } from '../model/image-reference.ts';
-import { mergeHostIps } from '../stack/ports.ts';
-import { compact } from '../stack/reader.ts';
-import type { IdsByName } from '../stack/resolve.ts';
-import { changeCapabilities } from '../stack/capabilities.ts';
+import { mergeHostIps } from '../compose/service/ports.ts';
+import { compact } from '../compose/yaml/reader.ts';
+import type { IdsByName } from '../compose/resolve.ts';
+import { changeCapabilities } from '../compose/service/capabilities.ts';
 import { changedArtifacts } from './artifact-flag.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale-flag.ts';
 import { UsageError } from './command.ts';

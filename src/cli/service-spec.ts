@@ -20,11 +20,11 @@ import type {
   UpdateConfig,
 } from '../model/spec.ts';
 import { imageReferenceProblem } from '../model/image-reference.ts';
-import { mergeHostIps } from '../stack/ports.ts';
-import { compact } from '../stack/reader.ts';
-import type { IdsByName } from '../stack/resolve.ts';
-import { effectiveCapabilities } from '../stack/capabilities.ts';
-import { didYouMean } from '../stack/compose-error.ts';
+import { mergeHostIps } from '../compose/service/ports.ts';
+import { compact } from '../compose/yaml/reader.ts';
+import type { IdsByName } from '../compose/resolve.ts';
+import { effectiveCapabilities } from '../compose/service/capabilities.ts';
+import { didYouMean } from '../compose/compose-error.ts';
 import { notFound, SwarmdError } from '../base/errors.ts';
 import { parseArtifact } from './artifact-flag.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale-flag.ts';

@@ -6,9 +6,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
-import type { LoadStackInput, StackPlan, StackSource } from '../stack/load-stack.ts';
-import type { StackWarning } from '../stack/reader.ts';
-import type { ReadFile } from '../stack/load-context.ts';
+import type { LoadStackInput, StackPlan, StackSource } from '../compose/load-stack.ts';
+import type { StackWarning } from '../compose/yaml/reader.ts';
+import type { ReadFile } from '../compose/load-context.ts';
 import type { Outside } from './context.ts';
 import { printError } from './output.ts';
 
@@ -63,7 +63,7 @@ export async function loadSources(
   input: LoadStackInput,
   files: StackFiles,
 ): Promise<StackPlan> {
-  const { loadStack } = await import('../stack/load-stack.ts');
+  const { loadStack } = await import('../compose/load-stack.ts');
   try {
     const plan = loadStack(input);
     const hint = await hintOfVariables(
@@ -113,7 +113,7 @@ async function hintOfVariables(
 }
 
 async function readVariables(outside: Outside, file: string): Promise<Result<ReadonlyMap<string, string>>> {
-  const { parseVariables } = await import('../stack/variables-file.ts');
+  const { parseVariables } = await import('../compose/variables-file.ts');
   const content = readFile(resolve(outside.cwd, file));
   return content.ok ? parseVariables(content.value, (name) => outside.env[name]) : content;
 }

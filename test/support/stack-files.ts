@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ok, refuse } from '../../src/base/result.ts';
-import { loadStack, type StackPlan } from '../../src/stack/load-stack.ts';
+import { loadStack, type StackPlan } from '../../src/compose/load-stack.ts';
 
 export interface LoadOptions {
   readonly stack?: string | null;

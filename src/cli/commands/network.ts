@@ -9,7 +9,7 @@ import { isTerminalState } from '../../model/task-state.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import type { ApiConnection, Endpoint, Outside } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
-import { compact } from '../../stack/reader.ts';
+import { compact } from '../../compose/yaml/reader.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../filters.ts';
 import { endpointOf, withApi, withConnectionFlags } from '../host.ts';
 import { forEachRef, withNearestName } from '../lookup.ts';

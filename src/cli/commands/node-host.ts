@@ -17,7 +17,7 @@ import type { SshAddress } from '../../remote/ssh-address.ts';
 import { printable } from '../../remote/text.ts';
 import { Tunnel } from '../../remote/tunnel.ts';
 import { isHealthy } from '../../remote/upgrade-order.ts';
-import { parseYaml } from '../../stack/yaml-tree.ts';
+import { parseYaml } from '../../compose/yaml/tree.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import type { FlagReader } from '../flag-values.ts';
 import { onLatest } from '../latest.ts';

@@ -2,10 +2,16 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { systemRandom } from '../../base/random.ts';
 import { sameData } from '../../base/deep-equal.ts';
-import { didYouMean } from '../../stack/compose-error.ts';
-import { parseEnvFile } from '../../stack/env-file.ts';
-import { notesOf, planPackage } from '../../stack/package-plan.ts';
-import { checkSecrecy, type OptionValues, type Package, rangeOf, refuseValues } from '../../stack/package.ts';
+import { didYouMean } from '../../compose/compose-error.ts';
+import { parseEnvFile } from '../../compose/env-file.ts';
+import { notesOf, planPackage } from '../../compose/package/plan.ts';
+import {
+  checkSecrecy,
+  type OptionValues,
+  type Package,
+  rangeOf,
+  refuseValues,
+} from '../../compose/package/package.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { deployStack, isRefusal } from '../deploy.ts';

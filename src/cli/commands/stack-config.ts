@@ -1,5 +1,5 @@
 /** `stack config`. */
-import type { StackWarning } from '../../stack/reader.ts';
+import type { StackWarning } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import { printError, printRaw } from '../output.ts';
 import { ENV_FILE, loadSources, readSources, type StackFiles, warningText } from '../stack-files.ts';
@@ -15,7 +15,7 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
     const flags = self.opts<StackFiles & { skipInterpolation?: boolean }>();
     if (flags.composeFile.length === 0)
       throw new UsageError('give at least one compose file with -c', fullName(self), 1);
-    const { renderStack } = await import('../../stack/render.ts');
+    const { renderStack } = await import('../../compose/render.ts');
     // The name of the stack appears nowhere in the file.
     const input = await readSources(outside, 'stack', flags);
     const warnings: StackWarning[] = [];

@@ -2,7 +2,7 @@
 import { escapeValue } from '../../base/control-characters.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
-import type { StackPlan } from '../../stack/load-stack.ts';
+import type { StackPlan } from '../../compose/load-stack.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { deployStack, previewStack, type DeployOptions } from '../deploy.ts';

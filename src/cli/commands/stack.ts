@@ -3,7 +3,7 @@ import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ServiceView } from '../../model/api.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
-import { didYouMean } from '../../stack/compose-error.ts';
+import { didYouMean } from '../../compose/compose-error.ts';
 import { withAutoscaling } from '../autoscale-view.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';

@@ -1,7 +1,7 @@
 /** `swarm …`: the commands of the cluster under docker's names; `init`, `join`, `leave` and `join-token` also stand alone. */
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { compact } from '../../stack/reader.ts';
+import { compact } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../daemon-flags.ts';

@@ -1,0 +1,199 @@
+/**
+ * All mistakes of compose files in one go. The readers stop at the first; what is at fault is then taken out of the
+ * files' trees, and everything is read again.
+ *
+ * Invariant: what is only wrong because something was taken out is not told. Rather is a mistake left for the next time.
+ */
+import { SwarmdError } from '../base/errors.ts';
+import type { MappingEntry, MappingNode, Mark, ScalarNode, YamlNode } from './yaml/tree.ts';
+
+/** Mistakes of compose files told at once. */
+export const MISTAKES_MAX = 20;
+/** Characters of compose files read for further mistakes, each time anew: 20 times 50 kB. */
+export const READ_AGAIN_MAX = 1_000_000;
+/** Each time a place is at fault again more is taken out there, at last all of it. */
+const TRIES_MAX = 3;
+
+/** What was found so far, by place ({@link placeOf}). */
+export interface Faults {
+  /** How often the place was at fault. */
+  readonly times: Map<string, number>;
+  /** The key that a mistyped one stands for. */
+  readonly meant: Map<string, string>;
+  /** Mappings that lack something by now: that they do is no news. */
+  readonly holes: Set<string>;
+  /** Characters read so far. */
+  charactersRead: number;
+}
+
+function placeOf({ file, line, column, isKey }: Partial<Mark>): string {
+  return `${file}:${line}:${column}${isKey === true ? ' key' : ''}`;
+}
+
+/** What `read` gives, or one error with all mistakes that it meets. */
+export function readWithAllFaults<T>(read: (faults: Faults) => T): T {
+  const faults: Faults = { times: new Map(), meant: new Map(), holes: new Set(), charactersRead: 0 };
+  const mistakes: SwarmdError[] = [];
+  for (;;) {
+    const result = attempt(read, faults);
+    if (!(result instanceof SwarmdError)) {
+      if (mistakes.length === 0) return result.value;
+      throw allOf(mistakes);
+    }
+    const place = placeOf(result.details);
+    const times = faults.times.get(place) ?? 0;
+    if (times === 0 && !faults.holes.has(place)) mistakes.push(result);
+    // An error without a place is none of a file: nothing can be taken out.
+    if (!('line' in result.details) || times === TRIES_MAX) throw allOf(mistakes);
+    const reasons = new Set(mistakes.map(reasonOf));
+    if (reasons.size === MISTAKES_MAX || faults.charactersRead > READ_AGAIN_MAX)
+      throw allOf(mistakes, 'there may be more');
+    faults.times.set(place, times + 1);
+    const { meant } = result.details;
+    if (typeof meant === 'string') faults.meant.set(place, meant);
+  }
+}
+
+function attempt<T>(read: (faults: Faults) => T, faults: Faults): { readonly value: T } | SwarmdError {
+  try {
+    return { value: read(faults) };
+  } catch (error) {
+    if (error instanceof SwarmdError) return error;
+    throw error;
+  }
+}
+
+/** One error with all of them: in the order of the files, each reason once in a file, with the lines it holds for. */
+function allOf(mistakes: readonly SwarmdError[], ...notes: readonly string[]): SwarmdError {
+  const [first] = mistakes as readonly [SwarmdError, ...SwarmdError[]];
+  if (mistakes.length === 1 && notes.length === 0) return first;
+  const files = mistakes.map(({ details }) => details['file']);
+  const inOrder = mistakes.toSorted(
+    ({ details: a }, { details: b }) =>
+      files.indexOf(a['file']) - files.indexOf(b['file']) || Number(a['line']) - Number(b['line']),
+  );
+  const lines = [...Map.groupBy(inOrder, reasonOf).values()].map(([one, ...others]) => {
+    const also = new Set(others.map(({ details }) => details['line']));
+    also.delete(one?.details['line']);
+    const [first3, rest] = [[...also].slice(0, 3), also.size - 3];
+    const places = `${first3.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
+    return `${one?.message}${also.size === 0 ? '' : ` (also in line ${places})`}`;
+  });
+  const message =
+    lines.length === 1
+      ? [...lines, ...notes].join('\n')
+      : `${lines.length} mistakes in the files:\n  ${[...lines, ...notes].join('\n  ')}`;
+  return new SwarmdError(first.code, message, { details: first.details });
+}
+
+/** The file, and what is wrong there without line and key: the same reason is one mistake. */
+function reasonOf({ message, details }: SwarmdError): string {
+  return `${String(details['file'])} ${/^[^\n]*?:\d+: [^\s:]+: (.*)$/s.exec(message)?.[1] ?? message}`;
+}
+
+/** Whether something at this place was at fault. */
+export function isAtFault(faults: Faults, mark: Mark): boolean {
+  return faults.times.has(placeOf(mark));
+}
+
+/** Marks an item of a list that is at fault: readers pass over it, so that the others keep their numbers. */
+const FAULTY = '!faulty';
+
+/** Whether readers are to pass over the item of a list. */
+export function isFaulty(item: YamlNode): boolean {
+  return item.tag === FAULTY;
+}
+
+/** The tree of a file without what is at fault in it. */
+export function withoutFaults(root: YamlNode, faults: Faults): YamlNode {
+  return faults.times.size === 0 ? root : pruned(root, [], null, faults);
+}
+
+/** `path` are the keys that lead to the node, `holder` is where the last of them stands. */
+function pruned(node: YamlNode, path: readonly string[], holder: Mark | null, faults: Faults): YamlNode {
+  if (node.kind === 'scalar') return node;
+  if (node.kind === 'sequence') {
+    const items = node.items.map((item, i) =>
+      isAtFault(faults, item.mark)
+        ? { ...plain(placeOf(item.mark), item.mark), tag: FAULTY }
+        : pruned(item, [...path, String(i)], null, faults),
+    );
+    return { ...node, items };
+  }
+  const entries = new Map<string, MappingEntry>();
+  let isUnclear = false;
+  for (const [key, entry] of node.entries) {
+    const place = placeOf(entry.mark);
+    const times = faults.times.get(place) ?? faults.times.get(placeOf(entry.value.mark)) ?? 0;
+    const meant = times === 1 ? faults.meant.get(place) : undefined;
+    const name = meant === undefined || node.entries.has(meant) ? key : meant;
+    const whole = pruned(entry.value, [...path, name], entry.mark, faults);
+    const value = times === 0 || name !== key ? whole : instead(whole, [...path, key], times);
+    if (value !== null) entries.set(name, { mark: entry.mark, value });
+    else if (path.length > 0 && !isService(path)) {
+      faults.holes.add(placeOf(node.mark));
+      if (holder !== null) faults.holes.add(placeOf(holder));
+    } else isUnclear ||= key === 'extends' || key === 'runtime';
+  }
+  const left = { ...node, entries };
+  return isUnclear ? completed(left) : left;
+}
+
+function isService(path: readonly string[]): boolean {
+  return path.length === 2 && path[0] === 'services';
+}
+
+/**
+ * What takes the place of a value at fault: something that is right where others rely on it or nothing may be missing.
+ * Null: it is taken out.
+ */
+function instead(value: YamlNode, path: readonly string[], times: number): YamlNode | null {
+  const { mark } = value;
+  const [section = '', , key = ''] = path;
+  const isOfService = section === 'services';
+  if (times === TRIES_MAX) return null;
+  switch (path.length) {
+    case 1:
+      if (section === 'name') return plain('x', mark);
+      if (isOfService) return mappingOf({ x: completed(value) }, mark);
+      return SECTIONS.has(section) ? mappingOf(Object.fromEntries(namesIn(value)), mark) : null;
+    case 2:
+      if (isOfService) return completed(times === 1 ? value : plain('', mark));
+      return SECTIONS.has(section) ? mappingOf({ external: plain('true', mark) }, mark) : null;
+    case 3:
+      return isOfService && times === 1 && ESSENTIAL.includes(key) ? plain('x', mark) : null;
+    default:
+      return null;
+  }
+}
+
+/** Their objects are named by services. */
+const SECTIONS: ReadonlySet<string> = new Set(['networks', 'volumes', 'secrets', 'configs']);
+/** A service needs one of them, depending on its runtime. */
+const ESSENTIAL: readonly string[] = ['image', 'command', 'entrypoint'];
+
+/** The service with all that it may need. */
+function completed(service: YamlNode): MappingNode {
+  const { mark } = service;
+  const whole = mappingOf({ image: plain('x', mark), command: plain('x', mark) }, mark);
+  return service.kind === 'mapping'
+    ? { ...service, entries: new Map([...whole.entries, ...service.entries]) }
+    : whole;
+}
+
+/** `[a, b]` or `a` where objects are to be declared. */
+function namesIn(node: YamlNode): [string, YamlNode][] {
+  const names = node.kind === 'sequence' ? node.items : [node];
+  return names.flatMap((name) =>
+    name.kind === 'scalar' ? [[name.text, mappingOf({ external: plain('true', name.mark) }, name.mark)]] : [],
+  );
+}
+
+function plain(text: string, mark: Mark): ScalarNode {
+  return { kind: 'scalar', value: text, text, mark, tag: '' };
+}
+
+function mappingOf(values: Readonly<Record<string, YamlNode>>, mark: Mark): MappingNode {
+  const entries = Object.entries(values).map(([key, value]) => [key, { mark, value }] as const);
+  return { kind: 'mapping', entries: new Map(entries), mark, tag: '' };
+}

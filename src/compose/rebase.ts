@@ -1,0 +1,88 @@
+/** Relative paths of another compose file, made absolute from its folder. */
+import type { LoadContext } from './load-context.ts';
+import { absolutePath } from './paths.ts';
+import type { MappingEntry, MappingNode, YamlNode } from './yaml/tree.ts';
+
+type Folder = Pick<LoadContext, 'directory' | 'home'>;
+type Change = (node: YamlNode, folder: Folder) => YamlNode;
+
+const file: Change = (node, folder) => {
+  if (node.kind !== 'scalar' || node.value === null) return node;
+  const path = absolutePath(folder, node.text);
+  return { ...node, text: path, value: path };
+};
+
+const hostPath: Change = (node, folder) =>
+  node.kind === 'scalar' && /^\.{1,2}(\/|$)/.test(node.text) ? file(node, folder) : node;
+
+/** The source of a short volume, when it is a relative path. */
+const shortVolume: Change = (node, folder) => {
+  if (node.kind !== 'scalar' || !/^\.{1,2}(\/|:)/.test(node.text)) return node;
+  const [source = '', ...rest] = node.text.split(':');
+  const value = [absolutePath(folder, source), ...rest].join(':');
+  return { ...node, text: value, value };
+};
+
+const profile: Change = (node, folder) => {
+  const match =
+    node.kind === 'scalar' ? /^(seccomp[:=])(?!unconfined$|builtin$|\/)(.+)$/.exec(node.text) : null;
+  if (match === null || node.kind !== 'scalar') return node;
+  const value = `${match[1]}${absolutePath(folder, match[2] ?? '')}`;
+  return { ...node, text: value, value };
+};
+
+function each(change: Change): Change {
+  return (node, folder) =>
+    node.kind === 'sequence'
+      ? { ...node, items: node.items.map((item) => change(item, folder)) }
+      : change(node, folder);
+}
+
+function members(changes: Readonly<Record<string, Change>>): Change {
+  return (node, folder) => {
+    if (node.kind !== 'mapping') return node;
+    const entries = new Map<string, MappingEntry>(node.entries);
+    for (const [key, change] of Object.entries(changes)) {
+      const entry = entries.get(key);
+      if (entry !== undefined) entries.set(key, { ...entry, value: change(entry.value, folder) });
+    }
+    return { ...node, entries };
+  };
+}
+
+function values(change: Change): Change {
+  return (node, folder) =>
+    node.kind === 'mapping'
+      ? members(Object.fromEntries([...node.entries.keys()].map((key) => [key, change])))(node, folder)
+      : node;
+}
+
+const longVolume = members({ source: hostPath });
+const envFile: Change = (node, folder) =>
+  node.kind === 'mapping' ? members({ path: file })(node, folder) : file(node, folder);
+const containerPaths = {
+  env_file: each(envFile),
+  label_file: each(file),
+  security_opt: each(profile),
+  volumes: each((node, folder) =>
+    node.kind === 'mapping' ? longVolume(node, folder) : shortVolume(node, folder),
+  ),
+};
+const podContainers = values(members(containerPaths));
+const service = members({
+  ...containerPaths,
+  'x-init-containers': podContainers,
+  'x-sidecars': podContainers,
+});
+const payloads = values(members({ file }));
+const root = members({ services: values(service), secrets: payloads, configs: payloads });
+
+/** A service of another file. */
+export function rebaseService(node: YamlNode, folder: Folder): YamlNode {
+  return service(node, folder);
+}
+
+/** A whole other file. */
+export function rebaseFile(node: MappingNode, folder: Folder): MappingNode {
+  return root(node, folder) as MappingNode;
+}

@@ -1,0 +1,294 @@
+/** The keys a compose file may hold, by place: which are read, which have no effect in a cluster, which cannot be. */
+import type { KeyTable } from '../yaml/reader.ts';
+
+const ONE_HOST = 'it belongs to a single host and has no effect in a cluster';
+const USE_DEPLOY = 'use deploy.resources';
+
+export const rootKeys: KeyTable = {
+  known: ['version', 'name', 'include', 'services', 'networks', 'volumes', 'secrets', 'configs'],
+  ignored: { models: 'models are not provided' },
+};
+
+export const serviceKeys: KeyTable = {
+  known: [
+    'image',
+    'runtime',
+    'command',
+    'entrypoint',
+    'environment',
+    'env_file',
+    'ports',
+    'volumes',
+    'tmpfs',
+    'networks',
+    'network_mode',
+    'deploy',
+    'scale',
+    'restart',
+    'depends_on',
+    'healthcheck',
+    'stop_grace_period',
+    'stop_signal',
+    'user',
+    'group_add',
+    'working_dir',
+    'hostname',
+    'tty',
+    'stdin_open',
+    'read_only',
+    'init',
+    'cap_add',
+    'cap_drop',
+    'sysctls',
+    'ulimits',
+    'extra_hosts',
+    'dns',
+    'dns_search',
+    'dns_opt',
+    'logging',
+    'labels',
+    'configs',
+    'secrets',
+    'cpus',
+    'mem_limit',
+    'mem_reservation',
+    'pids_limit',
+    'platform',
+    'expose',
+    'attach',
+    'label_file',
+    'devices',
+    'gpus',
+    'ipc',
+    'pid',
+    'shm_size',
+    'isolation',
+    'security_opt',
+    'credential_spec',
+    'oom_score_adj',
+    'mem_swappiness',
+    'memswap_limit',
+  ],
+  ignored: {
+    annotations: 'annotations are not passed on',
+    blkio_config: ONE_HOST,
+    build: 'a cluster runs ready images; build the image, push it to a registry and name it in `image`',
+    cgroup: ONE_HOST,
+    cgroup_parent: ONE_HOST,
+    cgroupns_mode: ONE_HOST,
+    container_name: 'a service has many containers; they are named service.slot.task',
+    cpu_count: USE_DEPLOY,
+    cpu_percent: USE_DEPLOY,
+    cpu_period: USE_DEPLOY,
+    cpu_quota: USE_DEPLOY,
+    cpu_rt_period: USE_DEPLOY,
+    cpu_rt_runtime: USE_DEPLOY,
+    cpu_shares: USE_DEPLOY,
+    cpuset: USE_DEPLOY,
+    develop: 'it is for development on one machine',
+    device_cgroup_rules: ONE_HOST,
+    domainname: 'put the domain into `hostname`',
+    external_links: 'join the services by a network instead',
+    links: 'services of one network find each other by name',
+    mac_address: ONE_HOST,
+    models: 'models are not provided',
+    oom_kill_disable: ONE_HOST,
+    post_start: 'hooks are not run',
+    pre_stop: 'hooks are not run',
+    privileged: 'tasks never run privileged; use `cap_add`',
+    profiles: 'there are no profiles in a cluster; the service is deployed',
+    provider: 'providers are not run',
+    pull_policy: 'a pinned image is pulled where it is missing, and a tag for each new task',
+    storage_opt: ONE_HOST,
+    use_api_socket: ONE_HOST,
+    userns_mode: ONE_HOST,
+    uts: ONE_HOST,
+    volume_driver: 'give the driver with the volume, under top-level `volumes`',
+  },
+  refused: {
+    volumes_from: 'name a volume under top-level `volumes` and mount it in both services',
+  },
+};
+
+/** swarmd's own keys of a service for further containers, by their member of the spec. */
+export const podKeys = { initContainers: 'x-init-containers', sidecars: 'x-sidecars' } as const;
+
+const OF_TASK = [
+  'runtime',
+  'ports',
+  'networks',
+  'network_mode',
+  'scale',
+  'restart',
+  'depends_on',
+  'logging',
+  'platform',
+  'mem_reservation',
+];
+
+/** Of an init container or a sidecar. */
+export const podContainerKeys: KeyTable = {
+  ...serviceKeys,
+  known: [...serviceKeys.known.filter((key) => key !== 'deploy' && !OF_TASK.includes(key)), 'sidecar'],
+  refused: {
+    ...Object.fromEntries(OF_TASK.map((key) => [key, 'it belongs to the whole task; set it on the service'])),
+    deploy: 'it belongs to the service; limit this container with `cpus`, `mem_limit` and `pids_limit`',
+    volumes_from: 'list the paths to share under `volumes`, here and on the service',
+  },
+};
+
+export const deployKeys: KeyTable = {
+  known: [
+    'mode',
+    'replicas',
+    'labels',
+    'update_config',
+    'rollback_config',
+    'restart_policy',
+    'resources',
+    'placement',
+    'endpoint_mode',
+  ],
+};
+
+export const updateKeys: KeyTable = {
+  known: ['parallelism', 'delay', 'failure_action', 'monitor', 'max_failure_ratio', 'order'],
+};
+
+/** Of `deploy.x-rebalance`, swarmd's own: other readers of compose files pass over it. */
+export const rebalanceKeys: KeyTable = { known: ['max_moves', 'margin', 'cooldown'] };
+
+/** Of `deploy.x-schedule`, swarmd's own. */
+export const scheduleKeys: KeyTable = {
+  known: ['cron', 'time_zone', 'when_running', 'start_deadline', 'suspended'],
+};
+
+/** Of `deploy.x-autoscale`, swarmd's own. */
+export const autoscaleKeys: KeyTable = {
+  known: ['min', 'max', 'cpu', 'memory', 'grow_max', 'shrink_max', 'shrink_after'],
+};
+
+export const restartKeys: KeyTable = { known: ['condition', 'delay', 'max_attempts', 'window'] };
+
+export const resourcesKeys: KeyTable = { known: ['limits', 'reservations'] };
+export const limitsKeys: KeyTable = {
+  known: ['cpus', 'memory', 'pids'],
+  ignored: { devices: 'devices are only reserved', generic_resources: 'generic resources are only reserved' },
+};
+export const reservationsKeys: KeyTable = {
+  known: ['cpus', 'memory', 'generic_resources', 'devices'],
+  ignored: {
+    pids: 'processes are only limited; put it under limits',
+  },
+};
+
+export const placementKeys: KeyTable = { known: ['constraints', 'preferences', 'max_replicas_per_node'] };
+
+/** Of an entry of `deploy.placement.x-affinities`. */
+export const affinityKeys: KeyTable = { known: ['kind', 'service', 'label', 'topology', 'required'] };
+
+export const healthKeys: KeyTable = {
+  known: ['test', 'interval', 'timeout', 'retries', 'start_period', 'start_interval', 'disable'],
+};
+
+/** Of `x-artifacts`, swarmd's own. */
+export const artifactKeys: KeyTable = { known: ['source', 'target', 'sha256', 'unpack'] };
+/** Of `x-probes`, swarmd's own. */
+export const probesKeys: KeyTable = { known: ['startup', 'readiness', 'liveness'] };
+export const probeKeys: KeyTable = {
+  known: [
+    'http',
+    'tcp',
+    'exec',
+    'initial_delay',
+    'interval',
+    'timeout',
+    'failure_threshold',
+    'success_threshold',
+  ],
+};
+export const httpProbeKeys: KeyTable = { known: ['port', 'path', 'scheme', 'headers', 'status'] };
+
+export const portKeys: KeyTable = {
+  known: ['name', 'target', 'published', 'host_ip', 'protocol', 'mode'],
+  ignored: {
+    app_protocol: 'the protocol above the port is not used',
+  },
+};
+
+export const volumeMountKeys: KeyTable = {
+  known: ['type', 'source', 'target', 'read_only', 'bind', 'volume', 'tmpfs', 'consistency', 'image'],
+};
+export const imageMountKeys: KeyTable = {
+  known: [],
+  refused: { subpath: 'the whole image is mounted; mount it and use the folder inside' },
+};
+export const bindKeys: KeyTable = {
+  known: ['propagation', 'create_host_path', 'recursive'],
+  ignored: { selinux: 'labelling is left to the host' },
+};
+export const volumeOptionKeys: KeyTable = {
+  known: ['nocopy', 'labels', 'subpath'],
+};
+export const tmpfsKeys: KeyTable = { known: ['size', 'mode'] };
+
+export const serviceNetworkKeys: KeyTable = {
+  known: ['aliases', 'ipv4_address', 'ipv6_address', 'driver_opts'],
+  ignored: {
+    link_local_ips: 'addresses are given by the cluster',
+    mac_address: 'addresses are given by the cluster',
+    priority: 'networks are joined in the order given',
+    gw_priority: 'networks are joined in the order given',
+    interface_name: 'interfaces are named by the engine',
+  },
+};
+
+export const networkKeys: KeyTable = {
+  known: [
+    'name',
+    'driver',
+    'driver_opts',
+    'internal',
+    'attachable',
+    'external',
+    'labels',
+    'ipam',
+    'enable_ipv6',
+  ],
+  ignored: { enable_ipv4: 'networks always have IPv4' },
+};
+export const ipamKeys: KeyTable = {
+  known: ['config', 'driver'],
+  ignored: { options: 'address management has no options' },
+};
+export const ipamConfigKeys: KeyTable = {
+  known: ['subnet', 'gateway', 'ip_range'],
+  ignored: { aux_addresses: 'keep addresses back with ip_range' },
+};
+
+export const volumeKeys: KeyTable = {
+  known: ['name', 'driver', 'driver_opts', 'external', 'labels'],
+};
+
+export const payloadKeys: KeyTable = {
+  known: ['name', 'file', 'environment', 'content', 'external', 'labels', 'template_driver'],
+  refused: {
+    driver: 'secret drivers are not supported; give the value in `file` or `environment`',
+  },
+  ignored: { driver_opts: 'secret drivers are not supported' },
+};
+
+export const fileReferenceKeys: KeyTable = { known: ['source', 'target', 'uid', 'gid', 'mode'] };
+export const loggingKeys: KeyTable = { known: ['driver', 'options'] };
+export const ulimitKeys: KeyTable = { known: ['soft', 'hard', 'single'] };
+export const envFileKeys: KeyTable = {
+  known: ['path', 'required'],
+  ignored: { format: 'values are taken as written' },
+};
+export const deviceKeys: KeyTable = { known: ['source', 'target', 'permissions'] };
+export const deviceRequestKeys: KeyTable = {
+  known: ['capabilities', 'count', 'device_ids', 'driver', 'options'],
+};
+export const credentialSpecKeys: KeyTable = { known: ['config', 'file', 'registry'] };
+export const extendsKeys: KeyTable = { known: ['service', 'file'] };
+export const includeKeys: KeyTable = { known: ['path', 'project_directory', 'env_file'] };

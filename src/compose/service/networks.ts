@@ -1,0 +1,130 @@
+/** The networks of a service: `networks`, and what `network_mode` can mean in a cluster. */
+import type { NetworkId } from '../../model/ids.ts';
+import { nodeNetwork } from '../../model/network/predefined-networks.ts';
+import type { NetworkAttachmentConfig, PortConfig, RuntimeKind } from '../../model/spec.ts';
+import { composeError, didYouMean } from '../compose-error.ts';
+import type { Declared, LoadContext } from '../load-context.ts';
+import {
+  checkKeys,
+  compact,
+  get,
+  isNull,
+  mapping,
+  optional,
+  text,
+  textList,
+  textMap,
+  warn,
+} from '../yaml/reader.ts';
+import { serviceNetworkKeys } from './keys.ts';
+import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+
+/** Attachments to `networks`, or to the stack's own network. */
+export function readServiceNetworks(
+  name: string,
+  service: MappingNode,
+  path: string,
+  context: LoadContext,
+  declared: Declared,
+  defaultNetworkName: string,
+): NetworkAttachmentConfig[] {
+  const node = get(service, 'networks');
+  const wanted = new Map<string, YamlNode | null>();
+  if (node?.kind === 'mapping') for (const [key, { value }] of node.entries) wanted.set(key, value);
+  else if (node !== undefined) for (const key of textList(node, `${path}.networks`)) wanted.set(key, null);
+  if (wanted.size === 0) return [{ target: defaultNetworkName as NetworkId, aliases: [name] }];
+  const attachments = [...wanted].map(([key, value]) => {
+    const network = declared.networks.get(key);
+    const at = `${path}.networks.${key}`;
+    if (network === undefined && key !== 'default') {
+      const near = didYouMean(key, declared.networks.keys());
+      const mark = (value ?? node ?? service).mark;
+      throw composeError(
+        mark,
+        `${at}: the network "${key}" is not declared under top-level \`networks\`.${near}`,
+      );
+    }
+    const target = network?.name ?? defaultNetworkName;
+    const given = value === null || isNull(value) ? { aliases: [] } : readAttachment(value, at, context);
+    // The node's own networks have no names to give.
+    const aliases = NODE_NETWORKS.has(target) ? given.aliases : [...new Set([...given.aliases, name])];
+    return { ...given, target: target as NetworkId, aliases };
+  });
+  // In the order of names: moving a line in the file is then no change of the service.
+  return attachments.sort((a, b) => (a.target < b.target ? -1 : 1));
+}
+
+/** Networks every engine has of its own. */
+const NODE_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge', 'none', 'default']);
+
+function readAttachment(
+  node: YamlNode,
+  path: string,
+  context: LoadContext,
+): Omit<NetworkAttachmentConfig, 'target'> {
+  const options = mapping(node, path);
+  checkKeys(options, path, serviceNetworkKeys, context.warnings);
+  return {
+    aliases: optional(options, path, 'aliases', textList) ?? [],
+    ...compact({
+      ipv4Address: optional(options, path, 'ipv4_address', text),
+      ipv6Address: optional(options, path, 'ipv6_address', text),
+      driverOptions: optional(options, path, 'driver_opts', textMap),
+    }),
+  };
+}
+
+/** Why a mode that is none of the node's own networks has no effect. */
+const modeWarnings: readonly (readonly [RegExp, string])[] = [
+  [
+    /^(service|container):/,
+    'tasks may run on different nodes and share no network; put both services on one',
+  ],
+  [/^(bridge|default)?$/, "the service is on the stack's networks instead"],
+  [/^/, 'name a network under `networks`'],
+];
+
+/**
+ * Attachments by `network_mode` alone: to the node's own network or to none. Null where `networks` says; a mode that a
+ * cluster cannot honour is a warning.
+ */
+export function readNetworkMode(
+  service: MappingNode,
+  path: string,
+  runtime: RuntimeKind,
+  context: LoadContext,
+): NetworkAttachmentConfig[] | null {
+  const mode = optional(service, path, 'network_mode', text);
+  if (mode === undefined) return null;
+  const mark = service.entries.get('network_mode')?.mark ?? service.mark;
+  const at = `${path}.network_mode`;
+  if (nodeNetwork(mode) === null) {
+    const reason = modeWarnings.find(([pattern]) => pattern.test(mode))?.[1] ?? '';
+    warn(context.warnings, mark, at, `"${mode}" has no effect in a cluster: ${reason}`);
+    return null;
+  }
+  if (get(service, 'networks') !== undefined) {
+    throw composeError(mark, `${at}: a service on network "${mode}" can be on no other; remove its networks`);
+  }
+  if (runtime === 'docker') return [{ target: mode as NetworkId, aliases: [] }];
+  if (mode === 'none') throw composeError(mark, `${at}: a process always has a network`);
+  return [];
+}
+
+/** Published ports of a service that is on the node's own network, or on none. */
+export function portsOnNode(
+  ports: readonly PortConfig[],
+  mode: string,
+  service: MappingNode,
+  path: string,
+  context: LoadContext,
+): PortConfig[] {
+  const kept = ports.filter(({ publishMode }) => publishMode === 'host' && mode === 'host');
+  if (kept.length < ports.length) {
+    const why =
+      mode === 'host' ? 'what the task opens is open on its node alone' : 'nobody can reach the task';
+    const mark = service.entries.get('ports')?.mark ?? service.mark;
+    warn(context.warnings, mark, `${path}.ports`, `left out with \`network_mode: ${mode}\`: ${why}`);
+  }
+  return kept;
+}

@@ -1,0 +1,38 @@
+/** `x-init-containers` and `x-sidecars` of a service: mappings from names to what a service says of its container. */
+import type { PodContainer, TaskSpec } from '../../model/spec.ts';
+import type { Declared, LoadContext } from '../load-context.ts';
+import { bool, checkKeys, compact, mapping, optional } from '../yaml/reader.ts';
+import { readContainer } from './container.ts';
+import { deploySection, readResources } from './deploy.ts';
+import { readEngineSettings } from './engine.ts';
+import { podContainerKeys, podKeys } from './keys.ts';
+import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+
+/** The further containers of a service's tasks, in the order of the file. */
+export function readPod(
+  service: MappingNode,
+  path: string,
+  context: LoadContext,
+  declared: Declared,
+): Pick<TaskSpec, 'initContainers' | 'sidecars'> {
+  const readList = (node: YamlNode, listPath: string): PodContainer[] | undefined => {
+    const list = [...mapping(node, listPath).entries].map(([name, { value, mark }]) => {
+      const at = `${listPath}.${name}`;
+      const own = { ...mapping(value, at), mark };
+      checkKeys(own, at, podContainerKeys, context.warnings);
+      const deploy = deploySection(own, at, context);
+      const container = {
+        ...readContainer(own, at, 'docker', context, declared),
+        ...readEngineSettings(own, deploy, at, context, declared),
+      };
+      const { limits } = readResources(own, deploy, at, context);
+      const sidecar = optional(own, at, 'sidecar', bool) === true ? true : undefined;
+      return { name, container, ...compact({ limits, sidecar }) };
+    });
+    return list.length === 0 ? undefined : list;
+  };
+  return compact({
+    initContainers: optional(service, path, podKeys.initContainers, readList),
+    sidecars: optional(service, path, podKeys.sidecars, readList),
+  });
+}

@@ -1,0 +1,220 @@
+/** One service of a compose file as a service spec. Networks are names until resolved. */
+import { defaultServiceSpec, defaultTaskSpec } from '../../model/defaults.ts';
+import { STACK_LABEL } from '../../model/objects.ts';
+import { isLoopback } from '../../model/network/port-addresses.ts';
+import type { EndpointSpec, PortConfig, RuntimeKind, ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import { composeError } from '../compose-error.ts';
+import type { Declared, LoadContext } from '../load-context.ts';
+import {
+  isPort,
+  mergeHostIps,
+  parseHostIp,
+  parsePortShort,
+  parseProtocol,
+  samePort,
+  samePublishedPort,
+} from './ports.ts';
+import {
+  bool,
+  checkKeys,
+  choice,
+  compact,
+  get,
+  integer,
+  mapping,
+  optional,
+  parsed,
+  itemsOf,
+  text,
+  textList,
+  textMap,
+  warn,
+  wrongKind,
+} from '../yaml/reader.ts';
+import { readContainer, warnOfProcessLimits } from './container.ts';
+import {
+  readSessionAffinity,
+  deploySection,
+  readEndpointMode,
+  readAutoscale,
+  readMode,
+  readPlacement,
+  readRebalance,
+  readSchedule,
+  readResources,
+  readRestartPolicy,
+  readUpdateConfig,
+  readWhenCutOff,
+} from './deploy.ts';
+import { readEngineSettings } from './engine.ts';
+import { loggingKeys, portKeys, serviceKeys } from './keys.ts';
+import { portsOnNode, readNetworkMode, readServiceNetworks } from './networks.ts';
+import { readPod } from './pod.ts';
+import type { MappingNode, YamlNode } from '../yaml/tree.ts';
+
+/** Label with the image as the file gives it. */
+export const STACK_IMAGE_LABEL = 'com.docker.stack.image';
+
+/** The spec of the service `name`. */
+export function readService(
+  name: string,
+  service: MappingNode,
+  context: LoadContext,
+  declared: Declared,
+  defaultNetworkName: string,
+): ServiceSpec {
+  const path = `services.${name}`;
+  checkKeys(service, path, serviceKeys, context.warnings);
+  const runtime: RuntimeKind = optional(service, path, 'runtime', choice(['docker', 'process'])) ?? 'docker';
+  if (runtime === 'process') warnOfProcessLimits(service, path, context);
+  const deploy = deploySection(service, path, context);
+  const image = runtime === 'docker' ? optional(service, path, 'image', text) : undefined;
+  const mode = readEndpointMode(deploy, path);
+  const onNode = readNetworkMode(service, path, runtime, context);
+  // A process uses its node's network unless it asks for others.
+  const networks =
+    onNode ??
+    (runtime === 'process' && get(service, 'networks') === undefined
+      ? []
+      : readServiceNetworks(name, service, path, context, declared, defaultNetworkName));
+  const nodeNetwork = onNode?.[0]?.target;
+  const ports = readPorts(service, path, mode, context);
+  const task: TaskSpec = {
+    ...defaultTaskSpec,
+    runtime,
+    container: {
+      ...readContainer(service, path, runtime, context, declared),
+      ...readEngineSettings(service, deploy, path, context, declared),
+    },
+    ...readPod(service, path, context, declared),
+    resources: readResources(service, deploy, path, context),
+    restart: readRestartPolicy(service, deploy, path, context),
+    placement: readPlacement(service, deploy, path, context),
+    networks,
+    ...compact({
+      apiAccess: optional(service, path, 'x-api-access', bool) || undefined,
+      whenCutOff: readWhenCutOff(deploy, path),
+      logDriver: optional(service, path, 'logging', (node, at) => readLogging(node, at, context)),
+    }),
+  };
+  checkDependsOn(service, path);
+  const autoscale = readAutoscale(deploy, path, context);
+  return {
+    ...defaultServiceSpec,
+    name: `${context.stack}_${name}`,
+    labels: {
+      ...(optional(deploy, `${path}.deploy`, 'labels', textMap) ?? {}),
+      ...(image === undefined ? {} : { [STACK_IMAGE_LABEL]: image }),
+      [STACK_LABEL]: context.stack,
+    },
+    task,
+    mode: readMode(service, deploy, path, autoscale?.min ?? 1),
+    update: readUpdateConfig(deploy, path, 'update_config', context),
+    rollback: readUpdateConfig(deploy, path, 'rollback_config', context),
+    endpoint: {
+      mode,
+      ports: nodeNetwork === undefined ? ports : portsOnNode(ports, nodeNetwork, service, path, context),
+      ...compact({ sessionAffinity: readSessionAffinity(deploy, path) }),
+    },
+    ...compact({
+      rebalance: readRebalance(deploy, path, context),
+      schedule: readSchedule(deploy, path, context),
+      autoscale,
+    }),
+  };
+}
+
+/** Start order has no meaning in a cluster: services wait for each other by retrying. The form is still checked. */
+function checkDependsOn(service: MappingNode, path: string): void {
+  const node = get(service, 'depends_on');
+  if (node === undefined || node.kind === 'mapping') return;
+  textList(node, `${path}.depends_on`);
+}
+
+function readLogging(
+  node: YamlNode,
+  path: string,
+  context: LoadContext,
+): { name: string; options: Record<string, string> } {
+  const logging = mapping(node, path);
+  checkKeys(logging, path, loggingKeys, context.warnings);
+  return {
+    name: optional(logging, path, 'driver', text) ?? '',
+    options: optional(logging, path, 'options', textMap) ?? {},
+  };
+}
+
+function readPorts(
+  service: MappingNode,
+  path: string,
+  mode: EndpointSpec['mode'],
+  context: LoadContext,
+): PortConfig[] {
+  const node = get(service, 'ports');
+  if (node === undefined) return [];
+  const result: PortConfig[] = [];
+  for (const [item, at] of itemsOf(node, `${path}.ports`)) {
+    const ports = readPort(item, at, context);
+    const address = ports[0]?.hostIps?.find((one) => !isLoopback(one));
+    if (address !== undefined) {
+      warn(
+        context.warnings,
+        item.mark,
+        at,
+        `the port answers only on a node that has the address ${address}`,
+      );
+    }
+    for (const port of ports) {
+      if (result.some((other) => samePort(other, port) && (other.hostIps ?? port.hostIps) === undefined))
+        continue;
+      const clash = result.find(
+        (other) => samePublishedPort(other, port) && other.targetPort !== port.targetPort,
+      );
+      if (clash !== undefined) {
+        throw composeError(
+          item.mark,
+          `${at}: port ${port.publishedPort}/${port.protocol} is published twice by this service`,
+        );
+      }
+      if (mode === 'dnsrr' && port.publishMode === 'ingress') {
+        throw composeError(
+          item.mark,
+          `${at}: \`endpoint_mode: dnsrr\` cannot publish in ingress mode; add \`mode: host\``,
+        );
+      }
+      result.push(port);
+    }
+  }
+  return mergeHostIps(result).sort((a, b) => a.publishedPort - b.publishedPort);
+}
+
+function readPort(node: YamlNode, path: string, context: LoadContext): readonly PortConfig[] {
+  if (node.kind !== 'mapping') return parsed(parsePortShort(text(node, path)), node.mark, path);
+  checkKeys(node, path, portKeys, context.warnings);
+  const port = (key: 'target' | 'published'): number | undefined => {
+    const value = optional(node, path, key, integer(key === 'published' ? 0 : 1));
+    if (value !== undefined && value !== 0 && !isPort(value)) {
+      throw composeError(node.mark, `${path}.${key} must be a port, 1 to 65535, but is ${value}`);
+    }
+    return value;
+  };
+  const target = port('target');
+  if (target === undefined)
+    throw composeError(node.mark, `${path} needs a \`target\`, the port inside the task`);
+  const protocol = optional(node, path, 'protocol', (value, at) => {
+    const read = parseProtocol(text(value, at));
+    if (read === null) throw wrongKind(value, at, 'tcp, udp or sctp');
+    return read;
+  });
+  return [
+    {
+      ...compact({ name: optional(node, path, 'name', text) }),
+      protocol: protocol ?? 'tcp',
+      targetPort: target,
+      publishedPort: port('published') ?? 0,
+      publishMode: optional(node, path, 'mode', choice(['ingress', 'host'])) ?? 'ingress',
+      ...parsed(parseHostIp(optional(node, path, 'host_ip', text) ?? ''), node.mark, `${path}.host_ip`),
+      ...compact({ proxyProtocol: optional(node, path, 'x-proxy-protocol', choice(['v1', 'v2'])) }),
+    },
+  ];
+}
