@@ -19,14 +19,14 @@ import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
 import { ChannelServer, isChannelRequest } from './channel-server.ts';
-import { EngineDoor } from './docker/engine.ts';
+import { EngineDoor } from './docker/engine-proxy.ts';
 import type { EventFeed } from './docker/event-feed.ts';
 import type { SwarmCalls } from './docker/request.ts';
-import { addDockerRoutes, addEngineRoute, isEnginePath } from './docker/routes.ts';
+import { addDockerRoutes, addEngineRoute, isEnginePath } from './docker/router.ts';
 import { pathOf, withoutVersion } from './docker/url.ts';
 import { HEADER_BYTES_MAX, refuseLargeBodies, refuseMalformed } from './oversized.ts';
-import { addOwnRoutes, type ApiEndpoint } from './own-routes.ts';
-import { Requests } from './requests.ts';
+import { addOwnRoutes, type ApiEndpoint } from './api-routes.ts';
+import { Requests } from './active-requests.ts';
 import { removeStaleSocket, requireSocketPath } from './unix-socket.ts';
 import { REQUEST_BYTES_MAX } from './wire.ts';
 

@@ -10,7 +10,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { connectApi } from '../../../src/http/client.ts';
 import { EventFeed } from '../../../src/http/docker/event-feed.ts';
-import type { ApiEndpoint } from '../../../src/http/own-routes.ts';
+import type { ApiEndpoint } from '../../../src/http/api-routes.ts';
 import { HttpServer } from '../../../src/http/server.ts';
 import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
 import type { ServiceLogBatch } from '../../../src/model/api.ts';

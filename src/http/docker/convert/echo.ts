@@ -1,0 +1,76 @@
+/**
+ * Settings that a client sent and that swarmd's specs cannot tell from absent ones, such as `"Window": 0`. Tools like
+ * Ansible compare what they read with what they sent, so these are stored with the spec and returned.
+ *
+ * Invariant: an echo only fills in members that an answer lacks. It never hides a value of the spec, and never reaches a task.
+ */
+import type { DockerEcho } from '../../../model/spec.ts';
+import type { SwarmCalls } from '../request.ts';
+
+/** Managers below this feature level reject a spec with an echo. */
+const ECHO_FEATURE_LEVEL = 2;
+
+type Members = Readonly<Record<string, unknown>>;
+
+function isMembers(value: unknown): value is Members {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Whether the value is Go's zero value, or a structure of such. */
+function isZero(value: unknown): boolean {
+  if (Array.isArray(value)) return value.length === 0;
+  return isMembers(value)
+    ? Object.values(value).every(isZero)
+    : value === 0 || value === false || value === '';
+}
+
+/** The zero values of `sent` that `answer` lacks, in the same structure; undefined if there are none. */
+export function omittedZeros(sent: unknown, answer: unknown): unknown {
+  if (answer === undefined) return isZero(sent) ? sent : undefined;
+  if (Array.isArray(sent) && Array.isArray(answer) && sent.length === answer.length) {
+    const items = sent.map((item, index) => omittedZeros(item, answer[index]) ?? null);
+    return items.some((item) => item !== null) ? items : undefined;
+  }
+  if (!isMembers(sent) || !isMembers(answer)) return undefined;
+  const members = Object.entries(sent)
+    .map(([name, value]) => [name, omittedZeros(value, answer[name])] as const)
+    .filter(([, value]) => value !== undefined);
+  return members.length === 0 ? undefined : Object.fromEntries(members);
+}
+
+/** `answer` with those members of `echo` that it lacks. */
+export function filledIn<T>(answer: T, echo: unknown): T {
+  if (answer === undefined) return echo as T;
+  // A list of another length was changed through swarmd's own API since.
+  if (Array.isArray(answer) && Array.isArray(echo) && answer.length === echo.length)
+    return answer.map((item: unknown, index) => filledIn(item, echo[index])) as T;
+  if (!isMembers(answer) || !isMembers(echo)) return answer;
+  const members = Object.entries(echo).map(([name, value]) => [name, filledIn(answer[name], value)]);
+  return { ...answer, ...Object.fromEntries(members) };
+}
+
+/** What is stored with the spec. A client of swarmd's own API may have written anything there. */
+export function echoOf({ dockerEcho = '{}' }: DockerEcho): Members {
+  try {
+    const echo: unknown = JSON.parse(dockerEcho);
+    return isMembers(echo) ? echo : {};
+  } catch {
+    return {};
+  }
+}
+
+/** The spec with `echo` in place of its former one. While a manager of 0.1.0 may be in the cluster, it gets none. */
+export async function withEcho<T extends DockerEcho>(
+  spec: T,
+  echo: object,
+  swarm: SwarmCalls,
+  signal: AbortSignal,
+): Promise<T> {
+  const { dockerEcho: _former, ...rest } = spec;
+  const dockerEcho = JSON.stringify(echo);
+  if (dockerEcho === '{}') return rest as T;
+  const { role, featureLevel } = await swarm.info(signal);
+  // A new cluster starts at the level of its first manager.
+  const level = (role === 'none' ? ECHO_FEATURE_LEVEL : featureLevel?.cluster) ?? 0;
+  return (level >= ECHO_FEATURE_LEVEL ? { ...rest, dockerEcho } : rest) as T;
+}

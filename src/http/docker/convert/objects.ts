@@ -1,0 +1,243 @@
+/** What clients read of services, tasks, nodes, networks, secrets and configs. */
+import type { NodeView, ServiceView } from '../../../model/api.ts';
+import type { Config, Meta, Network, Secret, Service, UpdateStatus } from '../../../model/objects.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { echoOf, filledIn } from './echo.ts';
+import { endpointToDocker, isJobMode, portToDocker, serviceSpecToDocker } from './service-spec.ts';
+import { genericToDocker } from './task-spec.ts';
+import { filled, timestamp } from './values.ts';
+
+/** Members every object has. */
+function head(id: string, meta: Meta): object {
+  return {
+    ID: id,
+    Version: { Index: meta.version },
+    CreatedAt: timestamp(meta.createdAt),
+    UpdatedAt: timestamp(meta.updatedAt),
+  };
+}
+
+export interface ServiceOptions {
+  readonly insertDefaults?: boolean;
+  /** Counts of tasks, for lists that ask for them. */
+  readonly status?: boolean;
+}
+
+export function serviceToDocker(service: ServiceView, options: ServiceOptions = {}): object {
+  const { spec, previousSpec } = service;
+  return {
+    ...serviceFacts(service, options),
+    Spec: serviceSpecToDocker(spec, options.insertDefaults),
+    ...(previousSpec === undefined ? {} : { PreviousSpec: serviceSpecToDocker(previousSpec) }),
+  };
+}
+
+/** Texts of service specs, which rarely change between two lists. */
+const specTexts = new WeakMap<ServiceSpec, string>();
+
+function specText(spec: ServiceSpec): string {
+  const known = specTexts.get(spec);
+  if (known !== undefined) return known;
+  const text = JSON.stringify(serviceSpecToDocker(spec));
+  specTexts.set(spec, text);
+  return text;
+}
+
+/** The service as JSON text, for long lists. */
+export function serviceText(service: ServiceView, options: ServiceOptions): string {
+  const { spec, previousSpec } = service;
+  const previous = previousSpec === undefined ? '' : `,"PreviousSpec":${specText(previousSpec)}`;
+  const facts = JSON.stringify(serviceFacts(service, options));
+  return `${facts.slice(0, -1)},"Spec":${specText(spec)}${previous}}`;
+}
+
+/** What is to say of a service besides its specs. */
+function serviceFacts(service: ServiceView, options: ServiceOptions): object {
+  const { spec, updateStatus, taskCounts } = service;
+  return {
+    ...head(service.id, service.meta),
+    Endpoint: endpointOf(service),
+    ...(updateStatus === undefined ? {} : { UpdateStatus: updateStatusToDocker(updateStatus) }),
+    ...(options.status === true
+      ? {
+          ServiceStatus: {
+            RunningTasks: taskCounts.running,
+            DesiredTasks: taskCounts.desired,
+            CompletedTasks: taskCounts.completed,
+          },
+        }
+      : {}),
+    ...(isJobMode(spec.mode)
+      ? {
+          JobStatus: {
+            JobIteration: { Index: service.jobIteration ?? 0 },
+            ...lastExecution(service),
+          },
+        }
+      : {}),
+  };
+}
+
+/** When a job ran last. One with a schedule may not have yet. */
+function lastExecution({ scheduleStatus, meta }: Service): object {
+  if (scheduleStatus === undefined) return { LastExecution: timestamp(meta.updatedAt) };
+  const { lastRun } = scheduleStatus;
+  return lastRun === undefined ? {} : { LastExecution: timestamp(lastRun.startedAt) };
+}
+
+function endpointOf({ endpoint, spec }: Service): object {
+  return {
+    Spec: endpointToDocker(spec.endpoint),
+    ...(endpoint.ports.length === 0 ? {} : { Ports: endpoint.ports.map(portToDocker) }),
+    ...(endpoint.virtualIps.length === 0
+      ? {}
+      : {
+          VirtualIPs: endpoint.virtualIps.map(({ networkId, address }) => ({
+            NetworkID: networkId,
+            Addr: address,
+          })),
+        }),
+  };
+}
+
+function updateStatusToDocker(status: UpdateStatus): object {
+  return {
+    State: status.state,
+    StartedAt: timestamp(status.startedAt),
+    ...(status.completedAt === undefined ? {} : { CompletedAt: timestamp(status.completedAt) }),
+    Message: status.message,
+  };
+}
+
+/** A network as tasks tell of theirs. */
+export function attachedNetwork(network: Network): object {
+  const { spec } = network;
+  return {
+    ...head(network.id, network.meta),
+    Spec: {
+      Name: spec.name,
+      Labels: spec.labels,
+      DriverConfiguration: { Name: spec.driver },
+      ...(spec.internal ? { Internal: true } : {}),
+      ...(spec.attachable ? { Attachable: true } : {}),
+      ...(spec.ingress ? { Ingress: true } : {}),
+      IPAMOptions: { Driver: { Name: 'default' } },
+      Scope: 'swarm',
+    },
+    DriverState: { Name: spec.driver, Options: networkOptions(network) },
+    IPAMOptions: { Driver: { Name: 'default' }, Configs: ipamConfigs(network) },
+  };
+}
+
+/** Of a swarm-scoped network, as `GET /networks` tells it. */
+export function networkToDocker(network: Network): object {
+  const { spec } = network;
+  return {
+    Name: spec.name,
+    Id: network.id,
+    Created: timestamp(network.meta.createdAt),
+    Scope: 'swarm',
+    Driver: spec.driver,
+    EnableIPv4: true,
+    EnableIPv6: spec.ipv6 === true,
+    IPAM: { Driver: 'default', Options: echoOf(spec)['IPAMOptions'] ?? null, Config: ipamConfigs(network) },
+    Internal: spec.internal,
+    Attachable: spec.attachable,
+    Ingress: spec.ingress,
+    ConfigFrom: { Network: '' },
+    ConfigOnly: false,
+    Containers: null,
+    Options: networkOptions(network),
+    Labels: filled(spec.labels) ?? null,
+  };
+}
+
+function networkOptions({ spec, vni }: Network): Readonly<Record<string, string>> {
+  return {
+    ...(spec.encrypted === undefined ? {} : { encrypted: spec.encrypted ? '' : 'false' }),
+    ...spec.driverOptions,
+    ...(vni === 0 ? {} : { 'com.docker.network.driver.overlay.vxlanid_list': String(vni) }),
+  };
+}
+
+function ipamConfigs({ spec, subnet: allocated }: Network): readonly object[] {
+  const subnet = allocated === '' ? (spec.subnet ?? '') : allocated;
+  const range = spec.ipRange === undefined ? {} : { IPRange: spec.ipRange };
+  const four =
+    subnet === '' ? [] : [{ Subnet: subnet, ...range, Gateway: spec.gateway ?? firstAddress(subnet) }];
+  if (spec.subnet6 === undefined) return four;
+  return [...four, filledIn({ Subnet: spec.subnet6 }, echoOf(spec)['IPv6Config'])];
+}
+
+/** The first address of an IPv4 subnet: the gateway where none is given. */
+function firstAddress(subnet: string): string {
+  const [address = ''] = subnet.split('/');
+  return address.replace(/\d+$/, (last) => String(Number(last) + 1));
+}
+
+/** The root certificate of the cluster, for the members that tell whom nodes trust. */
+export interface TrustInfo {
+  readonly TrustRoot: string;
+  readonly CertIssuerSubject: string;
+  readonly CertIssuerPublicKey: string;
+}
+
+export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
+  const { description, managerStatus, spec, status } = node;
+  const generic = genericToDocker(description.resources.generic);
+  return {
+    ...head(node.id, node.meta),
+    Spec: { ...echoOf(spec), Labels: spec.labels, Role: spec.role, Availability: spec.availability },
+    Description: {
+      Hostname: description.hostname,
+      Platform: { Architecture: description.platform.architecture, OS: description.platform.os },
+      Resources: {
+        NanoCPUs: description.resources.nanoCpus,
+        MemoryBytes: description.resources.memoryBytes,
+        ...(generic === undefined ? {} : { GenericResources: generic }),
+      },
+      Engine: {
+        // A node without an engine still runs something with a version.
+        EngineVersion:
+          description.engineVersion === '' ? description.swarmdVersion : description.engineVersion,
+        ...(filled(description.engineLabels) === undefined ? {} : { Labels: description.engineLabels }),
+        Plugins: description.plugins
+          .toSorted((a, b) => compareTexts(a.type, b.type) || compareTexts(a.name, b.name))
+          .map(({ type, name }) => ({ Type: type, Name: name })),
+      },
+      TLSInfo: trust,
+    },
+    Status: {
+      State: status.state,
+      ...(status.message === '' ? {} : { Message: status.message }),
+      Addr: status.address,
+    },
+    ...(managerStatus === undefined
+      ? {}
+      : {
+          ManagerStatus: {
+            ...(managerStatus.leader ? { Leader: true } : {}),
+            Reachability: managerStatus.reachable ? 'reachable' : 'unreachable',
+            Addr: managerStatus.address,
+          },
+        }),
+  };
+}
+
+/** A secret or config. The payload of a secret is never told. */
+export function payloadToDocker(object: Secret | Config): object {
+  const { spec } = object;
+  return {
+    ...head(object.id, object.meta),
+    Spec: {
+      Name: spec.name,
+      Labels: spec.labels,
+      ...(spec.data === '' ? {} : { Data: spec.data }),
+      ...(spec.templating === undefined ? {} : { Templating: { Name: spec.templating } }),
+    },
+  };
+}
+
+function compareTexts(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b);
+}

@@ -1,0 +1,198 @@
+/** Service specs, both ways. */
+import { defaultUpdateConfig } from '../../../model/defaults.ts';
+import type {
+  EndpointSpec,
+  PortConfig,
+  ServiceMode,
+  ServiceSpec,
+  UpdateConfig,
+} from '../../../model/spec.ts';
+import { echoOf, filledIn, omittedZeros } from './echo.ts';
+import { DockerError } from '../errors.ts';
+import type { DockerEndpointSpec, DockerServiceSpec, DockerUpdateConfig } from '../schema.ts';
+import { taskSpecFromDocker, taskSpecToDocker } from './task-spec.ts';
+import { compact, given, milliseconds, nanoseconds, settled, some } from './values.ts';
+
+type DockerMode = NonNullable<DockerServiceSpec['Mode']>;
+type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
+
+/**
+ * The spec in Docker's words.
+ * @param insertDefaults also the settings of updates that are the defaults and that no client sent. Without it a job has
+ *   none, as it must when it is sent back.
+ */
+export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): DockerServiceSpec {
+  const echo = echoOf(spec);
+  const answer = compact<DockerServiceSpec>({
+    Name: spec.name,
+    Labels: spec.labels,
+    TaskTemplate: taskSpecToDocker(spec.task),
+    Mode: modeToDocker(spec.mode),
+    UpdateConfig: updateToDocker(spec.update, insertDefaults || 'UpdateConfig' in echo),
+    RollbackConfig: updateToDocker(spec.rollback, insertDefaults || 'RollbackConfig' in echo),
+    Networks: undefined,
+    EndpointSpec: endpointToDocker(spec.endpoint),
+  });
+  return filledIn(answer, echo);
+}
+
+/** What the client sent and would not read back from `spec`, which was made from it. */
+export function serviceEcho(sent: DockerServiceSpec, spec: ServiceSpec): object {
+  return {
+    ...(sent.UpdateConfig === undefined ? {} : { UpdateConfig: {} }),
+    ...(sent.RollbackConfig === undefined ? {} : { RollbackConfig: {} }),
+    ...(omittedZeros(sent, serviceSpecToDocker(spec, true)) as object | undefined),
+  };
+}
+
+/** @param stored the spec before an update: what Docker has no words for stays as it is there. */
+export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceSpec): ServiceSpec {
+  const task = taskSpecFromDocker(spec.TaskTemplate ?? {}, spec.Networks, stored?.task);
+  const mode = modeFromDocker(spec.Mode ?? {}, stored);
+  return compact<ServiceSpec>({
+    name: spec.Name ?? '',
+    labels: spec.Labels ?? {},
+    task,
+    mode,
+    update: updateFromDocker(spec.UpdateConfig),
+    rollback: updateFromDocker(spec.RollbackConfig),
+    endpoint: settled(
+      stored?.endpoint,
+      endpointFromDocker(spec.EndpointSpec, stored?.endpoint),
+      endpointToDocker,
+    ),
+    rebalance: stored?.rebalance,
+    schedule: stored?.schedule,
+    autoscale: stored?.autoscale,
+    dockerEcho: undefined,
+  });
+}
+
+/** Whether tasks of the mode are to end. */
+export function isJobMode({ kind }: ServiceMode): boolean {
+  return kind === 'replicated-job' || kind === 'global-job';
+}
+
+function modeToDocker(mode: ServiceMode): DockerMode {
+  switch (mode.kind) {
+    case 'replicated':
+      return { Replicated: { Replicas: mode.replicas } };
+    case 'global':
+      return { Global: {} };
+    case 'replicated-job':
+      return {
+        ReplicatedJob: { MaxConcurrent: mode.maxConcurrent, TotalCompletions: mode.totalCompletions },
+      };
+    case 'global-job':
+      return { GlobalJob: {} };
+  }
+}
+
+function modeFromDocker(
+  { Replicated, Global, ReplicatedJob, GlobalJob }: DockerMode,
+  stored: ServiceSpec | undefined,
+): ServiceMode {
+  const named = [Replicated, Global, ReplicatedJob, GlobalJob].filter((mode) => mode !== undefined);
+  if (named.length > 1) throw new DockerError(400, 'must specify only one service mode');
+  if (Global !== undefined) return { kind: 'global' };
+  if (GlobalJob !== undefined) return { kind: 'global-job' };
+  if (ReplicatedJob === undefined) {
+    const replicas = Replicated?.Replicas ?? foundNumber(stored) ?? 1;
+    return { kind: 'replicated', replicas };
+  }
+  const maxConcurrent = ReplicatedJob.MaxConcurrent ?? 1;
+  return {
+    kind: 'replicated-job',
+    maxConcurrent,
+    totalCompletions: ReplicatedJob.TotalCompletions ?? maxConcurrent,
+  };
+}
+
+/** The number of tasks that a service found for itself. */
+function foundNumber(stored: ServiceSpec | undefined): number | undefined {
+  return stored?.autoscale !== undefined && stored.mode.kind === 'replicated'
+    ? stored.mode.replicas
+    : undefined;
+}
+
+function updateToDocker(config: UpdateConfig, insertDefaults: boolean): DockerUpdateConfig | undefined {
+  const isDefault = (Object.keys(defaultUpdateConfig) as (keyof UpdateConfig)[]).every(
+    (key) => config[key] === defaultUpdateConfig[key],
+  );
+  if (isDefault && !insertDefaults) return undefined;
+  return compact<DockerUpdateConfig>({
+    Parallelism: config.parallelism,
+    Delay: given(nanoseconds(config.delayMs)),
+    FailureAction: config.failureAction,
+    Monitor: nanoseconds(config.monitorMs),
+    MaxFailureRatio: config.maxFailureRatio,
+    Order: config.order,
+  });
+}
+
+const failureActions = ['pause', 'continue', 'rollback'] as const;
+const orders = ['stop-first', 'start-first'] as const;
+
+function updateFromDocker(config: DockerUpdateConfig | undefined): UpdateConfig {
+  if (config === undefined) return defaultUpdateConfig;
+  const action = given(config.FailureAction) ?? 'pause';
+  const failureAction = failureActions.find((known) => known === action);
+  if (failureAction === undefined) {
+    throw new DockerError(400, `unrecognized update failure action ${action}`);
+  }
+  const asked = given(config.Order) ?? 'stop-first';
+  const order = orders.find((known) => known === asked);
+  if (order === undefined) throw new DockerError(400, `unrecognized update order ${asked}`);
+  return {
+    parallelism: config.Parallelism ?? 0,
+    delayMs: milliseconds(config.Delay) ?? defaultUpdateConfig.delayMs,
+    failureAction,
+    monitorMs: milliseconds(config.Monitor) ?? defaultUpdateConfig.monitorMs,
+    maxFailureRatio: config.MaxFailureRatio ?? defaultUpdateConfig.maxFailureRatio,
+    order,
+  };
+}
+
+export function portToDocker(port: PortConfig): DockerPort {
+  return compact<DockerPort>({
+    Name: given(port.name),
+    Protocol: port.protocol,
+    TargetPort: given(port.targetPort),
+    PublishedPort: given(port.publishedPort),
+    PublishMode: port.publishMode,
+  });
+}
+
+export function endpointToDocker(endpoint: EndpointSpec): DockerEndpointSpec {
+  return compact<DockerEndpointSpec>({ Mode: endpoint.mode, Ports: some(endpoint.ports.map(portToDocker)) });
+}
+
+function endpointFromDocker(
+  { Mode, Ports = [] }: DockerEndpointSpec = {},
+  stored: EndpointSpec | undefined,
+): EndpointSpec {
+  return compact<EndpointSpec>({
+    mode: Mode === 'dnsrr' ? 'dnsrr' : 'vip',
+    ports: Ports.map((port) => portFromDocker(port, stored)),
+    sessionAffinity: stored?.sessionAffinity,
+  });
+}
+
+function portFromDocker(port: DockerPort, stored: EndpointSpec | undefined): PortConfig {
+  // Docker takes any text for the default.
+  const protocol = port.Protocol === 'udp' || port.Protocol === 'sctp' ? port.Protocol : 'tcp';
+  const { TargetPort: targetPort = 0, PublishedPort: publishedPort = 0 } = port;
+  const before = stored?.ports.find(
+    (one) =>
+      one.protocol === protocol && one.targetPort === targetPort && one.publishedPort === publishedPort,
+  );
+  return compact<PortConfig>({
+    name: given(port.Name),
+    protocol,
+    targetPort,
+    publishedPort,
+    publishMode: port.PublishMode === 'host' ? 'host' : 'ingress',
+    hostIps: before?.hostIps,
+    proxyProtocol: before?.proxyProtocol,
+  });
+}

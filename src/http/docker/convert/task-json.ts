@@ -1,0 +1,93 @@
+/**
+ * Tasks as JSON text: lists of them are long, and an object for each, only to be written, costs several times as much.
+ *
+ * Invariant: what is between quotes here as it is cannot need an escape: ids, states, times.
+ */
+import type { Network, Task, TaskStatus } from '../../../model/objects.ts';
+import { warningsOf } from '../../../model/task-warnings.ts';
+import { attachedNetwork } from './objects.ts';
+import { portToDocker } from './service-spec.ts';
+import { genericToDocker, taskSpecToDocker } from './task-spec.ts';
+import { timestamp } from './values.ts';
+
+/** The JSON text of a network by its id, as tasks tell of theirs. */
+export type NetworkText = (id: string) => string;
+
+/** Writes each network once, however many tasks are attached to it. */
+export function networkTexts(networks: readonly Network[]): NetworkText {
+  const byId = new Map<string, Network>(networks.map((network) => [network.id, network]));
+  const texts = new Map<string, string>();
+  return (id) => {
+    const known = texts.get(id);
+    if (known !== undefined) return known;
+    const network = byId.get(id);
+    const text = JSON.stringify(network === undefined ? { ID: id } : attachedNetwork(network));
+    texts.set(id, text);
+    return text;
+  };
+}
+
+/** Texts of task specs: the tasks of a service share theirs, and it is most of what there is to say of them. */
+const specTexts = new WeakMap<Task['spec'], string>();
+
+function specText(spec: Task['spec']): string {
+  const known = specTexts.get(spec);
+  if (known !== undefined) return known;
+  const text = JSON.stringify(taskSpecToDocker(spec));
+  specTexts.set(spec, text);
+  return text;
+}
+
+export function taskText(task: Task, network: NetworkText): string {
+  const { meta, slot, nodeId, networks, genericResources, jobIteration, desiredState } = task;
+  const created = timestamp(meta.createdAt);
+  const updated = meta.updatedAt === meta.createdAt ? created : timestamp(meta.updatedAt);
+  let text = `{"ID":"${task.id}","Version":{"Index":${meta.version}},"CreatedAt":"${created}","UpdatedAt":"${updated}","Labels":{},"Spec":${specText(task.spec)},"ServiceID":"${task.serviceId}"`;
+  if (slot !== 0) text += `,"Slot":${slot}`;
+  if (nodeId !== '') text += `,"NodeID":"${nodeId}"`;
+  text += `,"Status":${statusText(task)},"DesiredState":"${desiredState}"`;
+  if (networks.length > 0) text += `,"NetworksAttachments":${attachmentsText(task, network)}`;
+  if (genericResources !== undefined) text += genericText(genericResources);
+  // Only tasks of jobs are wanted complete; those of a first run carry no number.
+  if (jobIteration !== undefined || desiredState === 'complete')
+    text += `,"JobIteration":{"Index":${jobIteration ?? 0}}`;
+  return `${text}}`;
+}
+
+function genericText(resources: NonNullable<Task['genericResources']>): string {
+  const generic = genericToDocker(resources);
+  return generic === undefined ? '' : `,"GenericResources":${JSON.stringify(generic)}`;
+}
+
+function attachmentsText({ networks }: Task, network: NetworkText): string {
+  const texts = networks.map(({ networkId, address }) => {
+    const addresses = address === '' ? '' : `,"Addresses":["${address}"]`;
+    return `{"Network":${network(networkId)}${addresses}}`;
+  });
+  return `[${texts.join(',')}]`;
+}
+
+function statusText({ status, endpointPorts }: Task): string {
+  const { container, message } = status;
+  // `docker service ps` shows no message, so a warning stands in for an error.
+  const error = status.error || warningsOf(status).join('; ');
+  let text = `{"Timestamp":"${timestamp(status.at)}","State":"${status.state}","Message":${JSON.stringify(message)}`;
+  if (error !== '') text += `,"Err":${JSON.stringify(error)}`;
+  if (container !== undefined) {
+    const { containerId, pid, exitCode = 0 } = container;
+    text += `,"ContainerStatus":{"ContainerID":${JSON.stringify(containerId)},"PID":${pid},"ExitCode":${exitCode}}`;
+  }
+  return `${text},"PortStatus":${portStatusText(status, endpointPorts)}}`;
+}
+
+/** Ports on the task's own node; what the ingress network publishes is the service's. */
+function portStatusText({ ports = [] }: TaskStatus, published: Task['endpointPorts']): string {
+  if (ports.length === 0) return '{}';
+  const own = ports.flatMap(({ protocol, targetPort, hostPort }) => {
+    const port = published.find(
+      (one) => one.publishMode === 'host' && one.protocol === protocol && one.targetPort === targetPort,
+    );
+    return port === undefined ? [] : [portToDocker({ ...port, publishedPort: hostPort })];
+  });
+  return own.length === 0 ? '{}' : JSON.stringify({ Ports: own });
+}

@@ -1,0 +1,243 @@
+/** What makes a task: resources, restarts, placement, networks, log driver. */
+import { defaultRestartPolicy } from '../../../model/defaults.ts';
+import type { NetworkId } from '../../../model/ids.ts';
+import type {
+  NetworkAttachmentConfig,
+  Placement,
+  ResourceAmount,
+  ResourceRequirements,
+  RestartPolicy,
+  TaskSpec,
+} from '../../../model/spec.ts';
+import { containerFromDocker, containerToDocker } from './container.ts';
+import { DockerError } from '../errors.ts';
+import type {
+  DockerGenericResource,
+  DockerNetworkAttachment,
+  DockerPlacement,
+  DockerResources,
+  DockerTaskSpec,
+} from '../schema.ts';
+import { compact, filled, given, milliseconds, nanoseconds, settled, some } from './values.ts';
+
+type DockerLimits = NonNullable<DockerResources['Limits']>;
+type DockerReservations = NonNullable<DockerResources['Reservations']>;
+type DockerRestartPolicy = NonNullable<DockerTaskSpec['RestartPolicy']>;
+
+export function taskSpecToDocker(spec: TaskSpec): DockerTaskSpec {
+  const { logDriver } = spec;
+  return compact<DockerTaskSpec>({
+    ContainerSpec: containerToDocker(spec.container),
+    PluginSpec: undefined,
+    NetworkAttachmentSpec: undefined,
+    Resources: resourcesToDocker(spec.resources),
+    RestartPolicy: restartToDocker(spec.restart),
+    Placement: placementToDocker(spec.placement),
+    Networks: some(spec.networks.map(attachmentToDocker)),
+    LogDriver:
+      logDriver === undefined
+        ? undefined
+        : compact<NonNullable<DockerTaskSpec['LogDriver']>>({
+            Name: logDriver.name,
+            Options: filled(logDriver.options),
+          }),
+    ForceUpdate: spec.forceUpdate,
+    Runtime: 'container',
+  });
+}
+
+/** @param stored the spec before an update: what Docker has no words for stays as it is there. */
+export function taskSpecFromDocker(
+  spec: DockerTaskSpec,
+  networks: readonly DockerNetworkAttachment[] | undefined,
+  stored: TaskSpec | undefined,
+): TaskSpec {
+  requireContainer(spec);
+  const { LogDriver: log } = spec;
+  const container = containerFromDocker(spec.ContainerSpec ?? {}, stored?.container);
+  const resources = resourcesFromDocker(spec.Resources, stored?.resources);
+  const placement = placementFromDocker(spec.Placement, stored?.placement);
+  return compact<TaskSpec>({
+    runtime: stored?.runtime === 'process' && container.image === '' ? 'process' : 'docker',
+    container: settled(stored?.container, container, containerToDocker),
+    initContainers: stored?.initContainers,
+    sidecars: stored?.sidecars,
+    resources: settled(stored?.resources, resources, resourcesToDocker),
+    restart: settled(stored?.restart, restartFromDocker(spec.RestartPolicy), restartToDocker),
+    placement: settled(stored?.placement, placement, placementToDocker),
+    networks: (some(spec.Networks) ?? networks ?? []).map((one) => attachmentFromDocker(one, stored)),
+    logDriver:
+      given(log?.Name) === undefined && filled(log?.Options) === undefined
+        ? undefined
+        : { name: log?.Name ?? '', options: log?.Options ?? {} },
+    forceUpdate: spec.ForceUpdate ?? 0,
+    whenCutOff: stored?.whenCutOff,
+    apiAccess: container.image === '' ? stored?.apiAccess : undefined,
+  });
+}
+
+const runtimes: readonly string[] = ['', 'container', 'plugin', 'attachment'];
+
+function requireContainer(spec: DockerTaskSpec): void {
+  const runtime = spec.Runtime ?? '';
+  const isContainer = runtime === '' || runtime === 'container';
+  if (spec.PluginSpec !== undefined && isContainer === false) {
+    throw new DockerError(400, 'plugins as services are not supported by swarmd');
+  }
+  if (!runtimes.includes(runtime) || runtime === 'attachment')
+    throw new DockerError(400, 'unsupported runtime');
+  if (!isContainer || spec.ContainerSpec === undefined) {
+    throw new DockerError(400, 'mismatched Runtime and *Spec fields');
+  }
+}
+
+export function genericToDocker(
+  generic: Readonly<Record<string, number>> | undefined,
+): readonly DockerGenericResource[] | undefined {
+  return some(
+    Object.entries(generic ?? {}).map(([Kind, Value]) => ({ DiscreteResourceSpec: { Kind, Value } })),
+  );
+}
+
+function resourcesToDocker({ limits = {}, reservations = {} }: ResourceRequirements): DockerResources {
+  return compact<DockerResources>({
+    Limits: filled(
+      compact<DockerLimits>({
+        NanoCPUs: given(limits.nanoCpus),
+        MemoryBytes: given(limits.memoryBytes),
+        Pids: given(limits.pids),
+      }),
+    ),
+    Reservations: filled(
+      compact<DockerReservations>({
+        NanoCPUs: given(reservations.nanoCpus),
+        MemoryBytes: given(reservations.memoryBytes),
+        GenericResources: genericToDocker(reservations.generic),
+      }),
+    ),
+    SwapBytes: limits.swapBytes,
+    MemorySwappiness: limits.swappiness,
+  });
+}
+
+function resourcesFromDocker(
+  { Limits: limits = {}, Reservations: reservations = {}, ...swap }: DockerResources = {},
+  stored: ResourceRequirements | undefined,
+): ResourceRequirements {
+  return compact<ResourceRequirements>({
+    limits: filled(
+      compact<ResourceAmount>({
+        nanoCpus: given(limits.NanoCPUs),
+        memoryBytes: given(limits.MemoryBytes),
+        pids: given(limits.Pids),
+        // Clients of older versions do not know of these.
+        swapBytes: swap.SwapBytes ?? stored?.limits?.swapBytes,
+        swappiness: swap.MemorySwappiness ?? stored?.limits?.swappiness,
+        generic: undefined,
+      }),
+    ),
+    reservations: filled(
+      compact<ResourceAmount>({
+        nanoCpus: given(reservations.NanoCPUs),
+        memoryBytes: given(reservations.MemoryBytes),
+        pids: undefined,
+        swapBytes: undefined,
+        swappiness: undefined,
+        generic: genericFromDocker(reservations.GenericResources),
+      }),
+    ),
+  });
+}
+
+function genericFromDocker(resources: DockerReservations['GenericResources']): ResourceAmount['generic'] {
+  return filled(
+    Object.fromEntries(
+      (resources ?? []).map(({ DiscreteResourceSpec: counted, NamedResourceSpec: named }) => {
+        if (named === undefined) return [counted?.Kind ?? '', counted?.Value ?? 0];
+        throw new DockerError(
+          400,
+          `the generic resource ${named.Kind ?? ''} is reserved by name (${named.Value ?? ''}); reserve a number of them, the scheduler chooses which`,
+        );
+      }),
+    ),
+  );
+}
+
+function restartToDocker(restart: RestartPolicy): DockerRestartPolicy {
+  return compact<DockerRestartPolicy>({
+    Condition: restart.condition,
+    Delay: nanoseconds(restart.delayMs),
+    MaxAttempts: restart.maxAttempts,
+    Window: given(nanoseconds(restart.windowMs)),
+  });
+}
+
+function restartFromDocker(restart: DockerRestartPolicy = {}): RestartPolicy {
+  const condition = given(restart.Condition) ?? 'any';
+  if (condition !== 'any' && condition !== 'none' && condition !== 'on-failure') {
+    throw new DockerError(400, `invalid RestartCondition: "${condition}"`);
+  }
+  return {
+    condition,
+    delayMs: milliseconds(restart.Delay) ?? defaultRestartPolicy.delayMs,
+    maxAttempts: restart.MaxAttempts ?? defaultRestartPolicy.maxAttempts,
+    windowMs: milliseconds(restart.Window) ?? defaultRestartPolicy.windowMs,
+  };
+}
+
+function placementToDocker(placement: Placement): DockerPlacement {
+  return compact<DockerPlacement>({
+    Constraints: some(placement.constraints),
+    Preferences: some(placement.preferences.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } }))),
+    MaxReplicas: given(placement.maxReplicasPerNode),
+    Platforms: some(
+      placement.platforms.map(({ os, architecture }) =>
+        compact<{ Architecture?: string; OS?: string }>({
+          Architecture: given(architecture),
+          OS: given(os),
+        }),
+      ),
+    ),
+  });
+}
+
+function placementFromDocker(placement: DockerPlacement = {}, stored: Placement | undefined): Placement {
+  return compact<Placement>({
+    constraints: placement.Constraints ?? [],
+    // Docker ignores a preference that is no spread.
+    preferences: (placement.Preferences ?? []).flatMap(({ Spread }) =>
+      Spread === undefined ? [] : [{ spread: Spread.SpreadDescriptor ?? '' }],
+    ),
+    maxReplicasPerNode: placement.MaxReplicas ?? 0,
+    platforms: (placement.Platforms ?? []).map(({ OS = '', Architecture = '' }) => ({
+      os: OS,
+      architecture: Architecture,
+    })),
+    affinities: stored?.affinities,
+    volumeAffinity: stored?.volumeAffinity,
+    strategy: stored?.strategy,
+    preferredConstraints: stored?.preferredConstraints,
+  });
+}
+
+function attachmentToDocker(attachment: NetworkAttachmentConfig): DockerNetworkAttachment {
+  return compact<DockerNetworkAttachment>({
+    Target: attachment.target,
+    Aliases: some(attachment.aliases),
+    DriverOpts: filled(attachment.driverOptions),
+  });
+}
+
+function attachmentFromDocker(
+  { Target = '', Aliases = [], DriverOpts }: DockerNetworkAttachment,
+  stored: TaskSpec | undefined,
+): NetworkAttachmentConfig {
+  const before = stored?.networks.find((one) => one.target === Target);
+  return compact<NetworkAttachmentConfig>({
+    target: Target as NetworkId,
+    aliases: Aliases,
+    driverOptions: filled(DriverOpts),
+    ipv4Address: before?.ipv4Address,
+    ipv6Address: before?.ipv6Address,
+  });
+}

@@ -1,0 +1,373 @@
+/**
+ * Docker's API as this node serves it: one table of routes, everything else is the engine's.
+ *
+ * Invariants: an error is always `{"message": ...}` with Docker's status; a long list is written piece by piece, so
+ * that the node's other work goes on; what the table does not name goes to the engine unread.
+ */
+import type { ServerResponse } from 'node:http';
+import { Readable } from 'node:stream';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { errorMessage } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
+import { createOnClusterNetworks } from './routes/attached-create.ts';
+import { disconnectAfterRemoval, withClusterNetworks } from './routes/container-networks.ts';
+import { type EngineDoor, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
+import { DockerError, toDockerError } from './errors.ts';
+import type { EventFeed } from './event-feed.ts';
+import { followEvents } from './routes/events.ts';
+import { decodeBody } from './go-json.ts';
+import { jsonList, jsonStream } from './json-list.ts';
+import {
+  errorFrame,
+  logFrames,
+  logMediaType,
+  logOptions,
+  logParams,
+  noticeFrame,
+  RAW,
+} from './routes/logs.ts';
+import {
+  clusterNetworkRef,
+  connectContainer,
+  createNetwork,
+  findNetwork,
+  hostNetworkForServices,
+  isClusterNetwork,
+  listNetworks,
+  networkNotFound,
+  removeNetwork,
+} from './routes/networks.ts';
+import { inspectNode, listNodes, removeNode, updateNode } from './routes/nodes.ts';
+import { networkToDocker } from './convert/objects.ts';
+import {
+  createPayload,
+  inspectPayload,
+  listConfigs,
+  listSecrets,
+  type PayloadKind,
+  removePayload,
+  updatePayload,
+} from './routes/secrets-configs.ts';
+import { type Answer, type DockerRequest, type Query, type SwarmCalls } from './request.ts';
+import { networkCreate } from './schema.ts';
+import {
+  createService,
+  inspectService,
+  listServices,
+  removeService,
+  updateService,
+} from './routes/services.ts';
+import { inspectSwarm, leaveSwarm, unlockKey, unlockSwarm, updateSwarm } from './routes/swarm.ts';
+import { initSwarm, joinSwarm } from './routes/swarm-join.ts';
+import { info, pingHeaders, serverHeaders, version } from './routes/system.ts';
+import { inspectTask, listTasks } from './routes/tasks.ts';
+import { pathOf, versionOf } from './url.ts';
+
+/** What the routes need of the node. */
+export interface DockerRoutesOptions {
+  readonly swarm: SwarmCalls;
+  readonly engine: EngineDoor | null;
+  readonly log: Logger;
+  readonly events: EventFeed;
+  serviceLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncIterable<ServiceLogBatch>;
+  signalOf(reply: FastifyReply): AbortSignal;
+}
+
+type Method = 'GET' | 'POST' | 'DELETE';
+type Handler = (swarm: SwarmCalls, request: DockerRequest, engine: EngineDoor | null) => Promise<Answer>;
+type Items = Iterable<object | string> | AsyncIterable<readonly object[]>;
+type Lister = (swarm: SwarmCalls, request: DockerRequest) => Promise<Items>;
+
+/** Routes that answer one JSON document, or nothing. */
+export const answers: readonly (readonly [Method, string, Handler])[] = [
+  ['GET', '/swarm', inspectSwarm],
+  ['POST', '/swarm/init', initSwarm],
+  ['POST', '/swarm/join', joinSwarm],
+  ['POST', '/swarm/update', updateSwarm],
+  ['POST', '/swarm/leave', leaveSwarm],
+  ['GET', '/swarm/unlockkey', unlockKey],
+  ['POST', '/swarm/unlock', unlockSwarm],
+  ['GET', '/nodes/:id', inspectNode],
+  ['POST', '/nodes/:id/update', updateNode],
+  ['DELETE', '/nodes/:id', removeNode],
+  ['GET', '/services/:id', inspectService],
+  ['POST', '/services/create', createService],
+  ['POST', '/services/:id/update', updateService],
+  ['DELETE', '/services/:id', removeService],
+  ['GET', '/tasks/:id', inspectTask],
+  ...(['secret', 'config'] as const).flatMap(payloadRoutes),
+];
+
+function payloadRoutes(kind: PayloadKind): readonly (readonly [Method, string, Handler])[] {
+  return [
+    ['GET', `/${kind}s/:id`, (swarm, request) => inspectPayload(kind, swarm, request)],
+    ['POST', `/${kind}s/create`, (swarm, request) => createPayload(kind, swarm, request)],
+    ['POST', `/${kind}s/:id/update`, (swarm, request) => updatePayload(kind, swarm, request)],
+    ['DELETE', `/${kind}s/:id`, (swarm, request) => removePayload(kind, swarm, request)],
+  ];
+}
+
+/** Routes that answer a list. */
+export const lists: readonly (readonly [string, Lister])[] = [
+  ['/nodes', listNodes],
+  ['/services', listServices],
+  ['/tasks', listTasks],
+  ['/secrets', listSecrets],
+  ['/configs', listConfigs],
+];
+
+/** Adds the routes. The instance must be the routes' own: bodies are read as bytes there. */
+export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptions): void {
+  const { swarm } = options;
+  readBytes(app);
+  app.setErrorHandler((error, _request, reply) => sendError(reply, error, options.log));
+  const read = (request: FastifyRequest, reply: FastifyReply): DockerRequest => ({
+    params: paramsOf(request),
+    query: request.query as Query,
+    headers: request.headers,
+    body: Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0),
+    version: versionOf(request.originalUrl),
+    signal: options.signalOf(reply),
+  });
+  for (const [method, url, handler] of answers) {
+    app.route({
+      method,
+      url,
+      handler: async (request, reply) =>
+        send(reply, await handler(swarm, read(request, reply), options.engine)),
+    });
+  }
+  for (const [url, list] of lists) {
+    app.get(url, async (request, reply) => await sendList(reply, await list(swarm, read(request, reply))));
+  }
+  addSystemRoutes(app, options, read);
+  addNetworkRoutes(app, options, read);
+  addLogRoutes(app, options, read);
+}
+
+/** The parts of the path; an empty one is another path, which nobody serves. */
+function paramsOf(request: FastifyRequest): Readonly<Record<string, string>> {
+  const params = request.params as Readonly<Record<string, string>>;
+  if (params['id'] === '') throw new DockerError(404, 'page not found');
+  return params;
+}
+
+type Read = (request: FastifyRequest, reply: FastifyReply) => DockerRequest;
+
+function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
+  const { swarm, engine } = options;
+  app.route({
+    method: ['GET', 'HEAD'],
+    url: '/_ping',
+    handler: async (request, reply) => {
+      const headers = await pingHeaders(swarm, engine, read(request, reply).signal);
+      return reply
+        .headers(headers)
+        .type('text/plain; charset=utf-8')
+        .send(request.method === 'HEAD' ? '' : 'OK');
+    },
+  });
+  app.get('/events', async (request, reply) => {
+    const stream = await followEvents(options.events, engine, read(request, reply));
+    return atOnce(reply).headers(serverHeaders).header('Content-Type', JSON_TYPE).send(stream);
+  });
+  app.get('/version', async (request, reply) =>
+    send(reply, await version(swarm, engine, read(request, reply))),
+  );
+  app.get('/info', async (request, reply) => send(reply, await info(swarm, engine, read(request, reply))));
+}
+
+/** For streams: a client waits for the headers, whenever there is something to tell. */
+function atOnce(reply: FastifyReply): FastifyReply {
+  reply.raw.once('pipe', () => reply.raw.flushHeaders());
+  return reply;
+}
+
+function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
+  const { swarm, engine } = options;
+  app.get('/networks', async (request, reply) =>
+    sendList(reply, await listNetworks(swarm, engine, read(request, reply))),
+  );
+  app.get<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
+    const asked = read(request, reply);
+    const network = await findNetwork(swarm, asked);
+    if (network !== null) return send(reply, { status: 200, body: networkToDocker(network) });
+    if (engine === null) throw networkNotFound(request.params.id);
+    const host = await hostNetworkForServices(engine, asked);
+    if (host !== null) return send(reply, { status: 200, body: host });
+    return await passOn(engine, request, reply);
+  });
+  app.delete<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
+    const { signal, params } = read(request, reply);
+    const network = await findNetwork(swarm, { signal, params });
+    if (network !== null) return send(reply, await removeNetwork(swarm, network, signal));
+    if (engine === null) throw networkNotFound(request.params.id);
+    return await passOn(engine, request, reply);
+  });
+  app.post('/networks/create', async (request, reply) => {
+    const asked = read(request, reply);
+    if (engine === null || isClusterNetwork(decodeBody(networkCreate, asked.body))) {
+      return send(reply, await createNetwork(swarm, asked));
+    }
+    const { Name: id = '' } = decodeBody(networkCreate, asked.body);
+    if ((await findNetwork(swarm, { params: { id }, signal: asked.signal }))?.spec.name === id) {
+      throw new DockerError(409, `network with name ${id} already exists`);
+    }
+    return await passOn(engine, request, reply);
+  });
+  if (engine === null) return;
+  for (const verb of ['connect', 'disconnect'] as const) {
+    app.post(`/networks/:id/${verb}`, async (request, reply) => {
+      const asked = read(request, reply);
+      const ref = await clusterNetworkRef(swarm, engine, asked);
+      if (ref === null) return await passOn(engine, request, reply);
+      return send(reply, await connectContainer(swarm, engine, asked, ref, verb === 'connect'));
+    });
+  }
+  app.post('/containers/create', async (request, reply) => {
+    const answer = await createOnClusterNetworks(swarm, engine, read(request, reply), request.url);
+    return answer === null ? await passOn(engine, request, reply) : send(reply, answer);
+  });
+  for (const url of ['/containers/json', '/containers/:container/json']) {
+    app.get(url, async (request, reply) => {
+      const asked = read(request, reply);
+      return await passOn(engine, request, reply, (body) => withClusterNetworks(engine, asked, body));
+    });
+  }
+  app.delete('/containers/:container', async (request, reply) =>
+    passOn(engine, request, reply, await disconnectAfterRemoval(swarm, engine, read(request, reply))),
+  );
+}
+
+function addLogRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
+  for (const kind of ['service', 'task'] as const) {
+    app.get<{ Params: { id: string } }>(`/${kind}s/:id/logs`, async (request, reply) => {
+      const asked = read(request, reply);
+      const wanted = logOptions(asked);
+      const params = logParams(asked);
+      const target = await options.swarm.call(`${kind}.inspect`, { ref: params.ref }, asked.signal);
+      const spec = 'serviceId' in target ? target.spec : target.spec.task;
+      const isTerminal = spec.container.tty === true;
+      const batches = options.serviceLogs({ ...params, ref: target.id }, asked.signal);
+      const serviceId = 'serviceId' in target ? target.serviceId : target.id;
+      const frames = logStream(batches, asked.signal, (batch) =>
+        batch.kind === 'lines'
+          ? logFrames(batch, wanted, isTerminal)
+          : noticeFrame(batch, serviceId, wanted, isTerminal, Date.now()),
+      );
+      const type = isTerminal ? RAW : logMediaType(asked.version);
+      return atOnce(reply).type(type).send(Readable.from(frames));
+    });
+  }
+}
+
+async function* logStream(
+  batches: AsyncIterable<ServiceLogBatch>,
+  signal: AbortSignal,
+  write: (batch: ServiceLogBatch) => Buffer | null,
+): AsyncGenerator<Buffer> {
+  const missing: string[] = [];
+  try {
+    for await (const batch of batches) {
+      const frames = write(batch);
+      if (frames === null && batch.kind === 'notice') missing.push(batch.message);
+      else if (frames !== null && frames.length > 0) yield frames;
+    }
+    // Clients stop reading here, so it comes last.
+    if (missing.length > 0) yield errorFrame(`warning: incomplete log stream: ${missing.join('; ')}`);
+  } catch (error) {
+    if (!signal.aborted) yield errorFrame(errorMessage(error));
+  }
+}
+
+/** Adds what the engine serves: everything else. The instance must be the route's own: bodies stay unread there. */
+export function addEngineRoute(app: FastifyInstance, { engine, log }: DockerRoutesOptions): void {
+  app.removeAllContentTypeParsers();
+  app.addContentTypeParser('*', (_request, _payload, done) => done(null));
+  app.setErrorHandler((error, _request, reply) => sendError(reply, error, log));
+  app.all('/*', async (request, reply) => {
+    if (engine !== null) return await passOn(engine, request, reply);
+    versionOf(request.originalUrl);
+    const path = pathOf(request.url);
+    const missing = missingObject(request.method, path);
+    if (missing !== null) throw new DockerError(404, `No such ${missing}`);
+    if (isEnginePath(path) && request.method !== 'PATCH') throw new DockerError(503, NO_ENGINE);
+    throw new DockerError(404, 'page not found');
+  });
+}
+
+/** `docker inspect` looks for an object kind by kind, and goes on only where it is told that there is none. */
+function missingObject(method: string, path: string): string | null {
+  const match = /^\/(container|image|plugin|volume)s\/(.+?)(?:\/json)?$/.exec(path);
+  return method === 'GET' && match !== null && match[2] !== 'json' ? `${match[1]}: ${match[2]}` : null;
+}
+
+const enginePaths =
+  /^\/(?:auth|build|commit|containers|distribution|events|exec|grpc|images|networks|plugins|session|system|volumes)(?:\/|$)/;
+
+/** Whether a path is one that the engine serves, as far as it is known here. */
+export function isEnginePath(path: string): boolean {
+  return enginePaths.test(path);
+}
+
+async function passOn(
+  engine: EngineDoor,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  hook?: ResponseHook,
+): Promise<FastifyReply> {
+  const version = versionOf(request.originalUrl);
+  const body = Buffer.isBuffer(request.body) ? request.body : request.raw;
+  reply.hijack();
+  try {
+    await engine.forward(request.raw, body, request.url, reply.raw, version, hook);
+  } catch (error) {
+    writeError(reply.raw, toDockerError(error));
+  }
+  return reply;
+}
+
+/** An error after the reply left the framework's hands. */
+function writeError(response: ServerResponse, { status, message }: DockerError): void {
+  if (response.headersSent) {
+    response.destroy();
+    return;
+  }
+  response.writeHead(status, { ...serverHeaders, 'Content-Type': 'application/json' });
+  response.end(`${JSON.stringify({ message })}\n`);
+}
+
+function readBytes(app: FastifyInstance): void {
+  app.removeAllContentTypeParsers();
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
+}
+
+/** Without a character set: the docker CLI compares the whole text. */
+const JSON_TYPE = 'application/json';
+
+function send(reply: FastifyReply, { status, body }: Answer): FastifyReply {
+  const answer = reply.status(status).headers(serverHeaders);
+  if (body === undefined) return answer.send();
+  return answer.header('Content-Type', JSON_TYPE).send(Buffer.from(`${JSON.stringify(body)}\n`));
+}
+
+async function sendList(reply: FastifyReply, items: Items): Promise<FastifyReply> {
+  const body = Symbol.asyncIterator in items ? await jsonStream(items) : jsonList(items);
+  return reply.headers(serverHeaders).header('Content-Type', JSON_TYPE).send(body);
+}
+
+const TOO_LARGE = 413;
+
+function sendError(reply: FastifyReply, error: unknown, log: Logger): FastifyReply {
+  const status = (error as { readonly statusCode?: unknown } | null)?.statusCode;
+  // The framework's own refusals are the caller's errors.
+  const isCallers = typeof status === 'number' && status >= 400 && status < 500;
+  const fault = isCallers ? new DockerError(status, errorMessage(error)) : toDockerError(error);
+  if (fault.status === 500 && fault.cause !== undefined) {
+    log.error('request failed', { error: fault.message, stack: (fault.cause as Error).stack });
+  }
+  // What is left of a body that is too large is not read: the connection is of no more use.
+  if (status === TOO_LARGE) void reply.header('Connection', 'close');
+  return send(reply, { status: fault.status, body: { message: fault.message } });
+}

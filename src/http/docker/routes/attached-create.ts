@@ -1,0 +1,80 @@
+/**
+ * Creates containers whose networks include one of the cluster. From API 1.44 on, clients such as Compose name all
+ * networks in that request; the container is then created on the first and connected to the others.
+ *
+ * Invariant: a container that could not be connected is removed again.
+ */
+import { SwarmdError } from '../../../base/errors.ts';
+import { type CreateBody, createAttached, removeContainer } from './attached-run.ts';
+import type { EngineDoor } from '../engine-proxy.ts';
+import { DockerError } from '../errors.ts';
+import { connectContainer, startNetworkRef } from './networks.ts';
+import { type Answer, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
+import { containerCreate } from '../schema.ts';
+
+function withBody(request: DockerRequest, body: object): DockerRequest {
+  return { ...request, body: Buffer.from(JSON.stringify(body)) };
+}
+
+/** Null: all networks are the engine's. `url` is the request's path and query, without the version. */
+export async function createOnClusterNetworks(
+  swarm: SwarmCalls,
+  engine: EngineDoor,
+  request: DockerRequest,
+  url: string,
+): Promise<Answer | null> {
+  const { version, signal } = request;
+  const asked = readBody(request, containerCreate);
+  const mode = asked.HostConfig?.NetworkMode ?? '';
+  const ref = await startNetworkRef(swarm, engine, request, mode);
+  const names = Object.keys(asked.NetworkingConfig?.EndpointsConfig ?? {});
+  // A single entry describes the first network, whatever it calls it.
+  const others = names.length > 1 ? names.filter((name) => name !== mode) : [];
+  const refs = await Promise.all(others.map((name) => startNetworkRef(swarm, engine, request, name)));
+  if (ref === null && refs.every((one) => one === null)) return null;
+
+  const body = JSON.parse(request.body.toString()) as CreateBody;
+  const endpoints = body.NetworkingConfig?.EndpointsConfig ?? {};
+  const kept = Object.entries(endpoints).filter(([name]) => !others.includes(name));
+  const first = { ...body, NetworkingConfig: { EndpointsConfig: Object.fromEntries(kept) } };
+  const answer =
+    ref === null
+      ? await engine.post(url, first, version, signal)
+      : await createAttached({ swarm, engine, request: withBody(request, first), url, ref });
+  if (answer.status !== 201) return answer;
+  const { Id: id } = answer.body as { readonly Id: string };
+  for (const [index, name] of others.entries()) {
+    try {
+      await connect(swarm, engine, request, {
+        id,
+        name,
+        ref: refs[index] ?? null,
+        endpoint: endpoints[name],
+      });
+    } catch (error) {
+      await removeContainer(engine, id, version);
+      // After a 404, Docker's client would pull the image.
+      const isUnknown = error instanceof SwarmdError && error.code === 'NOT_FOUND';
+      throw isUnknown ? new DockerError(400, `network ${name} not found`) : error;
+    }
+  }
+  return answer;
+}
+
+async function connect(
+  swarm: SwarmCalls,
+  engine: EngineDoor,
+  request: DockerRequest,
+  { id, name, ref, endpoint }: { id: string; name: string; ref: string | null; endpoint: unknown },
+): Promise<void> {
+  const body = { Container: id, EndpointConfig: endpoint };
+  if (ref !== null) {
+    await connectContainer(swarm, engine, withBody(request, body), ref, true);
+    return;
+  }
+  const path = `/networks/${encodeURIComponent(name)}/connect`;
+  const answer = await engine.post(path, body, request.version, request.signal);
+  if (answer.status === 200) return;
+  const { message = `cannot connect to network ${name}` } = (answer.body ?? {}) as { message?: string };
+  throw new DockerError(answer.status === 404 ? 400 : answer.status, message);
+}

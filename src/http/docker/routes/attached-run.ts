@@ -1,0 +1,198 @@
+/**
+ * New containers on attachable networks of the cluster: `docker run --network NETWORK`.
+ *
+ * The engine knows none of these networks, and the managers give addresses to containers that exist. So the container is
+ * made without its network, and put on it before anybody hears that it is there.
+ * Invariant: what could not join is removed again.
+ */
+import { readFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { SwarmdError } from '../../../base/errors.ts';
+import {
+  containerNames,
+  type InspectedContainer,
+  NDOTS_LABEL,
+  networksOf,
+} from '../../../model/attached-container.ts';
+import {
+  engineDnsOptions,
+  ndotsOf,
+  parseEngineDns,
+  parseResolvConf,
+} from '../../../model/network/resolv-conf.ts';
+import { connectWithNames } from '../../client-attach.ts';
+import type { EngineDoor } from '../engine-proxy.ts';
+import { DockerError } from '../errors.ts';
+import type { Answer, DockerRequest, SwarmCalls } from '../request.ts';
+
+/** Time a new container has to come onto its network, milliseconds. */
+export const JOIN_WAIT_MS = 20_000;
+const JOIN_POLL_MS = 50;
+const CLEAN_UP_MS = 10_000;
+/** The engine's network of containers that ask for none. */
+const DEFAULT_NETWORK = 'bridge';
+
+interface Endpoint {
+  readonly IPAMConfig?: { readonly IPv4Address?: string } | null;
+  readonly Aliases?: readonly string[] | null;
+}
+
+/** What is changed of a request to make a container; the rest goes to the engine as it is. */
+export interface CreateBody {
+  readonly Labels?: Readonly<Record<string, string>> | null;
+  readonly HostConfig?: {
+    readonly NetworkMode?: string;
+    readonly Dns?: readonly string[] | null;
+    readonly DnsOptions?: readonly string[] | null;
+  } | null;
+  readonly NetworkingConfig?: { readonly EndpointsConfig?: Readonly<Record<string, Endpoint>> | null } | null;
+}
+
+interface EngineNetwork {
+  readonly IPAM?: { readonly Config?: readonly { readonly Gateway?: string }[] | null };
+}
+
+/** What a container is made with. */
+interface Wish {
+  readonly swarm: SwarmCalls;
+  readonly engine: EngineDoor;
+  readonly request: DockerRequest;
+  /** Path and query of the request, without its version. */
+  readonly url: string;
+  /** The cluster's network. */
+  readonly ref: string;
+}
+
+/** Makes the container that `request` describes, on the network `ref` of the cluster. */
+export async function createAttached(wish: Wish): Promise<Answer> {
+  const { swarm, engine, request } = wish;
+  const body = JSON.parse(request.body.toString()) as CreateBody;
+  const { nodeId } = await swarm.info(request.signal);
+  // The gateway answers for services. On the first container of a node the network is only made for it.
+  const known = await gatewaysOf(engine, wish.ref, request);
+  const first = await attach(wish, nodeId, body, known);
+  if (first.status !== 201 || known.length > 0) return first.answer;
+  await removeContainer(engine, first.id, request.version);
+  const second = await attach(wish, nodeId, body, first.gateways);
+  await leave(wish, nodeId, first.id);
+  return second.answer;
+}
+
+interface Made {
+  readonly status: number;
+  readonly answer: Answer;
+  readonly id: string;
+  readonly gateways: readonly string[];
+}
+
+async function attach(
+  wish: Wish,
+  nodeId: string,
+  body: CreateBody,
+  gateways: readonly string[],
+): Promise<Made> {
+  const { swarm, engine, request, url, ref } = wish;
+  const { version, signal } = request;
+  const { NetworkMode: mode = '' } = body.HostConfig ?? {};
+  const { [mode]: endpoint, ...others } = body.NetworkingConfig?.EndpointsConfig ?? {};
+  const nameservers = body.HostConfig?.Dns ?? [];
+  const options = await dnsOptions(body.HostConfig?.DnsOptions ?? []);
+  const ndots = ndotsOf(options) ?? 0;
+  const dns = { Dns: [...gateways, ...nameservers], DnsOptions: engineDnsOptions(options) };
+  const answer = await engine.post(
+    url,
+    {
+      ...body,
+      ...(ndots === 0 ? {} : { Labels: { ...body.Labels, [NDOTS_LABEL]: String(ndots) } }),
+      HostConfig: { ...body.HostConfig, NetworkMode: 'default', ...dns },
+      NetworkingConfig: { ...body.NetworkingConfig, EndpointsConfig: others },
+    },
+    version,
+    signal,
+  );
+  const { Id: id = '' } = (answer.body ?? {}) as { readonly Id?: string };
+  if (answer.status !== 201) return { status: answer.status, answer, id, gateways: [] };
+  try {
+    const address = endpoint?.IPAMConfig?.IPv4Address ?? '';
+    const place = { ref, node: nodeId, container: id, address: address === '' ? null : address };
+    const created = (await engine.json(
+      `/containers/${id}/json`,
+      version,
+      signal,
+    )) as InspectedContainer | null;
+    const names = containerNames(created ?? { Id: id }, endpoint?.Aliases ?? []);
+    await connectWithNames((one) => swarm.call('network.connect', one, signal), {
+      ...place,
+      names,
+      nameservers,
+    });
+    const name = await joined(engine, id, mode, request);
+    const off = { Container: id, Force: true };
+    await engine.post(`/networks/${DEFAULT_NETWORK}/disconnect`, off, version, signal);
+    const network = (await engine.json(`/networks/${name}`, version, signal)) as EngineNetwork | null;
+    return { status: 201, answer, id, gateways: gatewaysIn(network) };
+  } catch (error) {
+    await removeContainer(engine, id, version);
+    await leave(wish, nodeId, id);
+    // Told that something is not found, docker's client would fetch the image.
+    const isUnknown = error instanceof SwarmdError && error.code === 'NOT_FOUND';
+    throw isUnknown ? new DockerError(400, `network ${mode} not found`) : error;
+  }
+}
+
+/** The container's own resolver options, else the engine's, else the host's. */
+async function dnsOptions(own: readonly string[]): Promise<readonly string[]> {
+  if (own.length > 0) return own;
+  const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
+  const { options } = parseEngineDns(await read('/etc/docker/daemon.json'));
+  return options.length > 0 ? options : parseResolvConf(await read('/etc/resolv.conf')).options;
+}
+
+/** Waits until the container is on a network that it was not made with; gives the engine's name of it. */
+async function joined(
+  engine: EngineDoor,
+  id: string,
+  network: string,
+  { version, signal }: DockerRequest,
+): Promise<string> {
+  const untilMs = performance.now() + JOIN_WAIT_MS;
+  while (performance.now() < untilMs) {
+    const found = (await engine.json(`/containers/${id}/json`, version, signal)) as InspectedContainer | null;
+    const name = networksOf(found).find((one) => one !== DEFAULT_NETWORK);
+    if (name !== undefined) return name;
+    await delay(JOIN_POLL_MS, undefined, { signal });
+  }
+  throw new DockerError(
+    503,
+    `the container could not join network ${network} within ${JOIN_WAIT_MS / 1_000} s; the log of this node's swarmd says why`,
+  );
+}
+
+/** This node's addresses on a network of the cluster that it takes part in. */
+async function gatewaysOf(
+  engine: EngineDoor,
+  networkId: string,
+  { version, signal }: DockerRequest,
+): Promise<readonly string[]> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [`swarmd.network=${networkId}`] }));
+  const found = await engine.json(`/networks?filters=${filters}`, version, signal);
+  const [network = null] = (found ?? []) as readonly EngineNetwork[];
+  return gatewaysIn(network);
+}
+
+function gatewaysIn(network: EngineNetwork | null): readonly string[] {
+  const gateways = (network?.IPAM?.Config ?? []).flatMap(({ Gateway: gateway = '' }) => gateway);
+  return gateways.filter((gateway) => /^[\d.]+$/.test(gateway));
+}
+
+/** Removes a container, whether or not the caller is still there. */
+export async function removeContainer(engine: EngineDoor, id: string, version: number): Promise<void> {
+  await engine.remove(`/containers/${id}?force=1&v=1`, version, AbortSignal.timeout(CLEAN_UP_MS));
+}
+
+/** Takes a container that is gone off the network; the node finds out by itself where that fails. */
+async function leave({ swarm, ref }: Wish, node: string, container: string): Promise<void> {
+  await swarm
+    .call('network.disconnect', { ref, node, container }, AbortSignal.timeout(CLEAN_UP_MS))
+    .catch(() => {});
+}

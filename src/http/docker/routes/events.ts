@@ -1,0 +1,131 @@
+/** `/events`: the cluster's beside those of the node's engine, as they happen. */
+import { Readable } from 'node:stream';
+import type { ClusterEvent } from '../../../model/api.ts';
+import type { EngineDoor } from '../engine-proxy.ts';
+import { DockerError } from '../errors.ts';
+import type { EventFeed, WrittenEvent } from '../event-feed.ts';
+import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
+import { timeOf } from './logs.ts';
+import { type DockerRequest, param, type Query } from '../request.ts';
+
+const swarmKinds = ['config', 'network', 'node', 'secret', 'service'] as const;
+const engineKinds = ['builder', 'container', 'daemon', 'image', 'plugin', 'volume'] as const;
+const filterKeys = [...swarmKinds, ...engineKinds, 'event', 'label', 'scope', 'type'];
+
+/** Bytes that may wait for a slow client; then its stream is broken off rather than thinned out. */
+const WAITING_BYTES_MAX = 4 * 1024 * 1024;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** Streams events, one JSON object a line, from `since` to `until` (for ever without one). */
+export async function followEvents(
+  feed: EventFeed,
+  engine: EngineDoor | null,
+  request: DockerRequest,
+): Promise<Readable> {
+  const { query, signal } = request;
+  const filters = parseFilters(param(query, 'filters'), filterKeys);
+  const sinceMs = timeOf(param(query, 'since'));
+  const untilMs = timeOf(param(query, 'until'));
+  if (sinceMs !== null && untilMs !== null && sinceMs > untilMs) {
+    throw new DockerError(400, '`since` time cannot be after `until` time');
+  }
+  const isWanted = ({ event }: WrittenEvent): boolean =>
+    matches(event, filters) && (untilMs === null || event.atMs <= untilMs);
+  const stream = new Readable({ read() {} });
+  const push = (lines: Buffer): void => {
+    stream.push(lines);
+    if (stream.readableLength > WAITING_BYTES_MAX) stream.destroy(new Error('the client reads too slowly'));
+  };
+  const write = (events: readonly WrittenEvent[]): void => {
+    for (const one of events) if (isWanted(one)) push(one.line);
+  };
+  const sources = [clusterEvents(feed, { sinceMs, untilMs, signal, write })];
+  if (engine !== null && asksEngine(filters)) {
+    sources.push(engineEvents(engine, request, push));
+  }
+  // Its headers and first events are out before anything happens: a client waits for them.
+  void Promise.all(sources).then(() => stream.push(null));
+  return stream;
+}
+
+interface Span {
+  readonly sinceMs: number | null;
+  readonly untilMs: number | null;
+  readonly signal: AbortSignal;
+  write(events: readonly WrittenEvent[]): void;
+}
+
+/** Resolves at `until`, or when the client has gone. */
+function clusterEvents(feed: EventFeed, { sinceMs, untilMs, signal, write }: Span): Promise<void> {
+  if (sinceMs !== null) write(feed.kept.filter(({ event }) => event.atMs >= sinceMs));
+  const leftMs = untilMs === null ? null : untilMs - Date.now();
+  if (leftMs !== null && leftMs <= 0) return Promise.resolve();
+  return new Promise((resolve) => {
+    const unfollow = feed.follow(write);
+    const timer = leftMs === null ? null : setTimeout(end, Math.min(leftMs, MAX_TIMER_MS));
+    function end(): void {
+      unfollow();
+      if (timer !== null) clearTimeout(timer);
+      signal.removeEventListener('abort', end);
+      resolve();
+    }
+    signal.addEventListener('abort', end, { once: true });
+    if (signal.aborted) end();
+  });
+}
+
+/** The engine's events in whole lines. An engine that goes away ends its part of the stream alone. */
+async function engineEvents(
+  engine: EngineDoor,
+  { query, version, signal }: DockerRequest,
+  write: (lines: Buffer) => void,
+): Promise<void> {
+  try {
+    const answer = await engine.stream(`/events?${queryText(query)}`, version, signal);
+    if (answer.statusCode !== 200) {
+      answer.resume();
+      return;
+    }
+    let rest: Buffer = Buffer.alloc(0);
+    for await (const chunk of answer as AsyncIterable<Buffer>) {
+      const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
+      const end = bytes.lastIndexOf('\n') + 1;
+      if (end > 0) write(bytes.subarray(0, end));
+      rest = bytes.subarray(end);
+    }
+  } catch {
+    // The cluster's events go on.
+  }
+}
+
+function queryText(query: Query): string {
+  const known = ['since', 'until', 'filters'].flatMap((name) => {
+    const value = param(query, name);
+    return value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`];
+  });
+  return known.join('&');
+}
+
+function asksEngine(filters: Filters): boolean {
+  const types = filters.get('type');
+  const hasLocalType = types === undefined || types.some((type) => type === 'network' || !isSwarmKind(type));
+  return matchesOne(filters, 'scope', 'local') && hasLocalType;
+}
+
+function isSwarmKind(type: string): boolean {
+  return swarmKinds.some((kind) => kind === type);
+}
+
+/** Whether the event is one the client asked for: by name or id, where it names objects. */
+function matches(event: ClusterEvent, filters: Filters): boolean {
+  if (engineKinds.some((kind) => filters.has(kind))) return false;
+  const named = swarmKinds.filter((kind) => filters.has(kind));
+  const ofKind = filters.get(event.kind) ?? [];
+  return (
+    (named.length === 0 || ofKind.some((ref) => ref === event.name || event.id.startsWith(ref))) &&
+    matchesOne(filters, 'type', event.kind) &&
+    matchesOne(filters, 'event', event.action) &&
+    matchesOne(filters, 'scope', 'swarm') &&
+    matchesLabels(filters, 'label', event.attributes)
+  );
+}

@@ -1,0 +1,341 @@
+/** `/networks`: those of the cluster beside those of the node's own engine. */
+import { systemClock } from '../../../base/clock.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { containerNames, type InspectedContainer } from '../../../model/attached-container.ts';
+import { nodeNetwork } from '../../../model/network/predefined-networks.ts';
+import type { Network } from '../../../model/objects.ts';
+import { type NetworkDriver, type NetworkSpec } from '../../../model/spec.ts';
+import { connectWithNames, networksChanged } from '../../client-attach.ts';
+import { withEcho } from '../convert/echo.ts';
+import { DockerError, managerError, NOT_A_MANAGER } from '../errors.ts';
+import type { EngineDoor } from '../engine-proxy.ts';
+import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
+import { networkToDocker } from '../convert/objects.ts';
+import { type Answer, type DockerRequest, param, readBody, type SwarmCalls } from '../request.ts';
+import { type DockerNetworkCreate, networkConnect, networkCreate } from '../schema.ts';
+import { nameProblem } from '../convert/service-checks.ts';
+import { compact, filled, given } from '../convert/values.ts';
+
+const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
+/** Marks the bridges that carry the cluster's networks on a node: they are not for users. */
+const OWN_BRIDGE_LABEL = 'swarmd.network';
+const drivers = ['overlay', 'host', 'bridge', 'macvlan', 'ipvlan', 'null'] as const;
+
+/** What the engine lists. */
+interface EngineNetwork {
+  readonly Name?: string;
+  readonly Labels?: Readonly<Record<string, string>> | null;
+}
+
+export async function listNetworks(
+  swarm: SwarmCalls,
+  engine: EngineDoor | null,
+  request: DockerRequest,
+): Promise<Iterable<object>> {
+  const text = param(request.query, 'filters');
+  const filters = parseFilters(text, filterKeys);
+  const own = (await clusterNetworks(swarm, request.signal)).filter((network) => isWanted(network, filters));
+  const query = text === undefined ? '' : `?filters=${encodeURIComponent(text)}`;
+  const isForeign = filters.has('scope') && !matchesOne(filters, 'scope', 'local');
+  const local =
+    engine === null || isForeign
+      ? []
+      : await engine.json(`/networks${query}`, request.version, request.signal);
+  const visible = ((local ?? []) as EngineNetwork[]).filter(
+    ({ Labels }) => !Object.hasOwn(Labels ?? {}, OWN_BRIDGE_LABEL),
+  );
+  const names = new Set(visible.map(({ Name }) => Name));
+  // The host's own network is one, whether a service or a container uses it.
+  const shown = own.filter(({ spec }) => spec.driver !== 'host' || !names.has(spec.name));
+  return [...shown.map(networkToDocker), ...visible];
+}
+
+const HOST = 'host';
+/** Networks that every engine has, and no service but those of the host's own can use. */
+const predefined: readonly string[] = ['bridge', HOST, 'none'];
+
+/**
+ * Targets of a service as ids of the cluster's networks. Clients name the host's own network by the id that the engine
+ * gave it, or by name; the cluster's network for it is made when the first service asks.
+ */
+export async function resolveTargets(
+  swarm: SwarmCalls,
+  engine: EngineDoor | null,
+  targets: readonly string[],
+  request: Pick<DockerRequest, 'signal' | 'version'>,
+): Promise<ReadonlyMap<string, string>> {
+  const { signal, version } = request;
+  const resolved = new Map<string, string>();
+  if (targets.length === 0) return resolved;
+  const networks = await swarm.call('network.list', { stack: null }, signal);
+  for (const target of targets) {
+    const known = networks.find(({ id, spec }) => id === target || spec.name === target);
+    if (known !== undefined) {
+      resolved.set(target, known.id);
+      continue;
+    }
+    const path = `/networks/${encodeURIComponent(target)}`;
+    const local = predefined.includes(target)
+      ? { Name: target }
+      : (((await engine?.json(path, version, signal)) ?? null) as EngineNetwork | null);
+    if (local === null) throw networkNotFound(target);
+    const { Name: name = '' } = local;
+    if (name !== HOST) throw notForServices(name);
+    const host = networks.find(({ spec }) => spec.name === HOST);
+    resolved.set(target, host?.id ?? (await makeHostNetwork(swarm, signal)));
+  }
+  return resolved;
+}
+
+function notForServices(name: string): DockerError {
+  if (predefined.includes(name)) {
+    return new DockerError(
+      404,
+      `could not find the corresponding predefined swarm network: network ${name} not found`,
+    );
+  }
+  return new DockerError(
+    403,
+    `The network ${name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+  );
+}
+
+async function makeHostNetwork(swarm: SwarmCalls, signal: AbortSignal): Promise<string> {
+  const spec = nodeNetwork(HOST) as NetworkSpec;
+  const { id } = await swarm.call('network.create', { spec }, signal);
+  return id;
+}
+
+/** The cluster's networks; none on a worker, which lists its own alone as Docker does. */
+async function clusterNetworks(swarm: SwarmCalls, signal: AbortSignal): Promise<readonly Network[]> {
+  try {
+    return await swarm.call('network.list', { stack: null }, signal);
+  } catch (error) {
+    if (error instanceof SwarmdError && error.code === 'NOT_A_MANAGER') return [];
+    throw error;
+  }
+}
+
+function isWanted({ id, spec }: Network, filters: Filters): boolean {
+  const names = filters.get('name');
+  const ids = filters.get('id');
+  return (
+    (names === undefined || names.some((name) => spec.name.includes(name))) &&
+    (ids === undefined || ids.some((part) => id.includes(part))) &&
+    matchesOne(filters, 'driver', spec.driver) &&
+    matchesOne(filters, 'scope', 'swarm') &&
+    matchesOne(filters, 'type', 'custom') &&
+    // Whether a network of the cluster is used, one node cannot tell.
+    matchesOne(filters, 'dangling', 'false') &&
+    matchesLabels(filters, 'label', spec.labels)
+  );
+}
+
+/** The cluster's network of that id or name; null: the engine may have one. */
+export async function findNetwork(
+  swarm: SwarmCalls,
+  { params, signal }: Pick<DockerRequest, 'params' | 'signal'>,
+): Promise<Network | null> {
+  try {
+    return await swarm.call('network.inspect', { ref: params['id'] ?? '' }, signal);
+  } catch (error) {
+    const code = error instanceof SwarmdError ? error.code : null;
+    if (code === 'NOT_FOUND' || code === 'NOT_A_MANAGER') return null;
+    throw error;
+  }
+}
+
+/** `docker service create --network host` asks for it in the swarm's scope, before the cluster has an object for it. */
+export async function hostNetworkForServices(
+  engine: EngineDoor,
+  { params, query, version, signal }: DockerRequest,
+): Promise<object | null> {
+  if (params['id'] !== HOST || param(query, 'scope') !== 'swarm') return null;
+  const network = (await engine.json(`/networks/${HOST}`, version, signal)) as object | null;
+  return network === null ? null : { ...network, Scope: 'swarm' };
+}
+
+export function networkNotFound(id: string): DockerError {
+  return new DockerError(404, `network ${id} not found`);
+}
+
+/**
+ * What the cluster knows the network by that a container is to join or leave; null: it is one of the engine's. A worker
+ * cannot look it up: there it is the cluster's where the engine has none.
+ */
+export async function clusterNetworkRef(
+  swarm: SwarmCalls,
+  engine: EngineDoor,
+  request: DockerRequest,
+): Promise<string | null> {
+  const { params, version, signal } = request;
+  const { role } = await swarm.info(signal);
+  if (role !== 'worker') return (await findNetwork(swarm, request))?.id ?? null;
+  const { id = '' } = params;
+  return (await engine.json(`/networks/${encodeURIComponent(id)}`, version, signal)) === null ? id : null;
+}
+
+/** Puts a container of this node on a network of the cluster, or takes it off. */
+export async function connectContainer(
+  swarm: SwarmCalls,
+  engine: EngineDoor,
+  request: DockerRequest,
+  ref: string,
+  isOn: boolean,
+): Promise<Answer> {
+  const { version, signal } = request;
+  const asked = readBody(request, networkConnect);
+  const path = `/containers/${encodeURIComponent(asked.Container ?? '')}/json`;
+  const inspect = async () => (await engine.json(path, version, signal)) as InspectedContainer | null;
+  const found = await inspect();
+  if (found === null) throw new DockerError(404, `No such container: ${asked.Container ?? ''}`);
+  const { nodeId } = await swarm.info(signal);
+  const place = { ref, node: nodeId, container: found.Id };
+  if (isOn) {
+    const address = given(asked.EndpointConfig?.IPAMConfig?.IPv4Address) ?? null;
+    const names = containerNames(found, asked.EndpointConfig?.Aliases ?? []);
+    await connectWithNames((one) => swarm.call('network.connect', one, signal), { ...place, address, names });
+  } else {
+    await swarm.call('network.disconnect', place, signal);
+  }
+  await networksChanged(found, inspect, systemClock(), signal);
+  return { status: 200 };
+}
+
+/**
+ * What the cluster knows the network by that a new container is to start on; null: it is one of the engine's. Refuses one
+ * that is for services alone.
+ */
+export async function startNetworkRef(
+  swarm: SwarmCalls,
+  engine: EngineDoor,
+  { version, signal }: DockerRequest,
+  mode: string,
+): Promise<string | null> {
+  if (['', 'default', ...predefined].includes(mode) || mode.startsWith('container:')) return null;
+  // The engine's own need no leader.
+  if ((await engine.json(`/networks/${encodeURIComponent(mode)}`, version, signal)) !== null) return null;
+  if ((await swarm.info(signal)).role === 'worker') return mode;
+  const network = await findNetwork(swarm, { params: { id: mode }, signal });
+  if (network === null) return null;
+  const { name, attachable, driver } = network.spec;
+  if (attachable && driver === 'overlay') return network.id;
+  throw new DockerError(
+    403,
+    `Could not attach to network ${name}: rpc error: code = PermissionDenied desc = network ${name} not manually attachable; create it with --attachable for containers that are not tasks`,
+  );
+}
+
+/** Whether a request asks for a network of the cluster. */
+export function isClusterNetwork({ Driver, Scope, Ingress }: DockerNetworkCreate): boolean {
+  return Driver === 'overlay' || Scope === 'swarm' || Ingress === true;
+}
+
+export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+  const asked = readBody(request, networkCreate);
+  const spec = await withEcho(networkFromDocker(asked), networkEcho(asked), swarm, request.signal);
+  let networks: readonly Network[];
+  try {
+    networks = await swarm.call('network.list', { stack: null }, request.signal);
+  } catch (error) {
+    const isWorkers = error instanceof SwarmdError && error.code === 'NOT_A_MANAGER';
+    if (!isWorkers || error.details['isMember'] === false) throw error;
+    throw new DockerError(403, NOT_A_MANAGER);
+  }
+  const isNodes = spec.driver === 'overlay' && nodeNetwork(spec.name) !== null;
+  if (isNodes || networks.some((network) => network.spec.name === spec.name)) {
+    throw new DockerError(409, `network with name ${spec.name} already exists`);
+  }
+  const problem = nameProblem(spec.name);
+  if (problem !== null) throw managerError('InvalidArgument', problem);
+  const ingress = networks.find((network) => network.spec.ingress);
+  if (spec.ingress && ingress !== undefined) {
+    throw managerError('AlreadyExists', `ingress network (${ingress.id}) is already present`);
+  }
+  const { id } = await swarm.call('network.create', { spec }, request.signal);
+  return { status: 201, body: { Id: id, Warning: '' } };
+}
+
+/** Settings of address management that have no effect here: nodes choose their own IPv6 gateways, for one. */
+function networkEcho({ IPAM: ipam = {} }: DockerNetworkCreate): object {
+  const six = ipam.Config?.find(({ Subnet }) => Subnet?.includes(':') === true);
+  const IPv6Config = filled(compact<object>({ IPRange: given(six?.IPRange), Gateway: given(six?.Gateway) }));
+  return { IPAMOptions: filled(ipam.Options), IPv6Config };
+}
+
+function networkFromDocker(asked: DockerNetworkCreate): NetworkSpec {
+  const { encrypted, ...others } = asked.Options ?? {};
+  // The option counts by being there, as the docker CLI writes it. Any other value is kept, to be read back.
+  const driverOptions = [undefined, '', 'false'].includes(encrypted) ? others : asked.Options;
+  const configs = asked.IPAM?.Config ?? [];
+  const six = configs.filter(({ Subnet }) => Subnet?.includes(':') === true);
+  const four = configs.filter((config) => !six.includes(config));
+  refuseUnsupported(asked, four.length, six.length);
+  return compact<NetworkSpec>({
+    name: asked.Name ?? '',
+    labels: asked.Labels ?? {},
+    driver: driverOf(given(asked.Driver) ?? 'overlay'),
+    internal: asked.Internal ?? false,
+    attachable: asked.Attachable ?? false,
+    ingress: asked.Ingress ?? false,
+    driverOptions,
+    subnet: given(four[0]?.Subnet),
+    gateway: given(four[0]?.Gateway),
+    ipRange: given(four[0]?.IPRange),
+    ipv6: given(asked.EnableIPv6),
+    subnet6: given(six[0]?.Subnet),
+    encrypted: encrypted === undefined ? undefined : encrypted !== 'false',
+    dockerEcho: undefined,
+  });
+}
+
+function driverOf(name: string): NetworkDriver {
+  const driver = drivers.find((known) => known === name);
+  if (driver !== undefined) return driver;
+  throw new DockerError(400, `network driver ${name} is not known to swarmd; use ${drivers.join(', ')}`);
+}
+
+/** What swarmd would have to ignore. */
+function refuseUnsupported(asked: DockerNetworkCreate, fours: number, sixes: number): void {
+  const { IPAM: ipam = {} } = asked;
+  if (fours > 1 || sixes > 1)
+    throw new DockerError(400, 'a network of swarmd has one subnet of each IP version');
+  if (asked.ConfigOnly === true || given(asked.ConfigFrom?.Network) !== undefined) {
+    throw new DockerError(
+      400,
+      'networks made from a configuration are not supported by swarmd; give the options',
+    );
+  }
+  if ((given(ipam.Driver) ?? 'default') !== 'default') {
+    throw new DockerError(
+      400,
+      `swarmd allocates addresses itself; the IPAM driver ${ipam.Driver} is not supported`,
+    );
+  }
+  if ((ipam.Config ?? []).some((config) => Object.keys(config.AuxiliaryAddresses ?? {}).length > 0)) {
+    throw new DockerError(400, 'auxiliary addresses are not supported by swarmd; set an IP range');
+  }
+}
+
+/** Removes a network of the cluster. */
+export async function removeNetwork(
+  swarm: SwarmCalls,
+  network: Network,
+  signal: AbortSignal,
+): Promise<Answer> {
+  if (network.spec.ingress) await requireUnused(swarm, signal);
+  await swarm.call('network.remove', { ref: network.id }, signal);
+  return { status: 204 };
+}
+
+async function requireUnused(swarm: SwarmCalls, signal: AbortSignal): Promise<void> {
+  const services = await swarm.call('service.list', { stack: null }, signal);
+  const user = services.find(({ spec }) =>
+    spec.endpoint.ports.some((port) => port.publishMode === 'ingress'),
+  );
+  if (user === undefined) return;
+  throw managerError(
+    'FailedPrecondition',
+    `ingress network cannot be removed because service ${user.id} depends on it`,
+  );
+}

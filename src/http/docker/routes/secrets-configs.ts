@@ -1,0 +1,159 @@
+/** `/secrets` and `/configs`: the same but for their names, and that a secret's payload is never told. */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { Config, Secret } from '../../../model/objects.ts';
+import type { ConfigSpec } from '../../../model/spec.ts';
+import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../../model/defaults.ts';
+import { FILE_OBJECT_NAME_LENGTH_MAX } from '../../../model/validation/names.ts';
+import { managerError } from '../errors.ts';
+import { matchesLabels, matchesPrefix, parseFilters } from '../filters.ts';
+import { payloadToDocker } from '../convert/objects.ts';
+import {
+  type Answer,
+  type DockerRequest,
+  objectVersion,
+  param,
+  readBody,
+  type SwarmCalls,
+} from '../request.ts';
+import { type DockerPayloadSpec, payloadSpec } from '../schema.ts';
+
+export type PayloadKind = 'secret' | 'config';
+
+const bytesMax: Readonly<Record<PayloadKind, number>> = {
+  secret: SECRET_BYTES_MAX,
+  config: CONFIG_BYTES_MAX,
+};
+
+export async function listSecrets(swarm: SwarmCalls, request: DockerRequest): Promise<Iterable<object>> {
+  const secrets = await swarm.call('secret.list', { stack: null }, request.signal);
+  return secrets.filter(matching(request)).map(payloadToDocker);
+}
+
+/** Docker's list of configs has their payloads, which can be hundreds of megabytes: they are read as they are sent. */
+export async function listConfigs(
+  swarm: SwarmCalls,
+  request: DockerRequest,
+): Promise<AsyncIterable<readonly object[]>> {
+  const { signal } = request;
+  const configs = await swarm.call('config.list', { stack: null, data: false }, signal);
+  return inFull(configs.filter(matching(request)), swarm, signal);
+}
+
+/** Configs whose payloads are read together. */
+const READ_AT_ONCE = 8;
+
+async function* inFull(
+  configs: readonly Config[],
+  swarm: SwarmCalls,
+  signal: AbortSignal,
+): AsyncGenerator<readonly object[], undefined> {
+  const read = async ({ id }: Config): Promise<object[]> => {
+    try {
+      return [payloadToDocker(await swarm.call('config.inspect', { ref: id }, signal))];
+    } catch (error) {
+      // It was removed since.
+      if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return [];
+      throw error;
+    }
+  };
+  for (let first = 0; first < configs.length; first += READ_AT_ONCE) {
+    yield (await Promise.all(configs.slice(first, first + READ_AT_ONCE).map(read))).flat();
+  }
+}
+
+/** What the request's filters let through. */
+function matching({ query }: DockerRequest): (object: Secret | Config) => boolean {
+  const filters = parseFilters(param(query, 'filters'), ['id', 'label', 'name', 'names']);
+  return ({ id, spec }) =>
+    matchesPrefix(filters, 'id', id) &&
+    matchesPrefix(filters, 'name', spec.name) &&
+    matchesLabels(filters, 'label', spec.labels);
+}
+
+export async function inspectPayload(
+  kind: PayloadKind,
+  swarm: SwarmCalls,
+  { params, signal }: DockerRequest,
+): Promise<Answer> {
+  const object = await swarm.call(`${kind}.inspect`, { ref: params['id'] ?? '' }, signal);
+  return { status: 200, body: payloadToDocker(object) };
+}
+
+const FILE_OBJECT_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9_.-]*[A-Za-z0-9])?$/;
+
+export async function createPayload(
+  kind: PayloadKind,
+  swarm: SwarmCalls,
+  request: DockerRequest,
+): Promise<Answer> {
+  const asked = readBody(request, payloadSpec);
+  const { Name: name = '', Data: data = '', Labels: labels = {} } = asked;
+  const problem = nameProblem(name) ?? dataProblem(kind, data);
+  if (problem !== null) throw managerError('InvalidArgument', problem);
+  if (asked.Driver !== undefined) {
+    throw managerError('InvalidArgument', 'secret drivers are not supported by swarmd; give the data');
+  }
+  const spec: ConfigSpec = { name, labels, data, ...templating(asked) };
+  const existing: readonly (Secret | Config)[] =
+    kind === 'secret'
+      ? await swarm.call('secret.list', { stack: null }, request.signal)
+      : await swarm.call('config.list', { stack: null, data: false }, request.signal);
+  if (existing.some((one) => one.spec.name === name)) {
+    throw managerError('AlreadyExists', `${kind} ${name} already exists`);
+  }
+  const { id } = await swarm.call(`${kind}.create`, { spec }, request.signal);
+  return { status: 201, body: { ID: id } };
+}
+
+function templating({ Templating: driver }: DockerPayloadSpec): Pick<ConfigSpec, 'templating'> {
+  const name = driver?.Name ?? '';
+  if (name === '') return {};
+  if (name === 'golang') return { templating: name };
+  throw managerError('InvalidArgument', `the template driver ${name} is not known; use golang`);
+}
+
+function nameProblem(name: string): string | null {
+  if (name === '') return 'name must be provided';
+  if (name.length <= FILE_OBJECT_NAME_LENGTH_MAX && FILE_OBJECT_NAME.test(name)) return null;
+  return 'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]';
+}
+
+function dataProblem(kind: PayloadKind, data: string): string | null {
+  const bytes = Buffer.byteLength(data, 'base64');
+  if (bytes > 0 && bytes < bytesMax[kind]) return null;
+  return `${kind} data must be larger than 0 and less than ${bytesMax[kind]} bytes`;
+}
+
+const LABELS_ONLY = 'only updates to Labels are allowed';
+
+export async function updatePayload(
+  kind: PayloadKind,
+  swarm: SwarmCalls,
+  request: DockerRequest,
+): Promise<Answer> {
+  const { signal, params } = request;
+  const version = objectVersion(request.query, kind);
+  const asked = readBody(request, payloadSpec);
+  const current = await swarm.call(`${kind}.inspect`, { ref: params['id'] ?? '' }, signal);
+  if ((asked.Name ?? '') !== current.spec.name) throw managerError('InvalidArgument', LABELS_ONLY);
+  const change = { ref: current.id, version, labels: asked.Labels ?? {}, data: asked.Data ?? null };
+  try {
+    await swarm.call(`${kind}.update`, change, signal);
+  } catch (error) {
+    if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') throw error;
+    throw managerError(
+      'InvalidArgument',
+      error.message.startsWith(LABELS_ONLY) ? LABELS_ONLY : error.message,
+    );
+  }
+  return { status: 200 };
+}
+
+export async function removePayload(
+  kind: PayloadKind,
+  swarm: SwarmCalls,
+  { params, signal }: DockerRequest,
+): Promise<Answer> {
+  await swarm.call(`${kind}.remove`, { ref: params['id'] ?? '' }, signal);
+  return { status: 204 };
+}

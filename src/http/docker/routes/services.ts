@@ -1,0 +1,181 @@
+/** `/services`. */
+import type { ServiceView } from '../../../model/api.ts';
+import type { NetworkId } from '../../../model/ids.ts';
+import { volumeAffinityWarning } from '../../../model/placement/local-volumes.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { withEcho } from '../convert/echo.ts';
+import type { EngineDoor } from '../engine-proxy.ts';
+import { DockerError, managerError } from '../errors.ts';
+import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from '../filters.ts';
+import { resolveTargets } from './networks.ts';
+import { serviceText, serviceToDocker } from '../convert/objects.ts';
+import {
+  type Answer,
+  type DockerRequest,
+  flag,
+  objectVersion,
+  param,
+  readBody,
+  type SwarmCalls,
+} from '../request.ts';
+import { type DockerServiceSpec, serviceSpec } from '../schema.ts';
+import { checkService } from '../convert/service-checks.ts';
+import { serviceEcho, serviceSpecFromDocker } from '../convert/service-spec.ts';
+import { forVersion } from '../versions.ts';
+
+const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
+
+/** Services with counts of their tasks from 1.41 on. */
+const STATUS_VERSION = 41;
+
+/** Yields the services of a list one by one. */
+export async function listServices(swarm: SwarmCalls, request: DockerRequest): Promise<Iterable<string>> {
+  const filters = parseFilters(param(request.query, 'filters'), filterKeys);
+  const services = await swarm.call('service.list', { stack: null }, request.signal);
+  const status = flag(request.query, 'status') && request.version >= STATUS_VERSION;
+  return services
+    .filter((service) => isWanted(service, filters))
+    .values()
+    .map((service) => serviceText(service, { status }));
+}
+
+function isWanted({ id, spec }: ServiceView, filters: Filters): boolean {
+  return (
+    matchesPrefix(filters, 'id', id) &&
+    matchesPrefix(filters, 'name', spec.name) &&
+    matchesLabels(filters, 'label', spec.labels) &&
+    matchesOne(filters, 'mode', spec.mode.kind) &&
+    matchesOne(filters, 'runtime', 'container')
+  );
+}
+
+export async function inspectService(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+  const { params, query, signal } = request;
+  const service = await swarm.call('service.inspect', { ref: params['id'] ?? '' }, signal);
+  const insertDefaults = flag(query, 'insertDefaults');
+  return { status: 200, body: serviceToDocker(service, { insertDefaults }) };
+}
+
+export async function createService(
+  swarm: SwarmCalls,
+  request: DockerRequest,
+  engine: EngineDoor | null,
+): Promise<Answer> {
+  const asked = forVersion(readBody(request, serviceSpec), request.version);
+  const read = serviceSpecFromDocker({ ...asked, Name: asked.Name ?? inventedName() });
+  await check(swarm, asked, read, request.signal);
+  const resolved = await withNetworks(swarm, engine, read, request);
+  const spec = await withEcho(resolved, serviceEcho(asked, read), swarm, request.signal);
+  const { id } = await swarm.call('service.create', { spec, ...credentialsOf(request) }, request.signal);
+  const warning = volumeAffinityWarning(
+    [spec],
+    [],
+    '--volume-affinity required with "swarmd service update"',
+  );
+  return { status: 201, body: { ID: id, Warnings: warning === null ? null : [warning] } };
+}
+
+/** What the client gives the nodes to pull the image with. */
+function credentialsOf({ headers }: DockerRequest): { readonly registryAuth?: string } {
+  const registryAuth = headers['x-registry-auth'];
+  return typeof registryAuth === 'string' && registryAuth !== '' ? { registryAuth } : {};
+}
+
+/** The spec with its networks named by the cluster's ids. */
+async function withNetworks(
+  swarm: SwarmCalls,
+  engine: EngineDoor | null,
+  spec: ServiceSpec,
+  request: DockerRequest,
+): Promise<ServiceSpec> {
+  const { networks } = spec.task;
+  if (networks.length === 0) return spec;
+  const targets = networks.map(({ target }) => target);
+  const ids = await resolveTargets(swarm, engine, targets, request);
+  const resolved = networks.map((network) => ({
+    ...network,
+    target: (ids.get(network.target) ?? network.target) as NetworkId,
+  }));
+  return { ...spec, task: { ...spec.task, networks: resolved } };
+}
+
+/** Docker gives a name to a service without one. */
+function inventedName(): string {
+  const words = ['brave', 'calm', 'eager', 'gentle', 'keen', 'lucid', 'quiet', 'vivid'];
+  const word = words[Math.floor(Math.random() * words.length)] ?? 'calm';
+  return `${word}_${Math.random().toString(36).slice(2, 10).padEnd(8, '0')}`;
+}
+
+async function check(
+  swarm: SwarmCalls,
+  asked: DockerServiceSpec,
+  spec: ServiceSpec,
+  signal: AbortSignal,
+): Promise<void> {
+  checkService(spec, asked.UpdateConfig !== undefined);
+  const { secrets, configs } = spec.task.container;
+  // swarmd would find them by name, where Docker takes the id alone.
+  for (const [kind, references] of [
+    ['secret', secrets],
+    ['config', configs],
+  ] as const) {
+    if (references.length === 0) continue;
+    const list = await swarm.call(`${kind}.list`, { stack: null }, signal);
+    const known = new Set<string>(list.map(({ id }) => id));
+    const missing = references.filter(({ id }) => !known.has(id)).map(({ name }) => name);
+    if (missing.length === 0) continue;
+    const word = missing.length === 1 ? kind : `${kind}s`;
+    throw managerError('InvalidArgument', `${word} not found: ${missing.join(', ')}`);
+  }
+}
+
+const authSources: readonly string[] = ['', 'spec', 'previous-spec'];
+
+export async function updateService(
+  swarm: SwarmCalls,
+  request: DockerRequest,
+  engine: EngineDoor | null,
+): Promise<Answer> {
+  const { query, signal, params } = request;
+  const asked = forVersion(readBody(request, serviceSpec), request.version);
+  const version = objectVersion(query, 'service');
+  const rollback = param(query, 'rollback') ?? '';
+  const authFrom = param(query, 'registryAuthFrom') ?? '';
+  const current = await swarm.call('service.inspect', { ref: params['id'] ?? '' }, signal);
+  if (!authSources.includes(authFrom)) throw new DockerError(500, 'unsupported registryAuthFrom value');
+  if (rollback !== '' && rollback !== 'none' && rollback !== 'previous') {
+    throw new DockerError(500, `unrecognized rollback option ${rollback}`);
+  }
+  const ref = current.id;
+  if (rollback === 'previous') {
+    requirePrevious(current);
+    await swarm.call('service.rollback', { ref, version }, signal);
+    return { status: 200, body: { Warnings: null } };
+  }
+  const read = serviceSpecFromDocker(asked, current.spec);
+  if (read.name === current.spec.name) await check(swarm, asked, read, signal);
+  requireSameKind(current, read);
+  const resolved = await withNetworks(swarm, engine, read, request);
+  const spec = await withEcho(resolved, serviceEcho(asked, read), swarm, request.signal);
+  await swarm.call('service.update', { ref, version, spec, ...credentialsOf(request) }, signal);
+  return { status: 200, body: { Warnings: null } };
+}
+
+function requirePrevious({ id, previousSpec }: ServiceView): void {
+  if (previousSpec !== undefined) return;
+  throw managerError('FailedPrecondition', `service ${id} does not have a previous spec`);
+}
+
+function requireSameKind({ spec: before }: ServiceView, spec: ServiceSpec): void {
+  if (spec.name !== before.name) {
+    throw managerError('Unimplemented', 'renaming services is not supported');
+  }
+  if (spec.mode.kind !== before.mode.kind) {
+    throw managerError('Unimplemented', 'service mode change is not allowed');
+  }
+}
+
+export async function removeService(swarm: SwarmCalls, { params, signal }: DockerRequest): Promise<Answer> {
+  await swarm.call('service.remove', { ref: params['id'] ?? '' }, signal);
+  return { status: 200 };
+}

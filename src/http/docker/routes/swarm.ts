@@ -1,0 +1,229 @@
+/** `/swarm`: the cluster, its settings and its tokens. */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { ClusterView } from '../../../model/api.ts';
+import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
+import type { ClusterSpec } from '../../../model/spec.ts';
+import { echoOf, withEcho } from '../convert/echo.ts';
+import { DockerError, managerError } from '../errors.ts';
+import {
+  type Answer,
+  type DockerRequest,
+  flag,
+  objectVersion,
+  readBody,
+  type SwarmCalls,
+} from '../request.ts';
+import { type DockerSwarmSpec, swarmSpec, unlockRequest } from '../schema.ts';
+import { trustOf } from '../convert/trust.ts';
+import { compact, filled, given, milliseconds, nanoseconds, timestamp } from '../convert/values.ts';
+
+/** Docker's settings of its consensus; swarmd's are not for users to set. */
+const raftSettings = {
+  SnapshotInterval: 10_000,
+  KeepOldSnapshots: 0,
+  LogEntriesForSlowFollowers: 500,
+  ElectionTick: 10,
+  HeartbeatTick: 1,
+} as const;
+
+const NINETY_DAYS_MS = 90 * 86_400_000;
+const CONFLICT_ATTEMPTS = 5;
+const SWARM_NAME = 'default';
+/** Docker's own; clients send it as the default. */
+export const DOCKERS_DATA_PATH_PORT = 4789;
+
+export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
+  const log = spec.logDriver;
+  return {
+    Name: SWARM_NAME,
+    Labels: spec.labels,
+    Orchestration: { TaskHistoryRetentionLimit: spec.taskHistoryLimit },
+    Raft: raftSettings,
+    Dispatcher: { HeartbeatPeriod: nanoseconds(spec.heartbeatMs) ?? 0 },
+    CAConfig: {
+      NodeCertExpiry: nanoseconds(spec.certificateLifeMs ?? NINETY_DAYS_MS) ?? 0,
+      ...(rotationCounter(spec) === 0 ? {} : { ForceRotate: rotationCounter(spec) }),
+    },
+    TaskDefaults:
+      log === undefined
+        ? {}
+        : {
+            LogDriver: compact<{ Name?: string; Options?: Readonly<Record<string, string>> }>({
+              Name: log.name,
+              Options: filled(log.options),
+            }),
+          },
+    EncryptionConfig: { AutoLockManagers: spec.autolock === true },
+  };
+}
+
+/** The settings as asked for; what a client leaves out stays as it is in `stored`. */
+export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec): ClusterSpec {
+  requireSupported(spec);
+  const log = spec.TaskDefaults?.LogDriver;
+  const expiryMs = milliseconds(given(spec.CAConfig?.NodeCertExpiry));
+  const heartbeatMs = milliseconds(given(spec.Dispatcher?.HeartbeatPeriod));
+  if (heartbeatMs !== undefined && heartbeatMs < 0) {
+    throw managerError('InvalidArgument', 'heartbeat time period cannot be a negative duration');
+  }
+  if (expiryMs !== undefined && expiryMs < 3_600_000) {
+    throw managerError('InvalidArgument', 'minimum certificate expiry time is: 1h0m0s');
+  }
+  const life = stored.certificateLifeMs ?? NINETY_DAYS_MS;
+  return compact<ClusterSpec>({
+    ...stored,
+    labels: spec.Labels ?? stored.labels,
+    taskHistoryLimit: spec.Orchestration?.TaskHistoryRetentionLimit ?? stored.taskHistoryLimit,
+    heartbeatMs: heartbeatMs ?? stored.heartbeatMs,
+    placementStrategy: stored.placementStrategy,
+    dockerEcho: stored.dockerEcho,
+    logDriver:
+      spec.TaskDefaults === undefined
+        ? stored.logDriver
+        : given(log?.Name) === undefined
+          ? undefined
+          : { name: log?.Name ?? '', options: log?.Options ?? {} },
+    autolock:
+      given(spec.EncryptionConfig?.AutoLockManagers) ??
+      (spec.EncryptionConfig === undefined ? stored.autolock : undefined),
+    certificateLifeMs: expiryMs === undefined || expiryMs === life ? stored.certificateLifeMs : expiryMs,
+  });
+}
+
+/** What swarmd would have to ignore. */
+function requireSupported(spec: DockerSwarmSpec): void {
+  for (const [name, value] of Object.entries(spec.Raft ?? {})) {
+    const fixed = raftSettings[name as keyof typeof raftSettings];
+    // Zero is what a client sends that has no opinion.
+    if (value === fixed || value === 0) continue;
+    throw new DockerError(400, `swarmd sets ${name} of its consensus itself: it stays ${fixed}`);
+  }
+  if ((spec.CAConfig?.ExternalCAs ?? []).length > 0) {
+    throw new DockerError(
+      501,
+      'swarmd signs the certificates of nodes itself; external CAs are not supported',
+    );
+  }
+}
+
+/** The cluster without its tokens, as `/info` tells it. */
+export function clusterToDocker(cluster: ClusterView): object {
+  const { meta, spec } = cluster;
+  const isDefaultPool = spec.defaultAddressPool.join() === defaultClusterSpec.defaultAddressPool.join();
+  return {
+    ID: cluster.id,
+    Version: { Index: meta.version },
+    CreatedAt: timestamp(meta.createdAt),
+    UpdatedAt: timestamp(meta.updatedAt),
+    Spec: clusterSpecToDocker(spec),
+    TLSInfo: trustOf(cluster),
+    RootRotationInProgress: cluster.rootRotation !== undefined,
+    DefaultAddrPool: isDefaultPool && !('DefaultAddrPool' in echoOf(spec)) ? null : spec.defaultAddressPool,
+    SubnetSize: spec.subnetSize,
+    DataPathPort: DATA_PATH_PORT,
+  };
+}
+
+export async function inspectSwarm(swarm: SwarmCalls, { signal }: DockerRequest): Promise<Answer> {
+  const cluster = await swarm.call('cluster.inspect', {}, signal);
+  const tokens = await swarm.call('cluster.tokens', { rotate: null }, signal);
+  const JoinTokens = { Worker: tokens.worker, Manager: tokens.manager };
+  return { status: 200, body: { ...clusterToDocker(cluster), JoinTokens } };
+}
+
+export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+  const { query, signal } = request;
+  const version = objectVersion(query, 'swarm');
+  const asked = readBody(request, swarmSpec);
+  if ((asked.Name ?? SWARM_NAME) !== SWARM_NAME)
+    throw new DockerError(400, 'swarm spec must be named "default"');
+  const cluster = await swarm.call('cluster.inspect', {}, signal);
+  const spec = clusterSpecFromDocker(asked, cluster.spec);
+  await swarm.call('cluster.update', { version, spec }, signal);
+  if (flag(query, 'rotateWorkerToken')) await swarm.call('cluster.tokens', { rotate: 'worker' }, signal);
+  if (flag(query, 'rotateManagerToken')) await swarm.call('cluster.tokens', { rotate: 'manager' }, signal);
+  if (flag(query, 'rotateManagerUnlockKey')) await swarm.call('cluster.unlock-key', { rotate: true }, signal);
+  if (asksForNewRoot(asked, spec)) {
+    await rotateRoot(swarm, asked, signal);
+    await keepRotationCounter(swarm, asked, signal);
+  }
+  return { status: 200 };
+}
+
+/** `ForceRotate`: a client asks for a new root by changing it. */
+function rotationCounter(spec: ClusterSpec): number {
+  const { ForceRotate: counter } = echoOf(spec);
+  return typeof counter === 'number' ? counter : 0;
+}
+
+function asksForNewRoot({ CAConfig: ca = {} }: DockerSwarmSpec, stored: ClusterSpec): boolean {
+  const counter = given(ca.ForceRotate) ?? rotationCounter(stored);
+  return counter !== rotationCounter(stored) || given(ca.SigningCACert) !== undefined;
+}
+
+/** Written only after the rotation has begun, so that a client whose rotation was refused can ask again. */
+async function keepRotationCounter(
+  swarm: SwarmCalls,
+  asked: DockerSwarmSpec,
+  signal: AbortSignal,
+): Promise<void> {
+  const ForceRotate = given(asked.CAConfig?.ForceRotate);
+  if (ForceRotate === undefined) return;
+  for (let attempt = 1; ; attempt++) {
+    const { meta, spec: stored } = await swarm.call('cluster.inspect', {}, signal);
+    const spec = await withEcho(stored, { ...echoOf(stored), ForceRotate }, swarm, signal);
+    try {
+      await swarm.call('cluster.update', { version: meta.version, spec }, signal);
+      return;
+    } catch (error) {
+      // The rotation itself changes the cluster object.
+      const isConflict = error instanceof SwarmdError && error.code === 'CONFLICT';
+      if (!isConflict || attempt === CONFLICT_ATTEMPTS) throw error;
+    }
+  }
+}
+
+async function rotateRoot(
+  swarm: SwarmCalls,
+  { CAConfig: ca = {} }: DockerSwarmSpec,
+  signal: AbortSignal,
+): Promise<void> {
+  const [certificatePem, keyPem] = [given(ca.SigningCACert), given(ca.SigningCAKey)];
+  const root = {
+    ...(certificatePem === undefined ? {} : { certificatePem }),
+    ...(keyPem === undefined ? {} : { keyPem }),
+  };
+  await swarm.call('cluster.rotate-root', root, signal);
+}
+
+export async function unlockKey(swarm: SwarmCalls, { signal }: DockerRequest): Promise<Answer> {
+  const { unlockKey: key } = await swarm.call('cluster.unlock-key', { rotate: false }, signal);
+  return { status: 200, body: { UnlockKey: key ?? '' } };
+}
+
+export async function unlockSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+  const { signal } = request;
+  if ((await swarm.info(signal)).isLocked !== true) throw new DockerError(409, 'swarm is not locked');
+  const { UnlockKey: key = '' } = readBody(request, unlockRequest);
+  await swarm.call('node.unlock', { key }, signal);
+  return { status: 200 };
+}
+
+const LEAVE_LAST =
+  'You are attempting to leave the swarm on a node that is participating as a manager. Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ';
+
+export async function leaveSwarm(swarm: SwarmCalls, { query, signal }: DockerRequest): Promise<Answer> {
+  const force = flag(query, 'force');
+  const { raft, role, isLocked } = await swarm.info(signal);
+  if (role === 'none' && isLocked !== true) throw new DockerError(503, 'This node is not part of a swarm');
+  if (!force && raft?.members === 1) throw new DockerError(503, LEAVE_LAST);
+  try {
+    await swarm.call('node.leave', { force, stay: true }, signal);
+  } catch (error) {
+    if (error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION') {
+      throw new DockerError(503, error.message, { cause: error });
+    }
+    throw error;
+  }
+  return { status: 200 };
+}

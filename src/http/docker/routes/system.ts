@@ -1,0 +1,180 @@
+/** `/_ping`, `/version` and `/info`: the node's engine where there is one, with swarmd's cluster in it. */
+import { arch, availableParallelism, hostname, platform, release, totalmem } from 'node:os';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { InfoView } from '../../../model/api.ts';
+import type { EngineDoor } from '../engine-proxy.ts';
+import { type Answer, type DockerRequest, type SwarmCalls, VERSION_MAX, VERSION_MIN } from '../request.ts';
+import { clusterToDocker } from './swarm.ts';
+
+/** Docker's names of the architectures that Node names otherwise. */
+const goArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
+const machineArchitectures: Readonly<Record<string, string>> = {
+  x64: 'x86_64',
+  arm64: 'aarch64',
+  ia32: 'i386',
+};
+
+export const API_VERSION = `1.${VERSION_MAX}`;
+const API_VERSION_MIN = `1.${VERSION_MIN}`;
+
+/** What every answer says of the server. */
+export const serverHeaders: Readonly<Record<string, string>> = {
+  'Api-Version': API_VERSION,
+  'Docker-Experimental': 'false',
+  Ostype: platform(),
+};
+
+/** Headers of a ping, by which clients choose version and builder. */
+export async function pingHeaders(
+  swarm: SwarmCalls,
+  engine: EngineDoor | null,
+  signal: AbortSignal,
+): Promise<Readonly<Record<string, string>>> {
+  const [info, headers] = await Promise.all([swarm.info(signal), engine?.ping(signal) ?? null]);
+  const builder = headers?.['builder-version'];
+  return {
+    ...serverHeaders,
+    'Cache-Control': 'no-cache, no-store, must-revalidate',
+    Pragma: 'no-cache',
+    ...(typeof builder === 'string' ? { 'Builder-Version': builder } : {}),
+    Swarm: info.role === 'none' ? localState(info) : `active/${info.role}`,
+  };
+}
+
+function localState({ role, isLocked }: InfoView): 'active' | 'inactive' | 'locked' {
+  if (role !== 'none') return 'active';
+  return isLocked === true ? 'locked' : 'inactive';
+}
+
+interface Component {
+  readonly Name: string;
+  readonly Version: string;
+  readonly Details?: Readonly<Record<string, string>>;
+}
+
+export async function version(
+  swarm: SwarmCalls,
+  engine: EngineDoor | null,
+  request: DockerRequest,
+): Promise<Answer> {
+  const info = await swarm.info(request.signal);
+  const answer = (await engine?.json('/version', request.version, request.signal)) ?? null;
+  const facts = (answer ?? {}) as { readonly Components?: readonly Component[] };
+  const Arch = goArchitectures[arch()] ?? arch();
+  const common = { ApiVersion: API_VERSION, MinAPIVersion: API_VERSION_MIN, Os: platform(), Arch };
+  const own: Component = {
+    Name: 'swarmd',
+    Version: info.version,
+    Details: {
+      ApiVersion: API_VERSION,
+      Arch,
+      Experimental: 'false',
+      KernelVersion: release(),
+      MinAPIVersion: API_VERSION_MIN,
+      NodeVersion: process.version,
+      Os: platform(),
+    },
+  };
+  return {
+    status: 200,
+    body: {
+      Platform: { Name: 'swarmd' },
+      Version: info.version,
+      GitCommit: '',
+      GoVersion: '',
+      KernelVersion: release(),
+      BuildTime: '',
+      ...facts,
+      ...common,
+      ...(answer === null ? {} : { Platform: { Name: 'swarmd' } }),
+      Components: [own, ...(facts.Components ?? [])],
+    },
+  };
+}
+
+/** What a node without an engine says of the machine. */
+function machineInfo(info: InfoView): object {
+  return {
+    ID: info.nodeId,
+    Containers: 0,
+    ContainersRunning: 0,
+    ContainersPaused: 0,
+    ContainersStopped: 0,
+    Images: 0,
+    Driver: '',
+    DriverStatus: [],
+    Plugins: { Volume: [], Network: [], Authorization: null, Log: [] },
+    MemoryLimit: true,
+    SwapLimit: true,
+    SystemTime: new Date().toISOString(),
+    LoggingDriver: '',
+    CgroupDriver: 'none',
+    KernelVersion: release(),
+    OperatingSystem: platform(),
+    OSVersion: '',
+    OSType: platform(),
+    Architecture: machineArchitectures[arch()] ?? arch(),
+    IndexServerAddress: '',
+    RegistryConfig: null,
+    NCPU: availableParallelism(),
+    MemTotal: totalmem(),
+    GenericResources: null,
+    DockerRootDir: info.dataDir,
+    HttpProxy: '',
+    HttpsProxy: '',
+    NoProxy: '',
+    Name: hostname(),
+    Labels: [],
+    ExperimentalBuild: false,
+    ServerVersion: info.version,
+    Runtimes: {},
+    DefaultRuntime: '',
+    LiveRestoreEnabled: true,
+    Isolation: '',
+    InitBinary: '',
+    SecurityOptions: [],
+    Warnings: null,
+  };
+}
+
+export async function info(
+  swarm: SwarmCalls,
+  engine: EngineDoor | null,
+  request: DockerRequest,
+): Promise<Answer> {
+  const { signal } = request;
+  const own = await swarm.info(signal);
+  const [facts, Swarm] = await Promise.all([
+    engine?.json('/info', request.version, signal) ?? null,
+    swarmInfo(swarm, own, signal),
+  ]);
+  return { status: 200, body: { ...((facts as object | null) ?? machineInfo(own)), Swarm } };
+}
+
+async function swarmInfo(swarm: SwarmCalls, own: InfoView, signal: AbortSignal): Promise<object> {
+  const base = {
+    NodeID: own.nodeId,
+    NodeAddr: own.advertiseAddress.replace(/:\d+$/, '').replaceAll(/[[\]]/g, ''),
+    LocalNodeState: localState(own),
+    ControlAvailable: own.role === 'manager',
+    Error: '',
+    RemoteManagers:
+      own.role === 'none'
+        ? null
+        : own.managers.map(({ nodeId, address }) => ({ NodeID: nodeId, Addr: address })),
+  };
+  if (own.role !== 'manager') return base;
+  try {
+    const cluster = await swarm.call('cluster.inspect', {}, signal);
+    return {
+      ...base,
+      Nodes: cluster.nodes,
+      Managers: cluster.managers,
+      Cluster: clusterToDocker(cluster),
+    };
+  } catch (error) {
+    // A manager without a leader still says what it is, and what is wrong.
+    if (!(error instanceof SwarmdError)) throw error;
+    return { ...base, Error: error.message };
+  }
+}

@@ -1,0 +1,95 @@
+/** `/tasks`. */
+import type { ServiceView } from '../../../model/api.ts';
+import { isMadeFrom } from '../../../model/task-currency.ts';
+import type { Task } from '../../../model/objects.ts';
+import { DockerError } from '../errors.ts';
+import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from '../filters.ts';
+import { type Answer, type DockerRequest, param, type SwarmCalls } from '../request.ts';
+import { type NetworkText, networkTexts, taskText } from '../convert/task-json.ts';
+
+const filterKeys = [
+  '_up-to-date',
+  'desired-state',
+  'id',
+  'label',
+  'name',
+  'node',
+  'runtime',
+  'service',
+] as const;
+
+const desiredStates: readonly string[] = ['running', 'shutdown', 'accepted'];
+
+export async function listTasks(swarm: SwarmCalls, request: DockerRequest): Promise<Iterable<string>> {
+  const { signal } = request;
+  const filters = parseFilters(param(request.query, 'filters'), filterKeys);
+  for (const state of filters.get('desired-state') ?? []) {
+    if (!desiredStates.includes(state)) {
+      throw new DockerError(500, `Invalid desired-state filter: '${state}'`);
+    }
+  }
+  const services = await Promise.all(
+    (filters.get('service') ?? []).map((ref) => swarm.call('service.inspect', { ref }, signal)),
+  );
+  const nodes = await Promise.all(
+    (filters.get('node') ?? []).map((ref) => swarm.call('node.inspect', { ref }, signal)),
+  );
+  const one = { service: services.length === 1 ? (services[0]?.id ?? null) : null, node: null, stack: null };
+  const tasks = await swarm.call('task.list', one, signal);
+  const serviceIds = new Set<string>(services.map(({ id }) => id));
+  const nodeIds = new Set<string>(nodes.map(({ id }) => id));
+  const isCurrent = await currentTasks(swarm, filters, services, signal);
+  const network = await networks(swarm, signal);
+  return tasks
+    .values()
+    .filter(
+      (task) =>
+        (serviceIds.size === 0 || serviceIds.has(task.serviceId)) &&
+        (nodeIds.size === 0 || nodeIds.has(task.nodeId)) &&
+        isWanted(task, filters) &&
+        isCurrent(task),
+    )
+    .map((task) => taskText(task, network));
+}
+
+/** Docker's name of a task: `service.slot.id`, or the node in place of the slot. */
+function nameOf({ serviceAnnotations, slot, nodeId, id }: Task): string {
+  return `${serviceAnnotations.name}.${slot === 0 ? nodeId : slot}.${id}`;
+}
+
+function isWanted(task: Task, filters: Filters): boolean {
+  return (
+    matchesPrefix(filters, 'id', task.id) &&
+    (!filters.has('name') || matchesPrefix(filters, 'name', nameOf(task))) &&
+    matchesLabels(filters, 'label', task.serviceAnnotations.labels) &&
+    matchesOne(filters, 'desired-state', task.desiredState) &&
+    matchesOne(filters, 'runtime', 'container')
+  );
+}
+
+/** `_up-to-date`: only tasks made from the present spec. The progress of updates needs it. */
+async function currentTasks(
+  swarm: SwarmCalls,
+  filters: Filters,
+  known: readonly ServiceView[],
+  signal: AbortSignal,
+): Promise<(task: Task) => boolean> {
+  const wanted = filters.get('_up-to-date');
+  if (wanted === undefined || !wanted.includes('true')) return () => true;
+  const services = known.length > 0 ? known : await swarm.call('service.list', { stack: null }, signal);
+  const versions = new Map<string, ServiceView>(services.map((service) => [service.id, service]));
+  return (task) => {
+    const service = versions.get(task.serviceId);
+    const isSameRun = (service?.jobIteration ?? 0) === (task.jobIteration ?? 0);
+    return service !== undefined && isSameRun && isMadeFrom(service, task);
+  };
+}
+
+async function networks(swarm: SwarmCalls, signal: AbortSignal): Promise<NetworkText> {
+  return networkTexts(await swarm.call('network.list', { stack: null }, signal));
+}
+
+export async function inspectTask(swarm: SwarmCalls, { params, signal }: DockerRequest): Promise<Answer> {
+  const task = await swarm.call('task.inspect', { ref: params['id'] ?? '' }, signal);
+  return { status: 200, body: JSON.parse(taskText(task, await networks(swarm, signal))) as object };
+}
