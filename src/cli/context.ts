@@ -6,7 +6,7 @@ import type { Readable, Writable } from 'node:stream';
 import type { Clock } from '../base/clock.ts';
 import type { ApiClient } from '../model/api.ts';
 import type { TerminalSize } from '../model/task-io.ts';
-import type { NodeOptions, RunningNode, StartMode } from '../node/types.ts';
+import type { NodeOptions, RunningNode, StartMode } from '../daemon/types.ts';
 import type { SshSettings } from '../remote/ssh.ts';
 
 /** Where a command prints. Control characters in text are escaped (`withEscapedOutput`); bytes pass unchanged. */

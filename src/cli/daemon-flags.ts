@@ -4,7 +4,7 @@ import type { LogLevel } from '../base/log.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
 import { parseGenericResources } from '../model/placement/generic-resources.ts';
 import type { ClusterSpec } from '../model/spec.ts';
-import type { NodeOptions } from '../node/types.ts';
+import type { NodeOptions } from '../daemon/types.ts';
 import { formatAddress, parseEndpoint } from '../rpc/address.ts';
 import { compact } from '../compose/yaml/reader.ts';
 import { UsageError, fullName, SwarmdCommand } from './command.ts';

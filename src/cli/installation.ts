@@ -5,7 +5,7 @@ import type { InstallContext } from '../install/host.ts';
 import { install } from '../install/install.ts';
 import { CONFIG_FILE } from '../install/paths.ts';
 import { uninstall } from '../install/uninstall.ts';
-import { liveOwner, lockFolder } from '../node/lock.ts';
+import { liveOwner, lockFolder } from '../daemon/data-dir/lock.ts';
 import { fullName, type SwarmdCommand, UsageError } from './command.ts';
 import type { Outside } from './context.ts';
 import { dataDirOf } from './data-dir.ts';

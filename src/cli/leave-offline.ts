@@ -20,7 +20,7 @@ export async function leaveOffline(
   const dataDir = isSilent ? directoryOf(command, outside) : null;
   if (dataDir === null || !existsSync(join(dataDir, 'identity.json'))) throw error;
   const there = { ...outside, env: { ...outside.env, SWARMD_DATA_DIR: dataDir } };
-  const { leaveWithoutDaemon } = await import('../node/abandon.ts');
+  const { leaveWithoutDaemon } = await import('../daemon/recovery/abandon.ts');
   await leaveWithoutDaemon(nodeOptionsOf(command, there), (line) => printError(outside, line));
   printLine(outside, 'This node left the cluster.');
   printError(

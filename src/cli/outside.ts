@@ -7,8 +7,8 @@ import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { folderError } from '../node/folder-error.ts';
-import { makeFolder } from '../node/make-folder.ts';
+import { folderError } from '../daemon/data-dir/errors.ts';
+import { makeFolder } from '../daemon/data-dir/create.ts';
 import { type SshSettings, sshSettingsOf } from '../remote/ssh.ts';
 import { executable, selfCommand, version } from '../system/program.ts';
 import { Connections } from './connections.ts';
@@ -48,7 +48,7 @@ export function realOutside(): { readonly outside: Outside; close(): void } {
     openStdio: () => ({ input: process.stdin, output: process.stdout }),
     startNode: async (options, mode) => {
       // The daemon is most of the program: commands that only talk to one start faster without it.
-      const { startNode } = await import('../node/daemon.ts');
+      const { startNode } = await import('../daemon/daemon.ts');
       return startNode(options, mode);
     },
     startBackground,

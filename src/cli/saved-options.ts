@@ -8,7 +8,7 @@
 import { accessSync, constants, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { rejectNewerFormat } from '../base/stored-format.ts';
-import type { NodeOptions } from '../node/types.ts';
+import type { NodeOptions } from '../daemon/types.ts';
 
 const FILE = 'daemon.json';
 const FORMAT = 1;

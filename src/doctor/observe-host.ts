@@ -21,8 +21,8 @@ import { signingRootOf } from '../pki/node-certificate.ts';
 import { defaultPort } from '../rpc/address.ts';
 import { systemLibrary } from '../system/libc.ts';
 import type { CertificateFacts, DiskFacts, EngineFacts, HostFacts } from './core/host-facts.ts';
-import { suspectFirewalls } from './core/judge-firewall.ts';
-import { judgeHost, TOOL_PACKAGES } from './core/judge-host.ts';
+import { suspectFirewalls } from './core/check-firewall.ts';
+import { judgeHost, TOOL_PACKAGES } from './core/check-host.ts';
 import { observeFirewall, observeKernel } from './observe-kernel.ts';
 
 /** Time for the engine, the commands and the disks to respond to the host checks, milliseconds. */

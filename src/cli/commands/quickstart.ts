@@ -9,7 +9,7 @@ import { basename, delimiter, dirname, join, relative, resolve } from 'node:path
 import { sleep } from '../../base/clock.ts';
 import type { ServiceView } from '../../model/api.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
-import type { NodeOptions, RunningNode } from '../../node/types.ts';
+import type { NodeOptions, RunningNode } from '../../daemon/types.ts';
 import type { StackPlan } from '../../compose/load-stack.ts';
 import { readProgramFile } from '../../system/program.ts';
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';

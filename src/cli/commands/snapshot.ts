@@ -1,7 +1,7 @@
 /** `snapshot save|inspect|restore` and `log inspect`: backups, and what support looks at. */
 import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
-import type { LogReport, SnapshotReport } from '../../node/inspect.ts';
+import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { Outside } from '../context.ts';
 import { nodeOptionsOf, withPlaceFlags } from '../daemon-flags.ts';
@@ -31,7 +31,9 @@ function registerSave(group: SwarmdCommand, run: Run): void {
       const state = Buffer.from(taken.state, 'base64');
       const { clusterId, index, term, members } = taken;
       const takenAt = outside.clock.nowMs();
-      const { encodeSnapshotFile, writeSnapshotFile } = await import('../../node/snapshot-file.ts');
+      const { encodeSnapshotFile, writeSnapshotFile } = await import(
+        '../../daemon/recovery/snapshot-file.ts'
+      );
       const bytes = encodeSnapshotFile(
         { format: 1, clusterId, index, term, takenAt, version: outside.version, members },
         state,
@@ -56,7 +58,7 @@ function registerInspect(group: SwarmdCommand, run: Run): void {
     .sub('inspect', 'show what a saved file holds, and whether it is whole')
     .argument('<file>', 'a file of `snapshot save`') as SwarmdCommand;
   command.value('-f, --format <format>', FORMAT).run(run, async (args, self) => {
-    const { inspectSnapshot } = await import('../../node/inspect.ts');
+    const { inspectSnapshot } = await import('../../daemon/recovery/inspect.ts');
     const report = await inspectSnapshot(resolve(outside.cwd, args[0] ?? ''));
     const { format } = self.opts<{ format?: string }>();
     if (format === undefined) outside.terminal.stdout.write(snapshotText(report));
@@ -100,9 +102,9 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
     .oneOf('--availability <state>', 'may the manager run tasks?', ['active', 'pause', 'drain']);
   placed.run(run, async (args, self) => {
     const options = nodeOptionsOf(self, outside);
-    const { readSnapshotFile } = await import('../../node/snapshot-file.ts');
+    const { readSnapshotFile } = await import('../../daemon/recovery/snapshot-file.ts');
     const file = await readSnapshotFile(resolve(outside.cwd, args[0] ?? ''));
-    const { restoreSnapshot } = await import('../../node/restore.ts');
+    const { restoreSnapshot } = await import('../../daemon/recovery/restore.ts');
     const made = await restoreSnapshot(file, options, systemRandom());
     printLine(
       outside,
@@ -129,7 +131,7 @@ export function registerLog(program: SwarmdCommand, run: Run): void {
     .run(run, async (_args, self) => {
       const { entries, format } = self.opts<{ entries?: string; format?: string }>();
       const range = entries === undefined ? null : rangeOf(self, entries);
-      const { inspectFolder } = await import('../../node/inspect.ts');
+      const { inspectFolder } = await import('../../daemon/recovery/inspect.ts');
       const report = await inspectFolder(dataDirOf(self, outside), range);
       if (format === undefined) printLog(outside, report);
       else printInspect(outside, [report], format);

@@ -8,8 +8,8 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { COMMAND_LINE_ONLY } from '../../../src/cli/config-file-values.ts';
 import { configKeys } from '../../../src/cli/daemon-flags.ts';
 import { makeProgram } from '../../../src/cli/program.ts';
-import { lockFolder } from '../../../src/node/lock.ts';
-import type { NodeOptions } from '../../../src/node/types.ts';
+import { lockFolder } from '../../../src/daemon/data-dir/lock.ts';
+import type { NodeOptions } from '../../../src/daemon/types.ts';
 import { readProgramFile } from '../../../src/system/program.ts';
 import { TestCli } from '../../support/cli.ts';
 

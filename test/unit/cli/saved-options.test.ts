@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, it } from 'node:test';
 import { readSavedOptions, saveOptions } from '../../../src/cli/saved-options.ts';
-import type { NodeOptions } from '../../../src/node/types.ts';
+import type { NodeOptions } from '../../../src/daemon/types.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'swarmd-saved-'));
 after(() => rmSync(folder, { recursive: true }));

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { HostFacts } from '../../../src/doctor/core/host-facts.ts';
 import { readIptables } from '../../../src/doctor/core/iptables-rules.ts';
-import { allowCommand, judgeFirewall, suspectFirewalls } from '../../../src/doctor/core/judge-firewall.ts';
+import { allowCommand, judgeFirewall, suspectFirewalls } from '../../../src/doctor/core/check-firewall.ts';
 import { readNftables } from '../../../src/doctor/core/nftables-rules.ts';
 import { drops, type Packet, type RuleSet } from '../../../src/doctor/core/rule-set.ts';
 import { healthyHost, healthyMember } from '../../support/doctor-fixtures.ts';

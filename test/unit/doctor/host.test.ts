@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { CertificateFacts, DiskFacts, HostFacts } from '../../../src/doctor/core/host-facts.ts';
-import { judgeHost } from '../../../src/doctor/core/judge-host.ts';
+import { judgeHost } from '../../../src/doctor/core/check-host.ts';
 import { examineHost } from '../../../src/doctor/observe-host.ts';
 import { DAY_MS, healthyHost, healthyMember } from '../../support/doctor-fixtures.ts';
 

@@ -1,0 +1,415 @@
+/**
+ * The composition root: one data folder, the API, and at most one membership of a cluster at a time.
+ *
+ * Start order: folder lock, member, HTTP. Stop order is the reverse.
+ * Invariants: the API is the same one whatever cluster the node is in; entering and leaving happen one after another; a
+ * failed start leaves nothing running, and no half-made membership.
+ */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemClock } from '../base/clock.ts';
+import { errorMessage, SwarmdError } from '../base/errors.ts';
+import { createLogger, type Logger } from '../base/log.ts';
+import { systemRandom } from '../base/random.ts';
+import { EventFeed } from '../http/docker/event-feed.ts';
+import { HttpServer, type HttpServerOptions } from '../http/server.ts';
+import { isDuplicate } from '../manager/membership/node-claims.ts';
+import type { ApiParams, InfoView } from '../model/api.ts';
+import { parseParams } from '../model/validation/api-schema.ts';
+import { releaseRegularly } from '../system/trim-memory.ts';
+import { abandonMembership } from './recovery/abandon.ts';
+import { ApiListener } from './api-listener.ts';
+import { DUPLICATE_EXIT_CODE } from './identity/duplicates.ts';
+import { formatAddress } from '../rpc/address.ts';
+import { entryByInit, entryByJoin, type Entry } from './join-options.ts';
+import { folderError } from './data-dir/errors.ts';
+import { forgetIdentity, readIdentity, saysLocked } from './identity/identity.ts';
+import { type FolderLock, lockFolder } from './data-dir/lock.ts';
+import { examineDaemonHost } from './member-doctor.ts';
+import { Member } from './member.ts';
+import { MetricsListener } from './metrics/listener.ts';
+import { becomeMember } from './membership.ts';
+import { Scrapes } from './metrics/scrape-cache.ts';
+import { TaskApiSocket } from './task-api-socket.ts';
+import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
+import { version } from '../system/program.ts';
+
+const clock = systemClock();
+const random = systemRandom();
+
+/** Starts a daemon. Rejects with a SwarmdError that says what to do; then nothing of it is left running. */
+export async function startNode(options: NodeOptions, mode: StartMode): Promise<RunningNode> {
+  const log = createLogger({
+    level: options.logLevel,
+    format: options.logFormat,
+    write: (line) => process.stderr.write(`${line}\n`),
+    nowMs: () => clock.nowMs(),
+  });
+  const lock = await lockFolder(options.dataDir);
+  try {
+    const daemon = new Daemon(options, log, lock);
+    await daemon.start(mode);
+    void daemon.ended.finally(releaseRegularly());
+    return daemon;
+  } catch (error) {
+    await lock.release();
+    throw error instanceof SwarmdError ? error : folderError(options.dataDir, error);
+  }
+}
+
+const IS_LOCKED =
+  'Swarm is encrypted and needs to be unlocked before it can be used. Give its key to "swarmd swarm unlock" or "docker swarm unlock"';
+const NOT_A_MEMBER =
+  'This node is not part of a swarm: make one with "swarmd init", or enter one with "swarmd join"; "docker swarm" works too';
+
+/** What a daemon in no cluster has to tell of one. */
+const NO_MEMBER = { swarm_node_manager: 0 };
+
+class Daemon implements RunningNode {
+  readonly socketPath: string;
+  readonly ended: Promise<number>;
+  readonly #options: NodeOptions;
+  readonly #log: Logger;
+  readonly #lock: FolderLock;
+  readonly #end: (exitCode: number) => void;
+  readonly #events = new EventFeed();
+  #member: Member | null = null;
+  /** The folder is that of a manager whose keys need the unlock key. */
+  #isLocked = false;
+  #http: HttpServer | null = null;
+  #api: ApiListener | null = null;
+  readonly #taskApi: TaskApiSocket;
+  readonly #scrapes = new Scrapes(
+    clock,
+    async (signal) => (await this.#member?.figures(signal)) ?? NO_MEMBER,
+  );
+  readonly #metrics: MetricsListener | null;
+  /** Entering and leaving, one after another. */
+  #change: Promise<unknown> = Promise.resolve();
+  #starting: Promise<void> | null = null;
+  #stopping: Promise<void> | null = null;
+  #exitCode = 0;
+
+  constructor(options: NodeOptions, log: Logger, lock: FolderLock) {
+    this.#options = options;
+    this.#log = log;
+    this.#lock = lock;
+    this.socketPath = options.socketPath;
+    this.#taskApi = new TaskApiSocket(options.dataDir, this.#httpOptions(), async () => await this.#starting);
+    const { metrics: address } = options;
+    const read = (): Promise<Buffer> => this.#scrapes.read();
+    this.#metrics = address === undefined ? null : new MetricsListener({ address, read, clock, log });
+    const { promise, resolve } = Promise.withResolvers<number>();
+    this.ended = promise;
+    this.#end = resolve;
+  }
+
+  get nodeId(): string {
+    return this.#member?.nodeId ?? '';
+  }
+
+  get clusterId(): string {
+    return this.#member?.clusterId ?? '';
+  }
+
+  get role(): RunningNode['role'] {
+    return this.#member?.role ?? 'none';
+  }
+
+  get advertised(): string {
+    return this.#member?.advertised ?? '';
+  }
+
+  async start(mode: StartMode): Promise<void> {
+    await this.#metrics?.start();
+    try {
+      this.#starting = this.#startWith(mode);
+      await this.#starting;
+    } catch (error) {
+      await this.#taskApi.close();
+      await this.#metrics?.stop();
+      throw error;
+    }
+  }
+
+  async #startWith(mode: StartMode): Promise<void> {
+    const isAlone = mode.kind === 'resume' && !(await this.#isMember());
+    if (!isAlone) await this.#enter({ options: this.#options, mode });
+    try {
+      this.#http = await HttpServer.listen(this.#httpOptions());
+      await this.#serveOnTcp();
+    } catch (error) {
+      await this.#http?.close();
+      await this.#member?.stop();
+      if (mode.kind === 'init' || mode.kind === 'join') await forgetIdentity(this.#options.dataDir);
+      throw error;
+    }
+    if (this.#isLocked) this.#log.warn('the keys of this manager are locked: it waits for the unlock key');
+    else if (isAlone) this.#log.info('the daemon is up, in no cluster', { socket: this.socketPath });
+  }
+
+  /** Whether the folder is that of a member whose keys can be read. */
+  async #isMember(): Promise<boolean> {
+    try {
+      return (await readIdentity(this.#options.dataDir)) !== null;
+    } catch (error) {
+      if (!saysLocked(error)) throw error;
+      this.#isLocked = true;
+      return false;
+    }
+  }
+
+  stop(options: StopOptions = {}): Promise<void> {
+    this.#stopping ??= this.#stop(options).finally(() => this.#end(this.#exitCode));
+    return this.#stopping;
+  }
+
+  async #enter({ options, mode }: Entry, unlockKey: string | null = null): Promise<void> {
+    const membership = await becomeMember(options, mode, { random, log: this.#log, unlockKey });
+    const failed = Promise.withResolvers<never>();
+    const member = new Member(options, membership, {
+      log: this.#log,
+      events: this.#events,
+      taskApi: this.#taskApi,
+      onFatal: (error) => failed.reject(error),
+      onTrust: (rootsPem) => this.#api?.trust(rootsPem),
+    });
+    const started = member.start();
+    try {
+      await Promise.race([started, failed.promise]);
+    } catch (error) {
+      // What it starts must be there to be stopped.
+      await started.catch(() => {});
+      await member.stop();
+      if (membership.isNew) await forgetIdentity(options.dataDir);
+      throw error;
+    }
+    this.#member = member;
+    failed.promise.catch((error: unknown) => this.#fail(error as Error));
+  }
+
+  #httpOptions(): HttpServerOptions {
+    return {
+      socketPath: this.#options.socketPath,
+      engineHost: this.#options.engineHost,
+      events: this.#events,
+      endpoint: {
+        call: (method, params, signal) => this.#call(method, params, signal),
+        metrics: () => this.#scrapes.read(),
+        serviceLogs: (params, signal) =>
+          this.#requireMember().requireManager().tasks.serviceLogs(params, signal),
+        openChannel: async (params, signal) =>
+          await this.#requireMember().requireManager().tasks.openChannel(params, signal),
+      },
+      log: this.#log,
+    };
+  }
+
+  /** With the cluster's certificates there is a listener only in a cluster. */
+  async #serveOnTcp(): Promise<void> {
+    const { api: address } = this.#options;
+    if (address === undefined || (address.files === undefined && this.#member === null)) return;
+    const advertised = this.#member?.advertisedHost ?? '';
+    const api = new ApiListener({ address, advertised, http: this.#httpOptions(), clock, log: this.#log });
+    this.#api = api;
+    await api.start();
+  }
+
+  async #call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+    switch (method) {
+      case 'info':
+        return this.#info();
+      case 'node.doctor':
+        parseParams(method, params);
+        return await (this.#member?.examine(signal) ?? examineDaemonHost(this.#options, signal));
+      case 'node.init': {
+        const asked = parseParams(method, params);
+        return await this.#changeTo(asked.force, entryByInit(this.#options, asked));
+      }
+      case 'node.join':
+        return await this.#changeTo(false, entryByJoin(this.#options, parseParams(method, params)));
+      case 'node.unlock':
+        return await this.#unlock(parseParams(method, params).key);
+      case 'node.leave':
+        return await this.#leave(parseParams(method, params));
+      default:
+        return await this.#requireMember().call(method, params, signal);
+    }
+  }
+
+  #requireMember(): Member {
+    if (this.#member !== null) return this.#member;
+    const details = { managers: [], isMember: false, isLocked: this.#isLocked };
+    throw new SwarmdError('NOT_A_MANAGER', this.#isLocked ? IS_LOCKED : NOT_A_MEMBER, { details });
+  }
+
+  #info(): InfoView {
+    const { dataDir, api, metrics } = this.#options;
+    const common = {
+      version,
+      dataDir,
+      ...(api === undefined ? {} : { apiAddress: formatAddress(api.host, api.port) }),
+      ...(metrics === undefined ? {} : { metricsAddress: formatAddress(metrics.host, metrics.port) }),
+    };
+    if (this.#member !== null) return { ...common, ...this.#member.info() };
+    return {
+      ...common,
+      nodeId: '',
+      role: 'none',
+      ...(this.#isLocked ? { isLocked: true } : {}),
+      clusterId: '',
+      advertiseAddress: '',
+      managers: [],
+      dnsAddress: '',
+      refused: { connections: 0, violations: 0, frames: 0 },
+    };
+  }
+
+  /** Runs what changes the membership after whatever changes it now. */
+  #next<T>(change: () => Promise<T>): Promise<T> {
+    const done = this.#change.then(async () => {
+      if (this.#stopping === null) return await change();
+      throw new SwarmdError('UNAVAILABLE', 'the daemon is stopping; ask again when it is back');
+    });
+    this.#change = done.catch(() => {});
+    return done;
+  }
+
+  /** Enters a cluster by the first entry that somebody answers at. `isForced`: goes on with the one it is in, alone. */
+  #changeTo(isForced: boolean, entries: readonly Entry[]): Promise<InfoView> {
+    return this.#next(async () => {
+      const before = this.#member;
+      if (this.#isLocked) this.#requireMember();
+      if (before !== null && !isForced) {
+        throw new SwarmdError(
+          'FAILED_PRECONDITION',
+          `This node is already part of a swarm (node ${before.nodeId} of cluster ${before.clusterId}); leave that first`,
+        );
+      }
+      if (isForced && before?.role === 'worker') {
+        throw new SwarmdError(
+          'FAILED_PRECONDITION',
+          'this node is a worker and has no copy of the state of its swarm; force a new one on a manager',
+        );
+      }
+      if (before !== null) await this.#withdraw(before, () => before.stop());
+      await this.#enterOneOf(entries, before?.unlockKey ?? null);
+      // The listener may be the one that carries this answer.
+      setImmediate(() => this.#restartTcp());
+      return this.#info();
+    });
+  }
+
+  #unlock(key: string): Promise<InfoView> {
+    return this.#next(async () => {
+      if (!this.#isLocked) throw new SwarmdError('FAILED_PRECONDITION', 'swarm is not locked');
+      await this.#enter({ options: this.#options, mode: { kind: 'resume' } }, key);
+      this.#isLocked = false;
+      setImmediate(() => this.#restartTcp());
+      return this.#info();
+    });
+  }
+
+  async #enterOneOf(entries: readonly Entry[], unlockKey: string | null): Promise<void> {
+    let failure: unknown = new SwarmdError(
+      'INVALID_ARGUMENT',
+      'no manager is named; give the address of one',
+    );
+    for (const entry of entries) {
+      try {
+        await this.#enter(entry, unlockKey);
+        return;
+      } catch (error) {
+        failure = error;
+        const isSilent = error instanceof SwarmdError && ['UNAVAILABLE', 'TIMEOUT'].includes(error.code);
+        if (!isSilent) break;
+      }
+    }
+    throw failure;
+  }
+
+  /** Without its keys a manager can only give up: the others remove it. */
+  async #leaveLocked({ force, stay }: ApiParams<'node.leave'>): Promise<null> {
+    if (!force) {
+      throw new SwarmdError(
+        'FAILED_PRECONDITION',
+        'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
+      );
+    }
+    await this.#next(() => abandonMembership(this.#options, this.#log));
+    this.#isLocked = false;
+    if (stay !== true) setImmediate(() => void this.stop());
+    return null;
+  }
+
+  async #leave(params: ApiParams<'node.leave'>): Promise<null> {
+    if (this.#isLocked) return await this.#leaveLocked(params);
+    const { force, stay } = params;
+    const member = this.#requireMember();
+    await member.prepareToLeave(force);
+    if (stay === true) {
+      await this.#next(() => this.#withdraw(member, () => member.leave()));
+      setImmediate(() => this.#restartTcp());
+      return null;
+    }
+    // The caller gets its answer before the daemon goes.
+    setImmediate(() => {
+      this.#stopping ??= this.#leaveAndStop(member).finally(() => this.#end(0));
+    });
+    return null;
+  }
+
+  /** Ends the membership; whoever asks meanwhile hears that there is none. */
+  async #withdraw(member: Member, end: () => Promise<void>): Promise<void> {
+    if (this.#member === member) this.#member = null;
+    await end();
+  }
+
+  #restartTcp(): void {
+    void this.#next(async () => {
+      const before = this.#api;
+      this.#api = null;
+      await before?.stop();
+      await this.#serveOnTcp();
+    }).catch((error: unknown) => {
+      if (this.#stopping === null)
+        this.#log.error('the API is not served on TCP any more', { error: errorMessage(error) });
+    });
+  }
+
+  async #leaveAndStop(member: Member): Promise<void> {
+    await member.leave();
+    await this.#stop({});
+    // A folder that is left for good is left empty.
+    await rm(join(this.#options.dataDir, 'daemon.json'), { force: true });
+  }
+
+  /** The log is lost to this process: end at once rather than answer from a state that may not last. */
+  #fail(error: Error): void {
+    const why = isDuplicate(error) ? 'another one runs as its node' : 'its manager cannot continue';
+    this.#log.error(`the daemon exits: ${why}`, { error: errorMessage(error) });
+    this.#exitCode = isDuplicate(error) ? DUPLICATE_EXIT_CODE : 1;
+    void this.stop();
+  }
+
+  async #stop(options: StopOptions): Promise<void> {
+    const steps: [string, () => Promise<unknown> | undefined][] = [
+      // The log may fail while the listeners are being made, which would then keep the process for ever.
+      ['start', () => this.#starting?.catch(() => {})],
+      ['api', () => this.#api?.stop()],
+      ['http', () => this.#http?.close()],
+      ['change of the cluster', () => this.#change],
+      ['member', () => this.#member?.stop(options)],
+      ['socket for tasks', () => this.#taskApi.close()],
+      ['metrics', () => this.#metrics?.stop()],
+      ['lock', () => this.#lock.release()],
+    ];
+    for (const [part, close] of steps) {
+      try {
+        await close();
+      } catch (error) {
+        this.#log.warn('a part did not end cleanly', { part, error: errorMessage(error) });
+      }
+    }
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * A new certificate for a manager whose own ended while it was off: it has the key of the root in its log.
+ *
+ * Invariants: only where the manager's own copy of the state still has it as a manager; the certificate is short, so that
+ * the node soon needs one from the cluster, which refuses a node that was removed.
+ */
+import { join } from 'node:path';
+import type { Logger } from '../../base/log.ts';
+import { signingAuthority, trustedRoots } from '../../manager/api/root-trust.ts';
+import { StoreStateMachine } from '../../manager/state-machine.ts';
+import type { Store } from '../../manager/state/store.ts';
+import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
+import { verifyNodeCertificate } from '../../pki/node-certificate.ts';
+import { createSigningRequest } from '../../pki/signing-request.ts';
+import { LevelStorage } from '../../raft/storage/level-storage.ts';
+import { readSnapshotState } from '../../raft/storage/interface.ts';
+import type { Known } from './identity.ts';
+import { logKeysOf } from './key-file.ts';
+
+/** Life of a certificate that a manager gives itself, milliseconds. */
+const OWN_LIFE_MS = 3_600_000;
+
+/** Whether the node's certificate has ended: nobody in the cluster hears it any more. */
+export function hasEnded({ credentials }: Known, nowMs: number): boolean {
+  const now = verifyNodeCertificate(credentials.certificatePem, credentials.rootPem, nowMs);
+  return !now.ok && now.reason.kind === 'expired';
+}
+
+/** `known` with a certificate that is valid at `nowMs`, where this manager can make one; else as it is. */
+export async function renewEnded(
+  dataDir: string,
+  known: Known,
+  { nowMs, log }: { readonly nowMs: number; readonly log: Logger },
+): Promise<Known> {
+  const { identity, credentials } = known;
+  if (identity.role !== 'manager' || !hasEnded(known, nowMs)) return known;
+  const state = await readState(dataDir, known, log);
+  const [cluster] = state.all('cluster');
+  const isManager = state.get('node', identity.nodeId)?.spec.role === 'manager';
+  if (cluster === undefined || !isManager) return known;
+  const certificate = await issueNodeCertificate(signingAuthority(cluster), {
+    csrPem: await createSigningRequest(credentials.keyPem),
+    nodeId: identity.nodeId,
+    role: 'manager',
+    clusterId: cluster.id,
+    nowMs,
+    lifeMs: OWN_LIFE_MS,
+  });
+  if (!certificate.ok) return known;
+  log.info('the certificate of this manager had ended; it signed a new one');
+  const renewed = { ...credentials, rootPem: trustedRoots(cluster), certificatePem: certificate.value };
+  return { ...known, credentials: renewed };
+}
+
+/** The state as far as this manager knows it to be committed. Rejects as opening and applying the log does. */
+export async function readState(dataDir: string, { lock }: Known, log: Logger): Promise<Store> {
+  const machine = new StoreStateMachine(log);
+  const storage = await LevelStorage.open(join(dataDir, 'raft'), logKeysOf(lock));
+  try {
+    const { snapshot, entries, hardState } = await storage.load();
+    const state = snapshot === null ? null : await readSnapshotState(storage, snapshot.index, snapshot.term);
+    if (snapshot !== null && state !== null) machine.restore(state, snapshot.index);
+    for (const { index, kind, data } of entries) {
+      const isNew = index > (snapshot?.index ?? 0) && index <= hardState.commit;
+      if (isNew && kind === 'normal' && data.length > 0) machine.apply(index, data);
+    }
+    return machine.store;
+  } finally {
+    await storage.close();
+  }
+}

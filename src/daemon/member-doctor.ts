@@ -1,0 +1,205 @@
+/**
+ * A member's part in `swarmd doctor`: it examines its host and probes the managers and its overlay peers.
+ *
+ * Invariant: the addresses it probes come from the managers, never from a client of the API. The handlers are served only on
+ * connections that this node opened to a manager.
+ */
+import { isIPv4 } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { systemClock } from '../base/clock.ts';
+import { errorMessage, SwarmdError } from '../base/errors.ts';
+import type { Logger } from '../base/log.ts';
+import type { MemberFacts } from '../doctor/core/host-facts.ts';
+import type { HostSettings } from '../doctor/observe-host.ts';
+import {
+  type ConnectionProbe,
+  DOCTOR_NODES_MAX,
+  type ExamineRequest,
+  type NodeExamination,
+  type OverlayProbe,
+  type VxlanRun,
+} from '../model/doctor.ts';
+import { formatIpAddress, parseIpAddress } from '../model/network/ip-address.ts';
+import { unansweredPaths } from '../network/overlay-monitor.ts';
+import { overlayPaths } from '../network/plan/probes.ts';
+import { redirectsDns } from '../network/task-resolvers.ts';
+import { type HostPort, parseAddress } from '../rpc/address.ts';
+import { connect } from '../rpc/client.ts';
+import type { RpcHandlers } from '../rpc/types.ts';
+import { NO_HANDLERS } from './manager-client.ts';
+import type { MemberParts } from './member-view.ts';
+import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
+import type { NodeOptions } from './types.ts';
+import type { WorkerSide } from './worker-assembly.ts';
+
+/** Time for one connection of `swarmd doctor` to a manager, milliseconds. */
+export const CONNECT_PROBE_MS = 4_000;
+/** About 7 s: time for a peer to build a new network, and for WireGuard to repeat a lost handshake after 5 s. */
+const OVERLAY_ATTEMPTS = 21;
+
+const clock = systemClock();
+
+/** What the examination needs of a member. */
+export interface DoctorParts extends MemberParts {
+  readonly options: NodeOptions;
+  readonly consensusPort: number | null;
+  readonly log: Logger;
+}
+
+/** Runs the host checks of a daemon. */
+export async function examineDaemonHost(
+  { dataDir, engineHost, api, listen }: NodeOptions,
+  signal: AbortSignal,
+  known: Partial<HostSettings> = {},
+): Promise<NodeExamination> {
+  // Loaded on demand: most daemons are never examined.
+  const { examineHost } = await import('../doctor/observe-host.ts');
+  return await examineHost(
+    { dataDir, engineHost, apiCertificate: api?.files?.cert, clusterPort: listen.port, ...known },
+    signal,
+  );
+}
+
+/** Adds the calls of the leader's `cluster.doctor` to the handlers of a connection to a manager. */
+export function withDoctorCalls(handlers: RpcHandlers, parts: () => DoctorParts): RpcHandlers {
+  const probe = (): WorkerSide['vxlanProbe'] => requireWorker(parts()).vxlanProbe;
+  const calls: RpcHandlers['calls'] = {
+    'doctor.clock': () => Promise.resolve(clock.nowMs()),
+    'doctor.examine': (params, { signal }) => examineMember(parts(), signal, params as ExamineRequest),
+    'doctor.vxlan.open': (params, { signal }) => probe().open(params as VxlanRun, signal),
+    'doctor.vxlan.send': (run, { signal }) => probe().send(run, signal),
+    'doctor.vxlan.close': (run) => probe().finish(run),
+  };
+  return { ...handlers, calls: { ...handlers.calls, ...calls } };
+}
+
+function requireWorker({ worker }: DoctorParts): WorkerSide {
+  if (worker === null) throw new SwarmdError('UNAVAILABLE', 'the node is starting or leaving; try again');
+  return worker;
+}
+
+/** Without a request from the leader, the member probes the managers and peers that it knows. */
+export async function examineMember(
+  parts: DoctorParts,
+  signal: AbortSignal,
+  request?: ExamineRequest,
+): Promise<NodeExamination> {
+  const { identity, consensusPort } = parts;
+  const worker = requireWorker(parts);
+  const stored = identity.managers.map((address) => ({ nodeId: '', address }));
+  const managers = (request?.managers ?? (parts.managers.length > 0 ? parts.managers : stored)).filter(
+    ({ nodeId, address }) => nodeId !== identity.nodeId && address !== parts.advertised,
+  );
+  const member = memberFacts(parts, worker);
+  const [host, connections, overlay] = await Promise.all([
+    examineDaemonHost(parts.options, signal, { member, clusterPort: identity.listen.port, consensusPort }),
+    Promise.all(managers.map((manager) => probeManager(parts, manager, signal))),
+    probeOverlay(worker, request?.peers, signal),
+  ]);
+  const checks =
+    worker.diagnostics().isConnected || request !== undefined ? host.checks : [...host.checks, NO_SESSION];
+  return { ...host, checks, connections: connections.flat(), overlay };
+}
+
+const NO_SESSION = {
+  id: 'cluster.leader',
+  status: 'fault',
+  message: 'this node has no session with a leader',
+  remedy: 'Repair cluster.port.cluster if it fails; otherwise run "swarmd doctor" on a manager.',
+} as const;
+
+function memberFacts({ identity, manager }: DoctorParts, worker: WorkerSide): MemberFacts {
+  const { rung, networks, hadEngine } = worker.diagnostics();
+  const address = identity.dataPathAddress;
+  const [device = '', own] =
+    Object.entries(networkInterfaces())
+      .map(([name, entries]) => [name, entries?.find((entry) => entry.address === address)] as const)
+      .find(([, entry]) => entry !== undefined) ?? [];
+  return {
+    role: identity.role,
+    hasPeers: manager === null || [...manager.stateMachine.store.all('node')].length > 1,
+    networkMode: rung.rung,
+    // Nodes on a loopback address do without these features on purpose.
+    lackedAtStart: address.startsWith('127.')
+      ? ''
+      : [rung.reason, ...rung.missing].filter(Boolean).join('; '),
+    servesDnsOnHost: rung.rung === 'overlay' && !redirectsDns(rung),
+    usesWireguard: networks.some(({ encrypted, peers }) => encrypted === true && peers.length > 0),
+    hadEngine,
+    // The name of a secondary address has a label after the device.
+    device: device.split(':')[0] ?? '',
+    subnet: own !== undefined && isIPv4(address) ? subnetOf(address, own.netmask, own.cidr ?? '') : '',
+  };
+}
+
+/** Empty for a /32, which says nothing about where the other nodes are. */
+function subnetOf(address: string, netmask: string, cidr: string): string {
+  const value = (parseIpAddress(address)?.value ?? 0n) & (parseIpAddress(netmask)?.value ?? 0n);
+  return cidr.endsWith('/32')
+    ? ''
+    : `${formatIpAddress({ version: 4, value })}${cidr.slice(cidr.indexOf('/'))}`;
+}
+
+/** Connects as a node would. A manager then asks for the consensus port and connects to that as well. */
+async function probeManager(
+  { credentials: own, identity, log }: DoctorParts,
+  { nodeId, address }: ExamineRequest['managers'][number],
+  signal: AbortSignal,
+): Promise<ConnectionProbe[]> {
+  const credentials = { kind: 'node', ...own, ...(nodeId === '' ? {} : { expectNodeId: nodeId }) } as const;
+  const options = {
+    credentials,
+    handlers: NO_HANDLERS,
+    clock,
+    log,
+    signal,
+    connectTimeoutMs: CONNECT_PROBE_MS,
+  };
+  const probe = async (purpose: ConnectionProbe['purpose'], target: HostPort): Promise<ConnectionProbe[]> => {
+    const about = { nodeId, purpose, ...target };
+    const connection = await connect({ ...options, ...target }).catch((error: unknown) => failure(error));
+    if ('outcome' in connection) return [{ ...about, ...connection }];
+    const asksPort = purpose === 'cluster' && identity.role === 'manager';
+    const endpoint = asksPort
+      ? await connection
+          .call(ENDPOINT_METHOD, null, { signal, timeoutMs: CONNECT_PROBE_MS })
+          .catch(() => null)
+      : null;
+    connection.close('the probe is done');
+    const port = (endpoint as { readonly port?: unknown } | null)?.port;
+    const consensus = typeof port === 'number' ? await probe('consensus', { host: target.host, port }) : [];
+    return [{ ...about, outcome: 'connected', error: '' }, ...consensus];
+  };
+  const target = parseAddress(address);
+  return target.ok ? await probe('cluster', target.value) : [];
+}
+
+function failure(error: unknown): Pick<ConnectionProbe, 'outcome' | 'error'> {
+  if (error instanceof SwarmdError && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(error.code))
+    return { outcome: 'rejected', error: error.message };
+  // The address and the general advice around the reason would repeat the finding.
+  const message = errorMessage(error);
+  return { outcome: 'unreachable', error: /: ([^;]+); check that/.exec(message)?.[1] ?? message };
+}
+
+async function probeOverlay(
+  worker: WorkerSide,
+  peers: readonly string[] | undefined,
+  signal: AbortSignal,
+): Promise<OverlayProbe[]> {
+  const current = (): ReturnType<typeof overlayPaths> =>
+    overlayPaths(worker.diagnostics().networks).filter(({ nodeId }) => peers?.includes(nodeId) ?? true);
+  const paths = current().slice(0, 2 * DOCTOR_NODES_MAX);
+  const unanswered = await unansweredPaths(paths, OVERLAY_ATTEMPTS, clock, signal).catch(() => null);
+  if (unanswered === null) return [];
+  // A peer may have left the networks or gone down meanwhile.
+  const remaining = new Set(current().map(({ key }) => key));
+  return paths
+    .filter(({ key }) => remaining.has(key))
+    .map((path) => ({
+      nodeId: path.nodeId,
+      address: path.address,
+      encrypted: path.encrypted,
+      replied: !unanswered.includes(path),
+    }));
+}

@@ -1,0 +1,89 @@
+/** What a member says of itself: for `swarmd info`, and in figures. */
+import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
+import type { Manager } from '../manager/manager.ts';
+import { clusterLevel } from '../manager/state/feature-levels.ts';
+import type { InfoView } from '../model/api.ts';
+import type { Figures, Sample } from '../model/metrics.ts';
+import type { ManagerPeer } from '../model/session/messages.ts';
+import { certificateEndMs, signingRootOf } from '../pki/node-certificate.ts';
+import type { RpcCounters } from '../rpc/counters.ts';
+import type { Credentials, Identity } from './identity/identity.ts';
+import type { WorkerSide } from './worker-assembly.ts';
+
+/** The parts of a member, as far as they are there. */
+export interface MemberParts {
+  readonly identity: Identity;
+  readonly credentials: Credentials;
+  /** host:port other nodes reach. */
+  readonly advertised: string;
+  readonly managers: readonly ManagerPeer[];
+  readonly counters: RpcCounters;
+  readonly manager: Manager | null;
+  readonly worker: WorkerSide | null;
+}
+
+export function memberInfo(parts: MemberParts): Omit<InfoView, 'version' | 'dataDir'> {
+  const { identity, manager, managers, counters } = parts;
+  const raft = manager?.status();
+  const leader = raft?.members.find((member) => member.id === raft.leaderId)?.nodeId ?? null;
+  return {
+    nodeId: identity.nodeId,
+    role: identity.role,
+    clusterId: identity.clusterId,
+    advertiseAddress: parts.advertised,
+    managers: managers.map(({ nodeId, address }) => ({ nodeId, address })),
+    dnsAddress: parts.worker?.dnsAddress ?? '',
+    featureLevel: {
+      supported: SUPPORTED_FEATURE_LEVEL,
+      ...(manager === null ? {} : { cluster: clusterLevel(manager.stateMachine.store) }),
+    },
+    refused: {
+      connections: counters.clientsRefused,
+      violations: counters.protocolViolations,
+      frames: manager?.refusedFrames() ?? 0,
+    },
+    ...(raft === undefined
+      ? {}
+      : {
+          raft: {
+            role: raft.role,
+            term: raft.term,
+            leaderNodeId: leader,
+            commitIndex: raft.commitIndex,
+            appliedIndex: raft.appliedIndex,
+            members: raft.members.length,
+          },
+        }),
+  };
+}
+
+/** What the member measures; without what does not answer before the signal aborts. */
+export async function memberFigures(parts: MemberParts, signal: AbortSignal): Promise<Figures> {
+  const { identity, counters, manager, worker } = parts;
+  const { certificatePem, rootPem } = parts.credentials;
+  const [ofWorker, ofManager] = await Promise.all([
+    worker?.figures(signal),
+    manager?.metrics.figures(signal),
+  ]);
+  return {
+    swarm_node_info: [[1, identity.clusterId, identity.nodeId]],
+    swarm_node_manager: manager === null ? 0 : 1,
+    swarmd_certificate_expiry_timestamp_seconds: [
+      ...expiry(certificatePem, 'node'),
+      // While the root is replaced there are two.
+      ...expiry(signingRootOf(certificatePem, rootPem) ?? rootPem, 'root'),
+    ],
+    swarmd_rpc_refused_total: [
+      [counters.clientsRefused, 'client'],
+      [counters.protocolViolations, 'violation'],
+      [counters.deadPeers, 'dead-peer'],
+    ],
+    ...ofWorker,
+    ...ofManager,
+  };
+}
+
+function expiry(pem: string, what: string): Sample[] {
+  const endMs = certificateEndMs(pem);
+  return endMs === null ? [] : [[endMs / 1_000, what]];
+}

@@ -1,0 +1,498 @@
+/**
+ * A member of a cluster, made out of its parts and ended in order.
+ *
+ * Start order: node-to-node server, manager, identity, worker. Stop order is the reverse.
+ * Invariant: a member whose log cannot be written any more says so once, and never answers from a state that may not last.
+ */
+import { randomBytes } from 'node:crypto';
+import { rm } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { systemClock } from '../base/clock.ts';
+import { errorMessage, SwarmdError } from '../base/errors.ts';
+import type { Logger } from '../base/log.ts';
+import { systemRandom } from '../base/random.ts';
+import { ok } from '../base/result.ts';
+import type { EventFeed } from '../http/docker/event-feed.ts';
+import { eventsOf } from '../manager/api/events.ts';
+import { Manager } from '../manager/manager.ts';
+import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/container-attachments.ts';
+import type { InfoView } from '../model/api.ts';
+import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
+import type { Figures } from '../model/metrics.ts';
+import type { ManagerPeer } from '../model/session/messages.ts';
+import type { RaftNodeEvents } from '../raft/types.ts';
+import { defaultPort, formatAddress, parseAddress } from '../rpc/address.ts';
+import { connect } from '../rpc/client.ts';
+import { openWatch } from '../rpc/keepalive-connection.ts';
+import { ConnectionPool } from '../rpc/connection-pool.ts';
+import { createRpcCounters } from '../rpc/counters.ts';
+import { RpcServer } from '../rpc/server.ts';
+import type { PeerIdentity, RpcConnection, RpcContext, RpcHandlers } from '../rpc/types.ts';
+import type { TaskApi } from '../worker/runtime/api-socket.ts';
+import { askManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
+import type { ConsensusSettings } from './consensus/messages.ts';
+import { ConsensusThread } from './consensus/thread.ts';
+import { withIdentityCalls } from './identity/duplicates.ts';
+import {
+  type Credentials,
+  forgetIdentity,
+  type Identity,
+  type Known,
+  writeIdentity,
+} from './identity/identity.ts';
+import { type KeyLock, logKeysOf, UNLOCKED } from './identity/key-file.ts';
+import { leaveGroup } from './leave-raft.ts';
+import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
+import { memberFigures, memberInfo } from './member-view.ts';
+import type { Membership } from './membership.ts';
+import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
+import { rootDigest } from '../pki/join-token.ts';
+import { authorityOf, CertificateRenewal } from './identity/renewal.ts';
+import type { NodeOptions, StopOptions } from './types.ts';
+import { WorkerSide } from './worker-assembly.ts';
+
+/** Handlers that are filled in while the node is put together. */
+interface OpenHandlers extends RpcHandlers {
+  readonly calls: Record<string, RpcHandlers['calls'][string]>;
+  readonly streams: Record<string, RpcHandlers['streams'][string]>;
+  readonly notifications: Record<string, RpcHandlers['notifications'][string]>;
+}
+
+const LOG_KEY_BYTES = 32;
+
+const clock = systemClock();
+const random = systemRandom();
+
+/** What a member needs of the daemon it is part of. */
+export interface MemberDependencies {
+  readonly log: Logger;
+  /** Where what happens in the cluster is told. */
+  readonly events: EventFeed;
+  readonly taskApi: TaskApi;
+  /** The log is lost to this process, or another daemon runs as its node: it must end. */
+  onFatal(error: Error): void;
+  /** The leader sent the roots that the cluster trusts, as PEM. */
+  onTrust?(rootsPem: string): void;
+}
+
+export class Member {
+  readonly nodeId: string;
+  readonly clusterId: string;
+  readonly advertised: string;
+  readonly #options: NodeOptions;
+  readonly #membership: Membership;
+  readonly #dependencies: MemberDependencies;
+  readonly #log: Logger;
+  readonly #pool: ConnectionPool;
+  readonly #renewal: CertificateRenewal;
+  readonly #counters = createRpcCounters();
+  readonly #handlers: OpenHandlers = { calls: {}, streams: {}, notifications: {} };
+  #identity: Identity;
+  #credentials: Credentials;
+  #lock: KeyLock;
+  /** The unlock key that the cluster's state last named. */
+  #wantedKey: string | null;
+  #saving: Promise<void> = Promise.resolve();
+  #authority: { readonly of: Credentials; readonly digest: string | null } | null = null;
+  /** Digest of the root that certificates should come from, as last told. */
+  #trusted = '';
+  /** Changes of role and of trust, one after another. */
+  #roleChange: Promise<void> = Promise.resolve();
+  #managers: readonly ManagerPeer[] = [];
+  #server: RpcServer | null = null;
+  #manager: Manager | null = null;
+  #consensus: ConsensusThread | null = null;
+  #worker: WorkerSide | null = null;
+  #stopping: Promise<void> | null = null;
+  readonly #reach = (address: string, signal: AbortSignal) => this.#connect(address, NO_HANDLERS, signal);
+  readonly #addresses = (): string[] => [
+    ...new Set([...this.#managers.map((one) => one.address), ...this.#ownManagerFirst().managers]),
+  ];
+
+  constructor(options: NodeOptions, membership: Membership, dependencies: MemberDependencies) {
+    const { identity } = membership;
+    const { log } = dependencies;
+    this.#options = options;
+    this.#membership = membership;
+    this.#dependencies = dependencies;
+    this.#log = log;
+    this.nodeId = identity.nodeId;
+    this.clusterId = identity.clusterId;
+    this.#identity = identity;
+    this.advertised = formatAddress(identity.advertise.host, identity.advertise.port);
+    this.#credentials = membership.credentials;
+    this.#lock = membership.lock ?? UNLOCKED;
+    this.#wantedKey = this.#lock.unlockKey;
+    this.#pool = new ConnectionPool({
+      credentials: () => ({ kind: 'node', ...this.#credentials, expectRole: 'manager' }),
+      // The leader calls back on these connections, to reach nodes whose sessions this manager relays.
+      handlers: this.#handlers,
+      clock,
+      random,
+      log,
+    });
+    this.#renewal = new CertificateRenewal({
+      clock,
+      random,
+      log,
+      current: () => this.#credentials,
+      replace: (credentials) => this.#replace(credentials),
+      managers: this.#addresses,
+      connect: this.#reach,
+    });
+  }
+
+  /** Changes what the folder says of this node, one change after another. It holds once it is durable. */
+  #save(change: Partial<Known>): Promise<void> {
+    const saved = this.#saving.then(async () => {
+      const next = { identity: this.#identity, credentials: this.#credentials, lock: this.#lock, ...change };
+      await writeIdentity(this.#options.dataDir, next.identity, next.credentials, next.lock);
+      this.#identity = next.identity;
+      this.#credentials = next.credentials;
+      this.#lock = next.lock;
+    });
+    this.#saving = saved.catch(() => {});
+    return saved;
+  }
+
+  async #replace(credentials: Credentials): Promise<void> {
+    await this.#save({ credentials });
+    this.#server?.setCredentials(credentials);
+    this.#consensus?.setCredentials(credentials);
+    // What was opened with the old certificate may show a role that is none any more.
+    this.#pool.releaseAll();
+  }
+
+  async start(): Promise<void> {
+    const { identity, credentials, isNew, isMoved } = this.#membership;
+    this.#server = await RpcServer.listen({
+      ...identity.listen,
+      credentials,
+      handlers: this.#handlers,
+      admit: (peer) => this.#manager?.admit(peer) ?? ok(peer),
+      onWatch: (token, watch) => this.#manager?.watch(token, watch) ?? false,
+      clock,
+      log: this.#log,
+      counters: this.#counters,
+    });
+    if (identity.role === 'manager') await this.#startManager(this.#membership.start);
+    if (isNew || isMoved === true) await this.#save({});
+    const environment = { path: process.env['PATH'] ?? '', hostname: hostname() };
+    this.#worker = await WorkerSide.create(
+      this.#options,
+      this.#ownManagerFirst(),
+      {
+        clock,
+        random,
+        log: this.#log,
+        connect: (address, extra, signal) =>
+          this.#connect(
+            address,
+            withIdentityCalls(
+              withDoctorCalls(extra, () => this.#parts()),
+              this.nodeId,
+              this.#dependencies.onFatal,
+            ),
+            signal,
+          ),
+        taskApi: this.#dependencies.taskApi,
+        openWatch: (address, token, signal) => openWatch(address, token, clock, signal),
+        onManagers: (peers) => {
+          this.#managers = peers;
+        },
+        onRole: (role, raftId) => this.#onRole(role, raftId),
+        onTrust: (rootsPem, signingRootPem) => this.#onTrust(rootsPem, rootDigest(signingRootPem)),
+        certificateAuthority: () => this.#certificateAuthority(),
+      },
+      environment,
+    );
+    await this.#worker.start();
+    this.#renewal.start();
+    this.#log.info('node is up', { node: this.nodeId, role: this.role, address: this.advertised });
+  }
+
+  /** Ends the member; tasks keep running unless the options say otherwise. */
+  stop(options: StopOptions = {}): Promise<void> {
+    this.#stopping ??= this.#stop(options);
+    return this.#stopping;
+  }
+
+  /** {@link advertised} without the port. */
+  get advertisedHost(): string {
+    return this.#identity.advertise.host;
+  }
+
+  /** What its keys are locked with; null: they are not. */
+  get unlockKey(): string | null {
+    return this.#lock.unlockKey;
+  }
+
+  get role(): 'manager' | 'worker' {
+    return this.#identity.role;
+  }
+
+  async #startManager(start: Membership['start']): Promise<void> {
+    const { raftId, nodeId } = this.#identity;
+    const self = { id: raftId, nodeId, address: this.advertised, voter: true };
+    this.#manager = await Manager.open(
+      { dataDir: this.#options.dataDir, self, start },
+      {
+        pool: this.#pool,
+        clock,
+        random,
+        log: this.#log,
+        onFatal: (error) => this.#dependencies.onFatal(error),
+        openRaft: (raftOptions, events) => this.#openConsensus(raftOptions, events),
+        onBlocked: (nodeIds) => this.#consensus?.block(nodeIds),
+      },
+    );
+    const manager = this.#manager;
+    manager.stateMachine.subscribe((changes) => {
+      if (changes?.some(({ table }) => table === 'cluster') !== false) this.#followLock(manager);
+      if (changes !== null) this.#dependencies.events.publish(eventsOf(changes, clock.nowMs()));
+    });
+    this.#followLock(manager);
+    const own = this.#manager.handlers();
+    Object.assign(this.#handlers.calls, own.calls, {
+      [ENDPOINT_METHOD]: (_params: unknown, { connection }: RpcContext) =>
+        this.#consensusEndpoint(connection.peer),
+    });
+    Object.assign(this.#handlers.streams, own.streams);
+    Object.assign(this.#handlers.notifications, own.notifications);
+    if (this.#identity.raftStart === undefined) return;
+    const { raftStart: _done, ...identity } = this.#identity;
+    await this.#save({ identity });
+  }
+
+  async #openConsensus(
+    options: ConsensusSettings['options'],
+    events: RaftNodeEvents,
+  ): Promise<ConsensusThread['node']> {
+    const { host, port } = this.#identity.listen;
+    const settings = {
+      folder: join(this.#options.dataDir, 'raft'),
+      options,
+      host,
+      ports: port === defaultPort ? [CONSENSUS_PORT, 0] : [0],
+      credentials: this.#credentials,
+      keys: logKeysOf(this.#lock),
+    };
+    this.#consensus = await ConsensusThread.open(settings, events, this.#log);
+    return this.#consensus.node;
+  }
+
+  /** Where the consensus threads of other managers reach this one's. */
+  async #consensusEndpoint(peer: PeerIdentity | null): Promise<{ readonly port: number }> {
+    if (peer?.role !== 'manager')
+      throw new SwarmdError('PERMISSION_DENIED', 'only managers take part in consensus');
+    if (this.#consensus !== null) return { port: this.#consensus.port };
+    throw new SwarmdError('UNAVAILABLE', 'consensus does not run here yet; try again');
+  }
+
+  /** The cluster locks its managers, does so with another key, or no more: the keys on disk follow, and the log. */
+  #followLock(manager: Manager): void {
+    const [cluster] = manager.stateMachine.store.all('cluster');
+    if (cluster === undefined || (cluster.unlockKey ?? null) === this.#wantedKey) return;
+    this.#wantedKey = cluster.unlockKey ?? null;
+    // A manager that starts goes through states long past: none of them may open what is locked.
+    void manager.untilCurrent().then((isCurrent) => {
+      if (isCurrent) this.#setLock(manager);
+    });
+  }
+
+  #setLock(manager: Manager): void {
+    this.#roleChange = this.#roleChange
+      .then(async () => {
+        const [cluster] = manager.stateMachine.store.all('cluster');
+        const unlockKey = cluster?.unlockKey ?? null;
+        if (this.#stopping !== null || this.#manager !== manager || unlockKey === this.#lock.unlockKey)
+          return;
+        const { logKeys } = this.#lock;
+        // A key that was readable on this disk seals nothing.
+        const fresh = this.#lock.unlockKey === null ? [randomBytes(LOG_KEY_BYTES).toString('base64')] : [];
+        await this.#save({ lock: { unlockKey, logKeys: [...fresh, ...logKeys] } });
+        this.#consensus?.setKeys(logKeysOf(this.#lock));
+        this.#log.info(unlockKey === null ? 'the keys are locked no more' : 'the keys are locked');
+      })
+      .catch((error: unknown) => {
+        this.#wantedKey = this.#lock.unlockKey;
+        this.#log.error('the keys could not be locked as the cluster asks', { error: errorMessage(error) });
+      });
+  }
+
+  /** The cluster made this node a manager, or a worker. One change at a time; a failed one is told again by each session. */
+  #onRole(role: 'manager' | 'worker', raftId: number): void {
+    this.#roleChange = this.#roleChange
+      .then(async () => {
+        if (this.#stopping !== null || role === this.role) return;
+        this.#log.info('the role of this node changes', { to: role });
+        await this.#renewal.renewAs({ role });
+        await (role === 'manager' ? this.#promote(raftId) : this.#demote());
+        this.#log.info('the role of this node changed', { to: role });
+      })
+      .catch((error: unknown) => {
+        if (this.#stopping !== null) return;
+        this.#log.error('the role of this node could not be changed; restart the daemon to try again', {
+          to: role,
+          error: errorMessage(error),
+        });
+      });
+  }
+
+  #certificateAuthority(): string | null {
+    // Reading certificates costs more than the description it goes into, which is made every second.
+    if (this.#authority?.of !== this.#credentials) {
+      this.#authority = { of: this.#credentials, digest: authorityOf(this.#credentials) };
+    }
+    return this.#authority.digest;
+  }
+
+  /** The cluster trusts other roots, or signs with another one: both are followed, until the next word of it. */
+  #onTrust(rootsPem: string, authority: string): void {
+    this.#trusted = authority;
+    this.#dependencies.onTrust?.(rootsPem);
+    this.#roleChange = this.#roleChange
+      .then(async () => {
+        if (this.#stopping !== null) return;
+        if (rootsPem !== this.#credentials.rootPem) {
+          await this.#replace({ ...this.#credentials, rootPem: rootsPem });
+        }
+        await this.#renewFrom(authority);
+      })
+      .catch((error: unknown) => {
+        this.#log.warn('the new root certificate could not be stored; the next session tries again', {
+          error: errorMessage(error),
+        });
+      });
+  }
+
+  async #renewFrom(authority: string): Promise<void> {
+    while (this.#trusted === authority && this.#certificateAuthority() !== authority) {
+      try {
+        await this.#renewal.renewAs({ authority });
+        this.#log.info('the certificate of this node comes from the new root');
+      } catch (error) {
+        if (this.#stopping !== null) return;
+        this.#log.warn('no certificate of the new root yet', { error: errorMessage(error) });
+      }
+    }
+  }
+
+  async #promote(raftId: number): Promise<void> {
+    // What an earlier life as a manager left belongs to another member.
+    await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
+    await this.#save({ identity: { ...this.#identity, role: 'manager', raftId, raftStart: 'join' } });
+    await this.#startManager({ kind: 'join' });
+  }
+
+  async #demote(): Promise<void> {
+    const manager = this.#manager;
+    this.#manager = null;
+    for (const part of [this.#handlers.calls, this.#handlers.streams, this.#handlers.notifications]) {
+      for (const method of Object.keys(part)) delete part[method];
+    }
+    await manager?.stop();
+    this.#consensus = null;
+    const managers = this.#managers.map((peer) => peer.address);
+    // Only managers are locked.
+    this.#wantedKey = null;
+    await this.#save({
+      identity: { ...this.#identity, role: 'worker', raftId: 0, managers },
+      lock: UNLOCKED,
+    });
+    await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
+  }
+
+  /** The worker of a manager asks its own manager first: it knows the leader. */
+  #ownManagerFirst(): Membership['identity'] {
+    const identity = this.#identity;
+    if (identity.role !== 'manager') return identity;
+    return { ...identity, managers: [...new Set([this.advertised, ...identity.managers])] };
+  }
+
+  async #connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection> {
+    const target = parseAddress(address);
+    if (!target.ok) throw new SwarmdError('INVALID_ARGUMENT', target.reason);
+    const credentials = { kind: 'node', ...this.#credentials, expectRole: 'manager' } as const;
+    return await connect({ ...target.value, credentials, handlers, clock, log: this.#log, signal });
+  }
+
+  async call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+    if (this.#manager === null && isForOwnContainers(method))
+      return askManagers(this.#addresses(), this.#reach, OWN_CONTAINERS_METHOD, { method, params }, signal);
+    if (method === 'cluster.snapshot') return await this.requireManager().checkpoint(signal);
+    return await this.requireManager().call(method, params, signal);
+  }
+
+  /** Throws NOT_A_MANAGER on a worker. */
+  requireManager(): Manager {
+    if (this.#manager !== null) return this.#manager;
+    throw notAManager(this.#managers);
+  }
+
+  info(): Omit<InfoView, 'version' | 'dataDir'> {
+    return memberInfo(this.#parts());
+  }
+
+  /** What it measures; without what does not answer before the signal aborts. */
+  figures(signal: AbortSignal): Promise<Figures> {
+    return memberFigures(this.#parts(), signal);
+  }
+
+  /** The host checks and probes of `swarmd doctor`. */
+  examine(signal: AbortSignal): Promise<NodeExamination> {
+    return examineMember(this.#parts(), signal);
+  }
+
+  #parts(): DoctorParts {
+    return {
+      options: this.#options,
+      log: this.#log,
+      consensusPort: this.#consensus?.port ?? null,
+      identity: this.#identity,
+      credentials: this.#credentials,
+      advertised: this.advertised,
+      managers: this.#managers,
+      counters: this.#counters,
+      manager: this.#manager,
+      worker: this.#worker,
+    };
+  }
+
+  /** Takes this node out of the group of managers, where it is in one. Throws FAILED_PRECONDITION without `force`. */
+  async prepareToLeave(force: boolean): Promise<void> {
+    if (this.#manager !== null) await leaveGroup(this.#manager, this.nodeId, force, this.#log);
+  }
+
+  /** Stops tasks and member for good; nothing of it is left in the folder. */
+  leave(): Promise<void> {
+    this.#stopping ??= this.#leaveAndStop();
+    return this.#stopping;
+  }
+
+  async #leaveAndStop(): Promise<void> {
+    await this.#worker?.leave();
+    this.#worker = null;
+    await this.#stop({});
+    await forgetIdentity(this.#options.dataDir);
+  }
+
+  async #stop(options: StopOptions): Promise<void> {
+    const steps: [string, () => Promise<void> | undefined][] = [
+      ['renewal', () => this.#renewal.stop()],
+      ['role change', () => this.#roleChange],
+      ['worker', () => this.#worker?.stop(options)],
+      ['manager', () => this.#manager?.stop()],
+      ['connections', () => this.#pool.closeAll()],
+      ['server', () => this.#server?.close()],
+    ];
+    for (const [part, close] of steps) {
+      try {
+        await close();
+      } catch (error) {
+        this.#log.warn('a part did not end cleanly', { part, error: errorMessage(error) });
+      }
+    }
+  }
+}

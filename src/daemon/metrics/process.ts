@@ -1,0 +1,28 @@
+/** What this process uses, in figures that cost something only when they are asked for. */
+import { readdir, readFile } from 'node:fs/promises';
+import type { Figures } from '../../model/metrics.ts';
+import { version } from '../../system/program.ts';
+
+const STARTED_S = Math.round((Date.now() / 1_000 - process.uptime()) * 1_000) / 1_000;
+
+/** Figures of the daemon's own process; files are counted where the system says so (Linux). */
+export async function processFigures(): Promise<Figures> {
+  const { user, system } = process.cpuUsage();
+  const { rss, heapTotal, heapUsed } = process.memoryUsage();
+  const [files, limits] = await Promise.all([
+    readdir('/proc/self/fd').catch(() => null),
+    readFile('/proc/self/limits', 'utf8').catch(() => ''),
+  ]);
+  const filesMax = /^Max open files\s+(\d+)/m.exec(limits)?.[1];
+  return {
+    swarmd_build_info: [[1, version]],
+    swarmd_event_loop_busy_seconds_total: performance.eventLoopUtilization().active / 1_000,
+    nodejs_heap_size_total_bytes: heapTotal,
+    nodejs_heap_size_used_bytes: heapUsed,
+    process_cpu_seconds_total: (user + system) / 1e6,
+    process_resident_memory_bytes: rss,
+    process_start_time_seconds: STARTED_S,
+    ...(files === null ? {} : { process_open_fds: files.length }),
+    ...(filesMax === undefined ? {} : { process_max_fds: Number(filesMax) }),
+  };
+}

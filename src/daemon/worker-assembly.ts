@@ -1,0 +1,392 @@
+/**
+ * The worker half of a node, put together: runtimes, task networks, the data plane and the agent that feeds them.
+ *
+ * Data owned: one of each. Invariants: started and stopped in dependency order; routing reaches networks before the data
+ * plane, which needs their addresses; stopping leaves tasks, their networks and the data-plane process up.
+ */
+import { realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Clock } from '../base/clock.ts';
+import { errorMessage } from '../base/errors.ts';
+import type { Logger } from '../base/log.ts';
+import type { Random } from '../base/random.ts';
+import { DATA_PATH_PORT } from '../model/defaults.ts';
+import type { Figures } from '../model/metrics.ts';
+import type { AssignedNetwork, ManagerPeer } from '../model/session/messages.ts';
+import { planeCommand } from '../data-plane/command.ts';
+import { planeFigures } from '../data-plane/metrics.ts';
+import { DataPlane } from '../data-plane/supervisor.ts';
+import { VxlanProbe } from '../doctor/vxlan-probe.ts';
+import { systemCommands } from '../network/kernel/commands.ts';
+import { OverlayNetworks } from '../network/driver.ts';
+import { kernelNetworks } from '../network/kernel/bridges.ts';
+import { KernelWatch } from '../network/kernel/monitor.ts';
+import { kernelSession } from '../network/kernel/session.ts';
+import { kernelView } from '../network/kernel/netlink/view.ts';
+import { OverlayMonitor, unansweredPaths } from '../network/overlay-monitor.ts';
+import { redirectsDns, TaskResolvers } from '../network/task-resolvers.ts';
+import { Wireguard } from '../network/wireguard.ts';
+import { detectRung, type NetworkRung } from '../network/capabilities.ts';
+import { formatAddress } from '../rpc/address.ts';
+import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
+import { installedBuild } from '../system/program.ts';
+import { Agent } from '../worker/agent.ts';
+import { stuckWarning } from '../worker/core/local-task.ts';
+import { engineAddress } from '../worker/runtime/docker/engine.ts';
+import { defaultKeepTimes } from '../worker/runtime/docker/garbage-collector.ts';
+import { dockerEngineNetworks } from '../worker/runtime/docker/networks.ts';
+import { eventLogPath, needsRecorder, startRecorder } from '../worker/runtime/docker/exit-recorder.ts';
+import { DockerRuntime } from '../worker/runtime/docker/runtime.ts';
+import { PodRuntime } from '../worker/runtime/pod-runtime.ts';
+import { ProcessRuntime } from '../worker/runtime/process/runtime.ts';
+import type { TaskApi } from '../worker/runtime/api-socket.ts';
+import { taskFigures } from '../worker/tasks/stats.ts';
+import { readListeners, TaskSockets } from '../worker/tasks/listening-sockets.ts';
+import type { RoutingState, Runtime } from '../worker/types.ts';
+import { nodeDescriber } from './describe.ts';
+import type { Identity } from './identity/identity.ts';
+import { Predecessors } from './recovery/predecessors.ts';
+import type { NodeOptions, StopOptions } from './types.ts';
+
+export interface WorkerSideDependencies {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Logger;
+  readonly taskApi?: TaskApi;
+  connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
+  openWatch(address: string, token: string, signal: AbortSignal): Promise<Watch>;
+  onManagers(peers: readonly ManagerPeer[]): void;
+  onRole(role: 'manager' | 'worker', raftId: number): void;
+  onTrust(rootsPem: string, signingRootPem: string): void;
+  /** Digest of the root that signed the node's certificate. */
+  certificateAuthority(): string | null;
+}
+
+/** Time tasks get to stop when the node leaves, milliseconds. */
+const LEAVE_TIMEOUT_MS = 60_000;
+
+/** Runtimes, networks, names and ports of one node. */
+export class WorkerSide {
+  readonly vxlanProbe: VxlanProbe;
+  readonly #dependencies: WorkerSideDependencies;
+  readonly #identity: Identity;
+  readonly #runtimes: readonly Runtime[];
+  readonly #networks: OverlayNetworks;
+  readonly #rung: NetworkRung;
+  readonly #monitor: OverlayMonitor;
+  readonly #dataPlane: DataPlane;
+  readonly #resolvers: TaskResolvers;
+  readonly #agent: Agent;
+  readonly #predecessors: Predecessors;
+  readonly #startRecorder: () => Promise<void>;
+  #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
+  /** Whether the agent has started: until then, its routing state is the one that it read from the disk. */
+  #isStarted = false;
+  /** Whether the networks have followed a routing state, so that it is known whether virtual IPs work. */
+  #hasNetworks = false;
+  /** Whether the engine has responded since the start. */
+  #hadEngine = false;
+
+  /** Makes the parts and finds the network rung; starts nothing yet. */
+  static async create(
+    options: NodeOptions,
+    identity: Identity,
+    dependencies: WorkerSideDependencies,
+    environment: { readonly path: string; readonly hostname: string },
+  ): Promise<WorkerSide> {
+    const commands = systemCommands();
+    const hasEngine = options.engineHost !== null && options.runtimes.includes('docker');
+    const isRoot = process.getuid?.() === 0;
+    const facts = { isRoot, hasEngine, address: identity.dataPathAddress, vxlanPort: DATA_PATH_PORT };
+    // Each command has its own timeout. A deadline for all of them would end the daemon on a host that is merely slow.
+    const { signal } = new AbortController();
+    const rung = await detectRung(facts, commands, signal);
+    if (rung.rung !== 'overlay' && hasEngine) {
+      dependencies.log.warn('task networks stay on this node: published ports lead through its address', {
+        reason: rung.reason,
+      });
+    }
+    if (rung.missing.length > 0) {
+      dependencies.log.info('the kernel lacks something for services', { missing: rung.missing });
+    }
+    const wireguard = rung.rung === 'overlay' ? await Wireguard.detect(commands, signal) : null;
+    return new WorkerSide(options, identity, dependencies, environment, { ...rung, wireguard });
+  }
+
+  private constructor(
+    options: NodeOptions,
+    identity: Identity,
+    dependencies: WorkerSideDependencies,
+    environment: { readonly path: string; readonly hostname: string },
+    rung: NetworkRung & { readonly wireguard: Wireguard | null },
+  ) {
+    const { clock, random, log } = dependencies;
+    const { nodeId } = identity;
+    this.#identity = identity;
+    this.#dependencies = dependencies;
+    const engineHost = options.runtimes.includes('docker') ? options.engineHost : null;
+    this.#predecessors = new Predecessors(options, identity, dependencies);
+    this.#startRecorder = () => startRecorder(engineHost ?? '', nodeId, eventLogPath(options.dataDir));
+    this.#runtimes = [
+      ...(engineHost === null
+        ? []
+        : [
+            new PodRuntime(
+              new DockerRuntime(
+                {
+                  nodeId,
+                  clusterId: identity.clusterId,
+                  engineHost,
+                  dataDir: options.dataDir,
+                  garbage: {
+                    path: join(options.dataDir, 'leftovers.json'),
+                    keep: { ...defaultKeepTimes, ...options.keep },
+                  },
+                },
+                dependencies,
+              ),
+              clock,
+            ),
+          ]),
+      ...(options.runtimes.includes('process')
+        ? [
+            new ProcessRuntime(
+              {
+                dataDir: options.dataDir,
+                socketPath: options.socketPath,
+                nodeId,
+                path: environment.path,
+                hasDelegatedCgroup: options.hasDelegatedCgroup,
+              },
+              { clock, random, log },
+            ),
+          ]
+        : []),
+    ];
+    const overlay = rung.rung === 'overlay';
+    const kernel = kernelSession(systemCommands());
+    const { commands } = kernel;
+    const engine = engineHost === null ? null : dockerEngineNetworks(engineAddress(engineHost));
+    this.#networks = new OverlayNetworks(
+      {
+        nodeId,
+        address: identity.dataPathAddress,
+        rung,
+        vxlanPort: DATA_PATH_PORT,
+        ownBridges: engine === null,
+        redirectsDns: redirectsDns(rung),
+      },
+      {
+        engine: this.#predecessors.claiming(engine ?? (overlay ? kernelNetworks(commands) : null)),
+        commands,
+        view: kernelView(commands),
+        nft: kernel,
+        wireguard: rung.wireguard,
+        watch: (listener) => new KernelWatch(clock, listener),
+        clock,
+        logger: log.child({ part: 'network' }),
+        foreignPorts: () => new Set(this.#dataPlane.status.foreignPorts),
+        // A new gateway address is one more to answer on, and virtual addresses may have begun to work.
+        onChange: () => void this.#configureDns(),
+      },
+    );
+    this.#rung = rung;
+    this.#monitor = new OverlayMonitor(nodeId, {
+      clock,
+      log: log.child({ part: 'network' }),
+      networks: () => this.#builtOverlays(),
+      isInformed: () => this.#agent.hearsManagers,
+      probe: unansweredPaths,
+    });
+    const dataPath = { nodeId, address: identity.dataPathAddress, mtu: rung.pathMtu };
+    this.vxlanProbe = new VxlanProbe(dataPath, systemCommands(), clock);
+    this.#dataPlane = new DataPlane(
+      {
+        dataDir: realpathSync(options.dataDir),
+        settings: { nodeId, overlay, dnsHost: options.dns },
+        command: planeCommand(process.env),
+        build: installedBuild,
+      },
+      {
+        clock,
+        log: log.child({ part: 'data-plane' }),
+        isPartitioned: () => !this.#agent.hearsManagers,
+        onForeignPorts: () => this.#networks.refresh(),
+      },
+    );
+    this.#resolvers = new TaskResolvers(rung, {
+      networks: this.#networks,
+      tasks: () => this.#agent.tasks(),
+      publish: () => this.#configureDns(),
+    });
+    const describe = nodeDescriber(
+      this.#runtimes,
+      rung,
+      clock,
+      () => this.#warnings(),
+      options.genericResources,
+    );
+    this.#agent = new Agent(
+      {
+        nodeId,
+        dataDir: options.dataDir,
+        nodeAddress: identity.dataPathAddress,
+        rpcAddress: formatAddress(identity.advertise.host, identity.advertise.port),
+        hostname: environment.hostname,
+        initialManagers: identity.managers,
+      },
+      {
+        runtimes: this.#runtimes,
+        networks: this.#predecessors.before({
+          reconcile: () => this.#networks.reconcile(),
+          prepare: (task, networks, signal) => this.#resolvers.prepare(task, networks, signal),
+        }),
+        sockets: new TaskSockets(readListeners, clock),
+        connect: (address, handlers, signal) => dependencies.connect(address, handlers, signal),
+        openWatch: (address, token, signal) => dependencies.openWatch(address, token, signal),
+        clock,
+        random,
+        log,
+        describe: async () => {
+          const certificateAuthority = dependencies.certificateAuthority();
+          const goneContainers = this.#networks.containers?.gone ?? [];
+          const description = await describe();
+          this.#hadEngine ||= description.runtimes.includes('docker');
+          return {
+            ...description,
+            ...(goneContainers.length === 0 ? {} : { goneContainers }),
+            ...(certificateAuthority === null ? {} : { certificateAuthority }),
+          };
+        },
+        onRouting: (routing) => this.#route(routing),
+        onManagers: (peers) => dependencies.onManagers(peers),
+        onRole: (role, raftId) => dependencies.onRole(role, raftId),
+        onTrust: (rootsPem, signingRootPem) => dependencies.onTrust(rootsPem, signingRootPem),
+      },
+    );
+  }
+
+  get dnsAddress(): string {
+    return this.#dataPlane.status.dnsAddress;
+  }
+
+  async start(): Promise<void> {
+    await this.#dataPlane.start();
+    if (this.#rung.rung === 'overlay') {
+      await this.vxlanProbe.clear();
+      this.#monitor.start();
+    }
+    await this.#agent.start();
+    this.#isStarted = true;
+    this.#predecessors.start();
+  }
+
+  /** What `swarmd doctor` needs to know. `networks` are the overlay networks that are built here. */
+  diagnostics(): {
+    readonly rung: NetworkRung;
+    readonly networks: readonly AssignedNetwork[];
+    readonly hadEngine: boolean;
+    readonly isConnected: boolean;
+  } {
+    const isConnected = this.#agent.connected || this.#agent.hearsManagers;
+    return { rung: this.#rung, networks: this.#builtOverlays(), hadEngine: this.#hadEngine, isConnected };
+  }
+
+  #builtOverlays(): AssignedNetwork[] {
+    if (this.#rung.rung !== 'overlay') return [];
+    return this.#networks
+      .status()
+      .flatMap(({ networkId, state }) =>
+        state === 'ready' ? (this.#routing.networks.get(networkId) ?? []) : [],
+      );
+  }
+
+  /** Ends the worker; tasks keep running unless `stopTasks`. */
+  async stop({ stopTasks = false, restarts = false }: StopOptions): Promise<void> {
+    if (!stopTasks && needsRecorder(this.#agent.tasks())) {
+      await this.#startRecorder().catch((error: unknown) => {
+        this.#dependencies.log.debug('exits of containers are not recorded', { error: errorMessage(error) });
+      });
+    }
+    if (stopTasks) await this.#stopTasks();
+    else await this.#agent.stop(restarts);
+    await (stopTasks ? this.#dataPlane.stop() : this.#dataPlane.detach());
+    await this.#close();
+  }
+
+  /** Stops and removes every task and network of this node. */
+  async leave(): Promise<void> {
+    await this.#stopTasks();
+    await this.#dataPlane.stop();
+    try {
+      const left = await this.#networks.removeAll(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
+      if (left.length > 0)
+        this.#dependencies.log.warn('networks are still in use and stay', { networks: left });
+    } catch (error) {
+      this.#dependencies.log.warn('networks could not be removed', { error: errorMessage(error) });
+    }
+    await this.#close();
+  }
+
+  async #stopTasks(): Promise<void> {
+    const left = await this.#agent.leave(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
+    if (left.length === 0) return;
+    this.#dependencies.log.warn('tasks could not be stopped', { node: this.#identity.nodeId, tasks: left });
+  }
+
+  /** What this half of the node measures; without tasks whose runtime does not answer before the signal aborts. */
+  async figures(signal: AbortSignal): Promise<Figures> {
+    return {
+      ...(await taskFigures(this.#agent.tasks(), this.#runtimes, signal)),
+      swarmd_node_connected: this.#agent.connected ? 1 : 0,
+      swarmd_node_warnings: this.#agent.warnings.length,
+      ...planeFigures(this.#dataPlane.status, this.#dataPlane.restarts),
+    };
+  }
+
+  /** What the parts of this node could not do; managers and users see it in the node's description. */
+  #warnings(): string[] {
+    const inKernel = this.#networks.virtualIps;
+    const failed = [
+      // What the proxy does not carry does no harm where the kernel does.
+      ...this.#dataPlane.status.failures.map(({ error, protocol }) =>
+        inKernel && protocol === 'sctp' ? '' : error,
+      ),
+      this.#dataPlane.problem,
+      ...this.#networks.status().map(({ error }) => error),
+      ...this.#networks.problems,
+      ...this.#monitor.warnings,
+      stuckWarning(this.#agent.tasks()),
+    ];
+    return failed.filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
+  }
+
+  /** Resolves when the data plane and the kernel both follow. */
+  async #route(routing: RoutingState): Promise<void> {
+    this.#routing = routing;
+    this.#networks.update(routing);
+    const served = this.#dataPlane.update(routing, this.#isStarted);
+    // Gateways and attached containers are part of the DNS server's facts.
+    void this.#configureDns();
+    await this.#networks.followed;
+    if (!this.#hasNetworks) {
+      this.#hasNetworks = true;
+      await this.#configureDns();
+    }
+    await served;
+  }
+
+  /** Names lead to virtual IPs where these work. An adopted data plane keeps its settings until that is known. */
+  #configureDns(): Promise<void> {
+    if (!this.#hasNetworks) return this.#dataPlane.sync();
+    return this.#dataPlane.configureDns(this.#resolvers.facts(this.#routing));
+  }
+
+  async #close(): Promise<void> {
+    await this.#predecessors.close();
+    await this.#monitor.close();
+    if (this.#rung.rung === 'overlay') await this.vxlanProbe.clear();
+    await this.#networks.close();
+    for (const runtime of this.#runtimes) await runtime.close();
+  }
+}

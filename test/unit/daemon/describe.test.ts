@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ManualClock } from '../../../src/base/clock.ts';
+import { ENGINE_LOST, nodeDescriber, RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
+import { engineFacts } from '../../../src/worker/runtime/docker/engine.ts';
+import { ProcessRuntime } from '../../../src/worker/runtime/process/runtime.ts';
+import type { Runtime } from '../../../src/worker/types.ts';
+
+const rung = {
+  rung: 'overlay',
+  reason: '',
+  pathMtu: 1500,
+  features: null,
+  missing: [],
+  wireguard: null,
+} as const;
+
+test('what the engine offers is told by a node that also runs processes', async () => {
+  const info = {
+    OSType: 'linux',
+    Architecture: 'aarch64',
+    NCPU: 3,
+    MemTotal: 5e9,
+    GenericResources: [{ NamedResourceSpec: { Kind: 'gpu', Value: 'UUID1' } }],
+  };
+  const engine = { kind: 'docker', describe: () => Promise.resolve(engineFacts(info)) } as unknown as Runtime;
+  const processes = {
+    kind: 'process',
+    describe: ProcessRuntime.prototype.describe,
+  } as unknown as Runtime;
+  const describe = nodeDescriber([engine, processes], rung, new ManualClock(), () => [], {
+    generic: { ssd: 2 },
+  });
+  const { resources, platform, runtimes } = await describe();
+  assert.deepEqual(resources, {
+    nanoCpus: 3e9,
+    memoryBytes: 5e9,
+    generic: { gpu: 1, ssd: 2 },
+    genericNames: { gpu: ['UUID1'] },
+  });
+  assert.equal(platform.architecture, 'aarch64');
+  assert.deepEqual(runtimes, ['docker', 'process']);
+});
+
+test('an engine that does not answer any more is told of after a while, one that never did is not', async () => {
+  let isUp = false;
+  const engine = {
+    kind: 'docker',
+    describe: () => (isUp ? Promise.resolve({}) : Promise.reject(new Error('no answer'))),
+  } as unknown as Runtime;
+  const clock = new ManualClock();
+  const describe = nodeDescriber([engine], rung, clock, () => ['another']);
+  assert.deepEqual((await describe()).warnings, ['another']);
+  isUp = true;
+  await describe();
+  isUp = false;
+  assert.deepEqual((await describe()).warnings, ['another']);
+  clock.advance(RUNTIME_GRACE_MS);
+  const lost = await describe();
+  assert.deepEqual(lost.warnings, [ENGINE_LOST, 'another']);
+  assert.equal(lost.networkRung, 'host-ports');
+});
+
+test('the time in which the daemon was stalled does not count against its engine', async () => {
+  let facts: object | null = {};
+  const engine = { kind: 'docker', describe: () => Promise.resolve(facts) } as unknown as Runtime;
+  const clock = new ManualClock();
+  const describe = nodeDescriber([engine], rung, clock, () => []);
+  await describe();
+  clock.advance(10 * RUNTIME_GRACE_MS);
+  facts = null;
+  assert.deepEqual((await describe()).runtimes, ['docker']);
+});
+
+test('an engine that is slow to give its first response is pending, and one that failed is not', async () => {
+  let isSlow = true;
+  const respond = (signal: AbortSignal): Promise<null> =>
+    new Promise((resolve) =>
+      isSlow ? signal.addEventListener('abort', () => resolve(null)) : resolve(null),
+    );
+  const clock = new ManualClock();
+  const describe = nodeDescriber(
+    [{ kind: 'docker', describe: respond } as unknown as Runtime],
+    rung,
+    clock,
+    () => [],
+  );
+  const first = describe();
+  clock.advance(RUNTIME_GRACE_MS);
+  assert.equal((await first).isEnginePending, true);
+  isSlow = false;
+  assert.equal((await describe()).isEnginePending, undefined);
+});
