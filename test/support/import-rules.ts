@@ -126,12 +126,12 @@ export const importRules: readonly ImportRule[] = [
       'doctor/**',
       'system/program.ts',
       'http/client*.ts',
-      'cli/dashboard/server.ts',
+      'dashboard/server/server.ts',
     ],
   },
   { files: ['cli/dashboard/**'], mayImport: [...LEAVES, 'cli/*.ts', 'http/wire.ts', 'system/program.ts'] },
   // It runs in a browser, which gets these files alone.
-  { files: ['cli/dashboard/browser/**'], mayImport: [], mayImportTypes: ['cli/dashboard/views.ts'] },
+  { files: ['cli/dashboard/browser/**'], mayImport: [], mayImportTypes: ['dashboard/views.ts'] },
 ];
 
 /** The only files of src that may import a package (an import of its subpaths counts). */

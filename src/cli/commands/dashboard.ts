@@ -21,7 +21,7 @@ async function dashboard(outside: Outside, command: SwarmdCommand): Promise<numb
   const asked = new FlagReader(command.opts()).integer('port', 0, 65_535);
   const port = asked ?? ((await outside.isPortFree(PORT)) ? PORT : 0);
   // Other commands start faster without it.
-  const { serveDashboard } = await import('../dashboard/server.ts');
+  const { serveDashboard } = await import('../../dashboard/server/server.ts');
   return await withApi(command, outside, async (api) => {
     // What is wrong with the connection is told here, before anybody opens a page.
     await api.call('node.list', {}, { signal });

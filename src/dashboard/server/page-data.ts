@@ -2,11 +2,11 @@
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient } from '../../model/api.ts';
-import { withAutoscaling } from '../autoscale-view.ts';
-import { ClusterWatch } from './cluster-watch.ts';
+import { withAutoscaling } from '../../cli/autoscale-view.ts';
+import { ClusterWatch } from './cluster-cache.ts';
 import { nodePageOf, overviewOf, servicePageOf } from './pages.ts';
 import { Reasons } from './reasons.ts';
-import type { NodePage, Overview, Page, ServicePage } from './views.ts';
+import type { NodePage, Overview, Page, ServicePage } from '../views.ts';
 
 export class Answers {
   readonly #api: ApiClient;

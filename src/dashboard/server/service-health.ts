@@ -2,9 +2,9 @@
 import type { ServiceView } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminalState, NODE_CHANGED } from '../../model/task-state.ts';
-import type { ScaledView } from '../autoscale-view.ts';
-import { waitingFor } from '../rows.ts';
-import type { Finding, Tone } from './views.ts';
+import type { ScaledView } from '../../cli/autoscale-view.ts';
+import { waitingFor } from '../../cli/rows.ts';
+import type { Finding, Tone } from '../views.ts';
 
 /** Failures older than this say nothing about now, milliseconds. */
 export const FAILURE_MEMORY_MS = 10 * 60_000;

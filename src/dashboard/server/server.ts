@@ -14,11 +14,11 @@ import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { statusOfCode } from '../../http/wire.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { makeWish, planWish, readWish } from './actions.ts';
-import { Answers } from './answers.ts';
+import { Answers } from './page-data.ts';
 import { readAsset } from './assets.ts';
 import { DATA_PREFIX, refusalOf, WISH_PREFIX } from './guard.ts';
 import { logLines } from './logs.ts';
-import type { Plan } from './views.ts';
+import type { Plan } from '../views.ts';
 
 const HEADERS = {
   'Content-Security-Policy': [

@@ -8,7 +8,7 @@ import type { ActionOffer, NodePage, Overview, ServicePage } from '../views.ts';
 import { open, type Question, questionDialog } from './confirm.ts';
 import { type LogLine, nodePage, servicePage } from './details.ts';
 import { type Choice, overviewPage, verdict } from './overview.ts';
-import { readLog, readPage, takeToken } from './server.ts';
+import { readLog, readPage, takeToken } from './api.ts';
 
 /** Time between two questions whether anything is new, milliseconds. */
 const ASK_MS = 2_000;

@@ -8,10 +8,10 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient, ServiceView } from '../../model/api.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
-import { forecastNotes } from '../forecast-view.ts';
-import { onLatest, requireSameSpec } from '../latest.ts';
-import { workOf } from '../rows.ts';
-import { type ActionKind, actionKinds, type Plan, type Wish } from './views.ts';
+import { forecastNotes } from '../../cli/forecast-view.ts';
+import { onLatest, requireSameSpec } from '../../cli/latest.ts';
+import { workOf } from '../../cli/rows.ts';
+import { type ActionKind, actionKinds, type Plan, type Wish } from '../views.ts';
 
 /** Tasks of a forecast that are told one by one. */
 const MOVES = 8;

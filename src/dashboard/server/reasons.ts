@@ -8,10 +8,10 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { grouped } from './findings.ts';
-import { NO_PLACE } from './judge-service.ts';
+import { NO_PLACE } from './service-health.ts';
 import { pieceOf } from './logs.ts';
 import { placementHelp } from './placement-help.ts';
-import type { Finding, LogPiece, Overview } from './views.ts';
+import type { Finding, LogPiece, Overview } from '../views.ts';
 
 /** Services that are explained, for each of the two questions. */
 const EXPLAINED = 25;

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { overviewOf } from '../../../src/cli/dashboard/pages.ts';
-import { Reasons } from '../../../src/cli/dashboard/reasons.ts';
+import { overviewOf } from '../../../src/dashboard/server/pages.ts';
+import { Reasons } from '../../../src/dashboard/server/reasons.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import { aServiceSpec } from '../../support/builders.ts';

@@ -2,11 +2,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ScaledView } from '../../../src/cli/autoscale-view.ts';
-import { findingsOf, judgeServices } from '../../../src/cli/dashboard/findings.ts';
-import { FAILURE_MEMORY_MS, judgeService, PATIENCE_MS } from '../../../src/cli/dashboard/judge-service.ts';
-import { overviewOf } from '../../../src/cli/dashboard/pages.ts';
-import { placementHelp } from '../../../src/cli/dashboard/placement-help.ts';
-import type { Finding } from '../../../src/cli/dashboard/views.ts';
+import { findingsOf, judgeServices } from '../../../src/dashboard/server/findings.ts';
+import {
+  FAILURE_MEMORY_MS,
+  judgeService,
+  PATIENCE_MS,
+} from '../../../src/dashboard/server/service-health.ts';
+import { overviewOf } from '../../../src/dashboard/server/pages.ts';
+import { placementHelp } from '../../../src/dashboard/server/placement-help.ts';
+import type { Finding } from '../../../src/dashboard/views.ts';
 import type { NodeView, ServiceView } from '../../../src/model/api.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';

@@ -1,7 +1,7 @@
 /** The question before something is changed: says what would happen, and waits for a yes. */
 import { h, type JSX, type TargetedEvent } from 'preact';
 import type { ActionOffer, Plan, Wish } from '../views.ts';
-import { makeWish, planWish } from './server.ts';
+import { makeWish, planWish } from './api.ts';
 
 /** A question that is open. */
 export interface Question {

@@ -4,12 +4,12 @@ import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.t
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { autoscaleText, type ScaledView } from '../autoscale-view.ts';
-import { bytesText, durationWords, naturalCompare } from '../output.ts';
-import { nodeLines, serviceLines } from '../pretty.ts';
-import { portsText, replicasText, waitingFor, workOf } from '../rows.ts';
-import { lastRunText, nextRunText } from '../schedule-view.ts';
-import { verdictText } from '../verdict.ts';
+import { autoscaleText, type ScaledView } from '../../cli/autoscale-view.ts';
+import { bytesText, durationWords, naturalCompare } from '../../cli/output.ts';
+import { nodeLines, serviceLines } from '../../cli/pretty.ts';
+import { portsText, replicasText, waitingFor, workOf } from '../../cli/rows.ts';
+import { lastRunText, nextRunText } from '../../cli/schedule-view.ts';
+import { verdictText } from '../../cli/verdict.ts';
 import {
   type ClusterLists,
   compareTones,
@@ -18,7 +18,7 @@ import {
   judgeServices,
   nodeSubject,
 } from './findings.ts';
-import { hasFailed, type Judgement, NO_PLACE } from './judge-service.ts';
+import { hasFailed, type Judgement, NO_PLACE } from './service-health.ts';
 import { placementHelp } from './placement-help.ts';
 import type {
   ActionOffer,
@@ -33,7 +33,7 @@ import type {
   Subject,
   TaskRow,
   Tone,
-} from './views.ts';
+} from '../views.ts';
 
 /** Ended tasks that the page of a service shows. */
 const PAST_TASKS = 20;

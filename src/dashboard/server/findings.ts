@@ -5,10 +5,10 @@
  */
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
-import type { ScaledView } from '../autoscale-view.ts';
-import { durationWords, naturalCompare } from '../output.ts';
-import { judgeService, type Judgement } from './judge-service.ts';
-import type { Finding, Subject, Tone } from './views.ts';
+import type { ScaledView } from '../../cli/autoscale-view.ts';
+import { durationWords, naturalCompare } from '../../cli/output.ts';
+import { judgeService, type Judgement } from './service-health.ts';
+import type { Finding, Subject, Tone } from '../views.ts';
 
 /** The lists of the API at one moment. */
 export interface ClusterLists {

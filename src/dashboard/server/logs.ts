@@ -2,7 +2,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import { toSwarmdError } from '../../base/errors.ts';
 import type { ApiClient, ServiceLogBatch } from '../../model/api.ts';
-import type { LogPiece } from './views.ts';
+import type { LogPiece } from '../views.ts';
 
 /** Last lines of each task that a page begins with. */
 const TAIL = 100;
