@@ -5,7 +5,7 @@
 import { Command, type CommanderError, Option } from 'commander';
 import { SwarmdError } from '../base/errors.ts';
 import type { Outside } from './context.ts';
-import { dockerFlagHint, dockerWordHint } from './docker-words.ts';
+import { dockerFlagHint, dockerWordHint } from './docker-aliases.ts';
 
 /** A mistake in how a command was called. `exitCode` 125: a bad flag or value; 1: wrong arguments. */
 export class UsageError extends Error {

@@ -9,11 +9,11 @@ import { DEFAULT_DATA_DIR } from '../install/paths.ts';
 import type { CheckStatus } from '../model/doctor.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
-import { daemonSettingsOf, engineHostFrom } from './daemon-flags.ts';
-import { dataDirOf, localSocketOf } from './data-dir.ts';
-import { hostOf, withApi } from './host.ts';
-import { printLine, printRaw, styled } from './output.ts';
-import { readSavedOptions } from './saved-options.ts';
+import { daemonSettingsOf, engineHostFrom } from './flags/daemon.ts';
+import { dataDirOf, localSocketOf } from './daemon/data-dir.ts';
+import { hostOf, withApi } from './connection/host.ts';
+import { printLine, printRaw, styled } from './output/format.ts';
+import { readSavedOptions } from './daemon/saved-options.ts';
 
 /** From best to worst. */
 const STATUSES: readonly CheckStatus[] = ['ok', 'skipped', 'warning', 'fault'];

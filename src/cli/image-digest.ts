@@ -13,8 +13,8 @@ import type { Placement, ServiceSpec } from '../model/spec.ts';
 import { STACK_IMAGE_LABEL } from '../compose/service/service.ts';
 import type { SwarmdCommand } from './command.ts';
 import type { Outside } from './context.ts';
-import { endpointOf } from './host.ts';
-import { printError } from './output.ts';
+import { endpointOf } from './connection/host.ts';
+import { printError } from './output/format.ts';
 
 /** Longest wait for a registry. */
 const RESOLVE_TIMEOUT_MS = 15_000;

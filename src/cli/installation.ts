@@ -8,10 +8,10 @@ import { uninstall } from '../install/uninstall.ts';
 import { liveOwner, lockFolder } from '../daemon/data-dir/lock.ts';
 import { fullName, type SwarmdCommand, UsageError } from './command.ts';
 import type { Outside } from './context.ts';
-import { dataDirOf } from './data-dir.ts';
-import { inheritedFlags } from './inherited-flags.ts';
-import { manPage } from './man-page.ts';
-import { printError, printLine } from './output.ts';
+import { dataDirOf } from './daemon/data-dir.ts';
+import { inheritedFlags } from './flags/inherited.ts';
+import { manPage } from './output/man-page.ts';
+import { printError, printLine } from './output/format.ts';
 
 const LOCK_DIRECTORY = '/run/swarmd-install';
 

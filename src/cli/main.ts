@@ -2,9 +2,9 @@
 import { CommanderError } from 'commander';
 import type { Run } from './command.ts';
 import type { Outside } from './context.ts';
-import { reportFailure } from './failure.ts';
-import { withEscapedOutput } from './output.ts';
-import { realOutside } from './outside.ts';
+import { reportFailure } from './output/errors.ts';
+import { withEscapedOutput } from './output/format.ts';
+import { realOutside } from './system-env.ts';
 import { makeProgram } from './program.ts';
 
 /** `help service scale` as `service scale --help`: the parser's own `help` takes one word. */

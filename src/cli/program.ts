@@ -14,34 +14,34 @@ import { registerContext } from './commands/context.ts';
 import { registerCopy } from './commands/copy.ts';
 import { registerDashboard } from './commands/dashboard.ts';
 import { registerDoctor } from './commands/doctor.ts';
-import { registerServiceExplain, registerTask, registerWhatIf } from './commands/explain.ts';
+import { registerServiceExplain, registerTask, registerWhatIf } from './commands/service/explain.ts';
 import { registerInstall } from './commands/install.ts';
-import { registerAttach, registerExec, registerPortForward } from './commands/into-task.ts';
+import { registerAttach, registerExec, registerPortForward } from './commands/exec.ts';
 import { registerNetwork } from './commands/network.ts';
-import { registerNode } from './commands/node.ts';
-import { registerPackage } from './commands/package.ts';
+import { registerNode } from './commands/node/node.ts';
+import { registerPackage } from './commands/package/package.ts';
 import { registerQuickstart } from './commands/quickstart.ts';
 import { registerFileObjects } from './commands/secret-config.ts';
-import { registerServiceCreate } from './commands/service-create.ts';
-import { registerServiceLogs } from './commands/service-logs.ts';
-import { registerServiceRun } from './commands/service-run.ts';
+import { registerServiceCreate } from './commands/service/create.ts';
+import { registerServiceLogs } from './commands/service/logs.ts';
+import { registerServiceRun } from './commands/service/run.ts';
 import {
   registerServiceRollback,
   registerServiceScale,
   registerServiceUpdate,
-} from './commands/service-update.ts';
+} from './commands/service/update.ts';
 import {
   registerServiceInspect,
   registerServiceList,
   registerServicePs,
   registerServiceRemove,
-} from './commands/service-view.ts';
+} from './commands/service/list.ts';
 import { registerLog, registerSnapshot } from './commands/snapshot.ts';
-import { registerStack } from './commands/stack.ts';
+import { registerStack } from './commands/stack/stack.ts';
 import { registerStats } from './commands/stats.ts';
 import { registerSwarm } from './commands/swarm.ts';
-import { withConnectionFlags } from './host.ts';
-import { styled } from './output.ts';
+import { withConnectionFlags } from './connection/host.ts';
+import { styled } from './output/format.ts';
 
 const FIRST_STEPS = `
 First steps:

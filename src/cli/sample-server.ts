@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { Outside } from './context.ts';
-import { printLine } from './output.ts';
+import { printLine } from './output/format.ts';
 
 /** Serves a greeting on the task's PORT until the process is interrupted. */
 export async function serveSample(outside: Outside): Promise<number> {

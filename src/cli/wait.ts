@@ -5,10 +5,10 @@ import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { Task, UpdateStatus } from '../model/objects.ts';
 import type { ApiConnection, Outside } from './context.ts';
-import { durationWords, printError, printLine, printRaw, styled } from './output.ts';
-import { Patience } from './patience.ts';
-import { progressView, type ProgressView } from './progress-view.ts';
-import { dueText } from './schedule-view.ts';
+import { durationWords, printError, printLine, printRaw, styled } from './output/format.ts';
+import { Patience } from './progress-deadline.ts';
+import { progressView, type ProgressView } from './output/progress.ts';
+import { dueText } from './output/schedule.ts';
 
 /** Time between two looks. */
 const POLL_MS = 200;

@@ -1,10 +1,10 @@
 /** `api-cert`: certificates for programs that call the API over TCP. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { API_PORT } from '../daemon-flags.ts';
+import { API_PORT } from '../flags/daemon.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
-import { printError, printLine } from '../output.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { printError, printLine } from '../output/format.ts';
 
 /** How a client names what listens on `address`; HOST stands for a name that only the reader knows. */
 function clientAddress(address: string): string {

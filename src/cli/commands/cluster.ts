@@ -3,15 +3,15 @@ import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { InfoView } from '../../model/api.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
-import { withConfigFile } from '../config-file.ts';
+import { withConfigFile } from '../daemon/config-file.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../daemon-flags.ts';
-import { runDaemon } from '../daemon-run.ts';
-import { configEntriesOf } from '../data-dir.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
-import { inheritedFlags } from '../inherited-flags.ts';
-import { printError, printInspect, printLine } from '../output.ts';
-import { printUnlockKey } from '../unlock-key.ts';
+import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../flags/daemon.ts';
+import { runDaemon } from '../daemon/run.ts';
+import { configEntriesOf } from '../daemon/data-dir.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { inheritedFlags } from '../flags/inherited.ts';
+import { printError, printInspect, printLine } from '../output/format.ts';
+import { printUnlockKey } from '../daemon/unlock-key.ts';
 
 export function registerInit(program: SwarmdCommand, run: Run): void {
   const { outside } = run;
@@ -142,7 +142,7 @@ export function registerLeave(program: SwarmdCommand, run: Run): void {
         ({ nodeId } = await api.call('info', {}, options));
       } catch (error) {
         if (!force) throw error;
-        return await (await import('../leave-offline.ts')).leaveOffline(self, outside, error);
+        return await (await import('../daemon/leave-offline.ts')).leaveOffline(self, outside, error);
       }
       await api.call('node.leave', { force }, options);
       await untilGone(api, nodeId, outside);

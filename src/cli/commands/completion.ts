@@ -3,11 +3,11 @@ import { readProgramFile } from '../../system/program.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { fullName, helpGroups, UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { type Candidate, type NameKind, wantedAt } from '../complete.ts';
-import { DEFAULT_CONTEXT, readContexts } from '../context-store.ts';
+import { DEFAULT_CONTEXT, readContexts } from '../connection/context-store.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { endpointOf } from '../host.ts';
-import { listConfigs } from '../lookup.ts';
-import { naturalCompare, printLine } from '../output.ts';
+import { endpointOf } from '../connection/host.ts';
+import { listConfigs } from '../connection/lookup.ts';
+import { naturalCompare, printLine } from '../output/format.ts';
 
 const shells = ['bash', 'zsh', 'fish'] as const;
 

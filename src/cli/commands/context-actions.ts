@@ -4,7 +4,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { parseTarget } from '../../http/client.ts';
 import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
 import { printable } from '../../remote/text.ts';
-import { readClientCertificates } from '../client-certificates.ts';
+import { readClientCertificates } from '../connection/client-certificates.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import {
   DEFAULT_CONTEXT,
@@ -12,12 +12,19 @@ import {
   type NamedContext,
   readContexts,
   writeContexts,
-} from '../context-store.ts';
+} from '../connection/context-store.ts';
 import type { Outside } from '../context.ts';
-import { localSocketOf } from '../data-dir.ts';
-import { selectionOf } from '../host.ts';
-import { forEachRef } from '../lookup.ts';
-import { type Column, naturalCompare, printError, printInspect, printLine, printList } from '../output.ts';
+import { localSocketOf } from '../daemon/data-dir.ts';
+import { selectionOf } from '../connection/host.ts';
+import { forEachRef } from '../connection/lookup.ts';
+import {
+  type Column,
+  naturalCompare,
+  printError,
+  printInspect,
+  printLine,
+  printList,
+} from '../output/format.ts';
 
 const NAME = /^[a-zA-Z0-9][\w.+-]{0,63}$/;
 

@@ -1,6 +1,6 @@
 /** `context`: names for daemons, and the hidden command that serves `ssh://` addresses on the far side. */
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
-import { rejectRemoteDaemon } from '../local-only.ts';
+import { rejectRemoteDaemon } from '../connection/local-only.ts';
 import type * as actions from './context-actions.ts';
 
 type Action = keyof typeof actions;

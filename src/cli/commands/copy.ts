@@ -8,7 +8,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ChannelFrame, TaskChannel } from '../../model/task-io.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
 
 /** One end of a copy: a path of a task, or of this machine. `-` is an archive on standard input or output. */
 export interface CopyEnd {

@@ -1,9 +1,9 @@
 /** `dashboard`: the cluster in a browser, while the command runs. */
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { Outside } from '../context.ts';
-import { FlagReader } from '../flag-values.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
-import { printLine } from '../output.ts';
+import { FlagReader } from '../flags/values.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { printLine } from '../output/format.ts';
 
 /** Listened on unless another is named: known beforehand, it can be forwarded with ssh. */
 const PORT = 8377;

@@ -4,7 +4,7 @@ import { CONFIG_FILE, DEFAULT_DATA_DIR } from '../../install/paths.ts';
 import { NO_PERMISSION, probeSocket, serveTunnel } from '../../remote/tunnel-server.ts';
 import type { SwarmdCommand } from '../command.ts';
 import type { Outside } from '../context.ts';
-import { localSocketOf } from '../data-dir.ts';
+import { localSocketOf } from '../daemon/data-dir.ts';
 
 /**
  * Serves the socket at `path`, or else that of the user's daemon; contexts on this host play no part. Exits with

@@ -1,6 +1,6 @@
 /** `doctor`: checks this host and the cluster, and says how to repair what is wrong. */
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
-import { withConnectionFlags } from '../host.ts';
+import { withConnectionFlags } from '../connection/host.ts';
 
 const DETAILS = `
 Works before init and on every node. On a manager it also has the nodes check their hosts and probe

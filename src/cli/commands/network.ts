@@ -4,16 +4,16 @@ import { connectWithNames, networksChanged } from '../../http/client-attach.ts';
 import { containerNames, type InspectedContainer } from '../../model/attached-container.ts';
 import type { Network } from '../../model/objects.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
-import { FlagReader, keyValues, unwrap } from '../flag-values.ts';
+import { FlagReader, keyValues, unwrap } from '../flags/values.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import type { ApiConnection, Endpoint, Outside } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { compact } from '../../compose/yaml/reader.ts';
-import { matchesFilter, matchesLabels, parseFilters } from '../filters.ts';
-import { endpointOf, withApi, withConnectionFlags } from '../host.ts';
-import { forEachRef, withNearestName } from '../lookup.ts';
-import { taskName } from '../rows.ts';
+import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
+import { endpointOf, withApi, withConnectionFlags } from '../connection/host.ts';
+import { forEachRef, withNearestName } from '../connection/lookup.ts';
+import { taskName } from '../output/rows.ts';
 import {
   labelsText,
   naturalCompare,
@@ -23,8 +23,8 @@ import {
   printList,
   shortId,
   type Column,
-} from '../output.ts';
-import { withListFlags } from './service-view.ts';
+} from '../output/format.ts';
+import { withListFlags } from './service/list.ts';
 
 const columns: readonly Column[] = [
   ['NETWORK ID', 'ID'],

@@ -14,12 +14,12 @@ import type { StackPlan } from '../../compose/load-stack.ts';
 import { readProgramFile } from '../../system/program.ts';
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { engineHostFrom } from '../daemon-flags.ts';
-import { untilEnded } from '../daemon-run.ts';
-import { deployStack } from '../deploy.ts';
-import { onLatest } from '../latest.ts';
-import { printError, printLine } from '../output.ts';
-import { loadSources, readSources } from '../stack-files.ts';
+import { engineHostFrom } from '../flags/daemon.ts';
+import { untilEnded } from '../daemon/run.ts';
+import { deployStack } from './stack/apply.ts';
+import { onLatest } from '../connection/conflict-retry.ts';
+import { printError, printLine } from '../output/format.ts';
+import { loadSources, readSources } from './stack/compose-files.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
 
 const STACK = 'hello';

@@ -5,12 +5,12 @@ import { escapeValue } from '../../base/control-characters.ts';
 import { systemErrorCode } from '../../base/errors.ts';
 import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
 import type { Config, Secret } from '../../model/objects.ts';
-import { FlagReader, keyValues } from '../flag-values.ts';
+import { FlagReader, keyValues } from '../flags/values.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { matchesFilter, matchesLabels, parseFilters } from '../filters.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
-import { forEachRef, listConfigs } from '../lookup.ts';
+import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { forEachRef, listConfigs } from '../connection/lookup.ts';
 import {
   durationWords,
   labelsText,
@@ -20,9 +20,9 @@ import {
   printLine,
   printList,
   type Column,
-} from '../output.ts';
-import { fileProblem } from '../stack-files.ts';
-import { withListFlags } from './service-view.ts';
+} from '../output/format.ts';
+import { fileProblem } from './stack/compose-files.ts';
+import { withListFlags } from './service/list.ts';
 
 type Kind = 'secret' | 'config';
 

@@ -4,10 +4,10 @@ import { systemRandom } from '../../base/random.ts';
 import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
 import type { Outside } from '../context.ts';
-import { nodeOptionsOf, withPlaceFlags } from '../daemon-flags.ts';
-import { dataDirOf } from '../data-dir.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
-import { formatTable, printInspect, printLine } from '../output.ts';
+import { nodeOptionsOf, withPlaceFlags } from '../flags/daemon.ts';
+import { dataDirOf } from '../daemon/data-dir.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { formatTable, printInspect, printLine } from '../output/format.ts';
 
 const FORMAT = 'json or a template such as "{{.index}}"';
 

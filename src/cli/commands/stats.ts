@@ -3,8 +3,16 @@ import { sleep } from '../../base/clock.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { withApi, withConnectionFlags } from '../host.ts';
-import { bytesText, type Column, printError, printList, printRaw, type Row, shortId } from '../output.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import {
+  bytesText,
+  type Column,
+  printError,
+  printList,
+  printRaw,
+  type Row,
+  shortId,
+} from '../output/format.ts';
 
 interface StatsFlags {
   readonly stream?: boolean;

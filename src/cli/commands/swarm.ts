@@ -4,13 +4,13 @@ import { SwarmdError } from '../../base/errors.ts';
 import { compact } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import type { ApiConnection, Outside } from '../context.ts';
-import { settingsOf, withSettingsFlags } from '../daemon-flags.ts';
-import { FlagReader } from '../flag-values.ts';
-import { hostOf, withApi, withConnectionFlags } from '../host.ts';
-import { onLatest } from '../latest.ts';
-import { printError, printLine } from '../output.ts';
-import { readGiven } from '../stack-files.ts';
-import { printUnlockKey, readUnlockKey } from '../unlock-key.ts';
+import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
+import { FlagReader } from '../flags/values.ts';
+import { hostOf, withApi, withConnectionFlags } from '../connection/host.ts';
+import { onLatest } from '../connection/conflict-retry.ts';
+import { printError, printLine } from '../output/format.ts';
+import { readGiven } from './stack/compose-files.ts';
+import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
 import { registerInit, registerJoin, registerJoinToken, registerLeave } from './cluster.ts';
 
 /** The `swarm` commands. */

@@ -8,9 +8,9 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient, ServiceView } from '../../model/api.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
-import { forecastNotes } from '../../cli/forecast-view.ts';
-import { onLatest, requireSameSpec } from '../../cli/latest.ts';
-import { workOf } from '../../cli/rows.ts';
+import { forecastNotes } from '../../cli/output/forecast.ts';
+import { onLatest, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
+import { workOf } from '../../cli/output/rows.ts';
 import { type ActionKind, actionKinds, type Plan, type Wish } from '../views.ts';
 
 /** Tasks of a forecast that are told one by one. */

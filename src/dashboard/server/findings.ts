@@ -5,8 +5,8 @@
  */
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
-import type { ScaledView } from '../../cli/autoscale-view.ts';
-import { durationWords, naturalCompare } from '../../cli/output.ts';
+import type { ScaledView } from '../../cli/output/autoscale.ts';
+import { durationWords, naturalCompare } from '../../cli/output/format.ts';
 import { judgeService, type Judgement } from './service-health.ts';
 import type { Finding, Subject, Tone } from '../views.ts';
 

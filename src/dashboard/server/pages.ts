@@ -4,12 +4,12 @@ import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.t
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { autoscaleText, type ScaledView } from '../../cli/autoscale-view.ts';
-import { bytesText, durationWords, naturalCompare } from '../../cli/output.ts';
-import { nodeLines, serviceLines } from '../../cli/pretty.ts';
-import { portsText, replicasText, waitingFor, workOf } from '../../cli/rows.ts';
-import { lastRunText, nextRunText } from '../../cli/schedule-view.ts';
-import { verdictText } from '../../cli/verdict.ts';
+import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
+import { bytesText, durationWords, naturalCompare } from '../../cli/output/format.ts';
+import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
+import { portsText, replicasText, waitingFor, workOf } from '../../cli/output/rows.ts';
+import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
+import { verdictText } from '../../cli/output/verdict.ts';
 import {
   type ClusterLists,
   compareTones,

@@ -2,8 +2,8 @@
 import type { ServiceView } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminalState, NODE_CHANGED } from '../../model/task-state.ts';
-import type { ScaledView } from '../../cli/autoscale-view.ts';
-import { waitingFor } from '../../cli/rows.ts';
+import type { ScaledView } from '../../cli/output/autoscale.ts';
+import { waitingFor } from '../../cli/output/rows.ts';
 import type { Finding, Tone } from '../views.ts';
 
 /** Failures older than this say nothing about now, milliseconds. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { progressView } from '../../../src/cli/progress-view.ts';
+import { progressView } from '../../../src/cli/output/progress.ts';
 import { defaultServiceSpec } from '../../../src/model/defaults.ts';
 import type { ServiceView } from '../../../src/model/api.ts';
 import type { Task, UpdateStatus } from '../../../src/model/objects.ts';

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, write
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, it } from 'node:test';
-import { readSavedOptions, saveOptions } from '../../../src/cli/saved-options.ts';
+import { readSavedOptions, saveOptions } from '../../../src/cli/daemon/saved-options.ts';
 import type { NodeOptions } from '../../../src/daemon/types.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'swarmd-saved-'));

@@ -8,9 +8,9 @@ import {
   familiarImage,
   formatTable,
   naturalCompare,
-} from '../../../src/cli/output.ts';
+} from '../../../src/cli/output/format.ts';
 import { durationText } from '../../../src/model/quantities.ts';
-import { renderTemplate, templateFields } from '../../../src/cli/template.ts';
+import { renderTemplate, templateFields } from '../../../src/cli/output/template.ts';
 
 const service = {
   id: 'abc',

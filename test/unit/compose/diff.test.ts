@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { planPrerequisites, planServices, sameValue, servicesToPrune } from '../../../src/compose/diff.ts';
 import { resolveSpec, type IdsByName } from '../../../src/compose/resolve.ts';
-import { idsOf } from '../../../src/cli/lookup.ts';
+import { idsOf } from '../../../src/cli/connection/lookup.ts';
 import { FakeApi } from '../../support/fake-api.ts';
 import { load } from '../../support/stack-files.ts';
 

@@ -1,7 +1,7 @@
 /** Probes as people write them: in compose files and as flags, to the same spec; and what is refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseProbe } from '../../../src/cli/probe-flag.ts';
+import { parseProbe } from '../../../src/cli/flags/probe.ts';
 import type { Probe, Probes } from '../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 import { TestCli } from '../../support/cli.ts';

@@ -1,7 +1,7 @@
 /** What the dashboard says is wrong, from the lists of the API alone. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { ScaledView } from '../../../src/cli/autoscale-view.ts';
+import type { ScaledView } from '../../../src/cli/output/autoscale.ts';
 import { findingsOf, judgeServices } from '../../../src/dashboard/server/findings.ts';
 import {
   FAILURE_MEMORY_MS,

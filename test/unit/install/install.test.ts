@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Command, Option } from 'commander';
-import { manPage } from '../../../src/cli/man-page.ts';
+import { manPage } from '../../../src/cli/output/man-page.ts';
 import { isShippedUnit, unitFile } from '../../../src/install/contents.ts';
 import { installLayout } from '../../../src/install/paths.ts';
 import { compareVersions, parseVersionOutput } from '../../../src/install/version.ts';

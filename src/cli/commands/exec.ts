@@ -1,0 +1,229 @@
+/** `exec`, `attach` and `port-forward`: into a running task, on whatever node it is. */
+import { createServer, type Server, type Socket } from 'node:net';
+import { errorMessage, SwarmdError } from '../../base/errors.ts';
+import type { TaskChannel } from '../../model/task-io.ts';
+import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
+import type { ApiConnection, Outside } from '../context.ts';
+import { converse } from '../terminal-session.ts';
+import { parseDetachKeys } from '../flags/detach-keys.ts';
+import { withApi, withConnectionFlags } from '../connection/host.ts';
+import { printError, printLine } from '../output/format.ts';
+
+const DETACH_KEYS = 'ctrl-p,ctrl-q';
+const TASK_ARGUMENT = 'task (id or name such as web.1), or a service with one running task';
+
+interface ExecFlags {
+  readonly interactive?: boolean;
+  readonly tty?: boolean;
+  readonly detach?: boolean;
+  readonly env: readonly string[];
+  readonly user?: string;
+  readonly workdir?: string;
+  readonly container?: string;
+  readonly detachKeys: string;
+}
+
+export function registerExec(program: SwarmdCommand, run: Run): void {
+  const command = program
+    .sub('exec', 'run a command inside a running task')
+    .argument('<task>', TASK_ARGUMENT)
+    .argument('<command...>', 'what to run, with its arguments')
+    .flag('-i, --interactive', 'send what is typed or piped in')
+    .flag('-t, --tty', 'give the command a terminal')
+    .flag('-d, --detach', 'only start it')
+    .list('-e, --env <NAME=VALUE>', 'set a variable for the command')
+    .value('-u, --user <user[:group]>', 'run it as this user')
+    .value('-w, --workdir <folder>', 'run it in this folder of the task')
+    .value('-c, --container <name>', 'run it in this sidecar or init container')
+    .value('--detach-keys <keys>', 'keys that leave the command running', DETACH_KEYS)
+    .stopAtOperand();
+  withConnectionFlags(command).run(run, ([ref = '', ...words], self) =>
+    // As kubectl has it: `exec TASK -- COMMAND`.
+    exec(run.outside, self, ref, words[0] === '--' && words.length > 1 ? words.slice(1) : words),
+  );
+}
+
+function detachKeysOf(command: SwarmdCommand, text: string): Uint8Array {
+  const keys = parseDetachKeys(text);
+  if (keys !== null) return keys;
+  throw new UsageError(`--detach-keys takes keys such as ${DETACH_KEYS}, not "${text}"`, fullName(command));
+}
+
+async function exec(
+  outside: Outside,
+  command: SwarmdCommand,
+  ref: string,
+  words: readonly string[],
+): Promise<number> {
+  const {
+    interactive = false,
+    tty = false,
+    detach = false,
+    env,
+    user,
+    workdir,
+    container,
+    detachKeys,
+  } = command.opts<ExecFlags>();
+  const purpose = {
+    kind: 'exec',
+    command: words,
+    env,
+    tty,
+    detach,
+    stdin: interactive,
+    ...(user === undefined ? {} : { user }),
+    ...(workdir === undefined ? {} : { dir: workdir }),
+    ...(container === undefined ? {} : { container }),
+  } as const;
+  const options = {
+    stdin: interactive && !detach,
+    tty: tty && !detach,
+    detachKeys: detachKeysOf(command, detachKeys),
+  };
+  return withApi(command, outside, (api) =>
+    converse(
+      outside,
+      (size) => {
+        const sized = size === null ? purpose : { ...purpose, size };
+        return api.openChannel({ ref, purpose: sized }, { signal: outside.interrupt });
+      },
+      options,
+    ),
+  );
+}
+
+export function registerAttach(program: SwarmdCommand, run: Run): void {
+  const command = program
+    .sub('attach', 'join the output (and input) of a running task')
+    .argument('<task>', TASK_ARGUMENT)
+    .flag('-i, --interactive', 'send what is typed; the service must keep its input open')
+    .flag('-t, --tty', 'the task has a terminal: send keys as they are')
+    .value('--detach-keys <keys>', 'keys that leave the task', DETACH_KEYS);
+  withConnectionFlags(command).run(run, async ([ref = ''], self) => {
+    const { interactive = false, tty = false, detachKeys } = self.opts<ExecFlags>();
+    const options = { stdin: interactive, tty, detachKeys: detachKeysOf(self, detachKeys) };
+    const { outside } = run;
+    return await withApi(self, outside, async (api) => {
+      const purpose = { kind: 'attach', stdin: interactive } as const;
+      try {
+        const open = (): TaskChannel => api.openChannel({ ref, purpose }, { signal: outside.interrupt });
+        return await converse(outside, open, options);
+      } catch (error) {
+        // Ctrl-C is how one leaves a task that is only listened to.
+        if (outside.interrupt.aborted) return 0;
+        throw error;
+      }
+    });
+  });
+}
+
+/** A local port and the task's port it stands for. */
+interface Forward {
+  readonly host: string;
+  readonly localPort: number;
+  readonly port: number;
+}
+
+/** `8080:80`, `80` (the same port here), `0.0.0.0:8080:80`. */
+export function parseForward(text: string): Forward | null {
+  const match = /^(?:(?:(\[[^\]]+\]|[^:]+):)?(\d{0,5}):)?(\d{1,5})$/.exec(text);
+  if (match === null) return null;
+  const port = Number(match[3]);
+  const localPort = match[2] === undefined ? port : Number(match[2]);
+  if (port < 1 || port > 65_535 || localPort > 65_535) return null;
+  return { host: (match[1] ?? '127.0.0.1').replace(/^\[|\]$/g, ''), localPort, port };
+}
+
+export function registerPortForward(program: SwarmdCommand, run: Run): void {
+  const command = program
+    .sub('port-forward', "reach a task's ports through ports of this machine")
+    .argument('<task>', TASK_ARGUMENT)
+    .argument('<[address:]local:port...>', 'a port here and the port of the task, such as 8080:80');
+  withConnectionFlags(command).run(run, async ([ref = '', ...texts], self) => {
+    const forwards = texts.map((text) => {
+      const forward = parseForward(text);
+      if (forward !== null) return forward;
+      throw new UsageError(`"${text}" is no pair of ports such as 8080:80`, fullName(self));
+    });
+    return await withApi(self, run.outside, (api) => forwardPorts(run.outside, api, ref, forwards));
+  });
+}
+
+/** Listens until it is interrupted. */
+async function forwardPorts(
+  outside: Outside,
+  api: ApiConnection,
+  ref: string,
+  forwards: readonly Forward[],
+): Promise<number> {
+  const servers: Server[] = [];
+  const sockets = new Set<Socket>();
+  try {
+    for (const forward of forwards) {
+      const server = createServer({ allowHalfOpen: true }, (socket) => {
+        sockets.add(socket);
+        socket.once('close', () => sockets.delete(socket));
+        const failed = (error: unknown): void =>
+          printError(outside, `port ${forward.port}: ${errorMessage(error)}`);
+        carry(socket, api, ref, forward.port, outside.interrupt).catch(failed);
+      });
+      servers.push(server);
+      const port = await listen(server, forward);
+      printLine(outside, `${forward.host}:${port} leads to port ${forward.port} of ${ref}`);
+    }
+    if (!outside.interrupt.aborted) {
+      await new Promise((resolve) => outside.interrupt.addEventListener('abort', resolve, { once: true }));
+    }
+    return 0;
+  } finally {
+    for (const socket of sockets) socket.destroy();
+    for (const server of servers) server.close();
+  }
+}
+
+function listen(server: Server, { host, localPort }: Forward): Promise<number> {
+  return new Promise((resolve, reject) => {
+    server.once('error', (cause) => {
+      const message = `port ${localPort} of this machine cannot be used: ${cause.message}; choose another`;
+      reject(new SwarmdError('PORT_IN_USE', message, { cause }));
+    });
+    server.listen(localPort, host, () => {
+      const address = server.address();
+      resolve(typeof address === 'object' && address !== null ? address.port : localPort);
+    });
+  });
+}
+
+/** One connection: each direction ends by itself. */
+async function carry(
+  socket: Socket,
+  api: ApiConnection,
+  ref: string,
+  port: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const channel = api.openChannel({ ref, purpose: { kind: 'dial', port } }, { signal });
+  socket.on('error', () => channel.destroy());
+  const sending = async (): Promise<void> => {
+    // The socket stays open for the answer.
+    for await (const bytes of socket.iterator({ destroyOnReturn: false }))
+      await channel.write({ kind: 'data', bytes: bytes as Buffer });
+    channel.end();
+  };
+  sending().catch(() => channel.destroy());
+  try {
+    for await (const frame of channel) {
+      if (frame.kind !== 'data' || socket.write(frame.bytes) || socket.destroyed) continue;
+      await new Promise<void>((resolve) => {
+        socket.once('drain', resolve);
+        socket.once('close', () => resolve());
+      });
+    }
+    socket.end();
+  } catch (error) {
+    const isOver = socket.destroyed;
+    socket.destroy();
+    if (!isOver && !signal.aborted) throw error;
+  }
+}

@@ -1,0 +1,199 @@
+/**
+ * `node add`: installs swarmd on a host and joins it to the cluster.
+ *
+ * Every step first checks whether it is done already, so the command can be repeated after any interruption. The join
+ * token reaches the host's daemon through its API and appears on no command line.
+ */
+import { isAbsolute, resolve } from 'node:path/posix';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { EnterParams, InfoView, NodeView } from '../../../model/api.ts';
+import type { NodeSpec } from '../../../model/spec.ts';
+import { withSettings } from '../../../remote/config-text.ts';
+import { inspectDaemon } from '../../../remote/host-facts.ts';
+import { planAdd } from '../../../remote/preflight.ts';
+import { RootShell } from '../../../remote/root-shell.ts';
+import { parseSshAddress, type SshAddress } from '../../../remote/ssh-address.ts';
+import { printable } from '../../../remote/text.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import type { Outside } from '../../context.ts';
+import { CLUSTER_PORT, parseAddress } from '../../flags/daemon.ts';
+import { FlagReader } from '../../flags/values.ts';
+import { withApi } from '../../connection/host.ts';
+import { printError, printLine } from '../../output/format.ts';
+import {
+  applyChange,
+  configuredDataDir,
+  inspectHost,
+  rememberAddress,
+  report,
+  type Rollout,
+  rolloutSettings,
+  waitUntilReady,
+  withAdvice,
+  withHostApi,
+} from './host.ts';
+
+/** What the user asked for. */
+interface Request {
+  readonly address: SshAddress;
+  readonly role: NodeSpec['role'];
+  readonly place: EnterParams;
+  /** Keys for the host's configuration file. */
+  readonly settings: Readonly<Record<string, string>>;
+}
+
+export async function addNode(outside: Outside, command: SwarmdCommand, url: string): Promise<number> {
+  const flags = new FlagReader(command.opts());
+  const request = requestOf(command, flags, url);
+  const settings = await rolloutSettings(outside, flags);
+  return await withApi(command, outside, async (api) => {
+    const options = { signal: outside.interrupt };
+    // A daemon that cannot add nodes fails here, before the host is touched.
+    const nodes = await api.call('node.list', {}, options);
+    const manager = await api.call('info', {}, options);
+    report(outside, request.address.host, 'connecting');
+    const shell = await RootShell.open(request.address, outside.sshSettings(), outside.interrupt);
+    try {
+      await addHost({ ...settings, api }, shell, request, { manager, nodes });
+      return 0;
+    } finally {
+      shell.close();
+    }
+  });
+}
+
+function requestOf(command: SwarmdCommand, flags: FlagReader, url: string): Request {
+  const address = parseSshAddress(url);
+  if (address.socketPath !== null)
+    throw new UsageError(
+      'give the address without a path; --node-data-dir sets the data directory',
+      fullName(command),
+      1,
+    );
+  for (const flag of ['listen-addr', 'advertise-addr'])
+    parseAddress(command, flag, flags.text(flag) ?? '', CLUSTER_PORT);
+  const dataDir = flags.text('node-data-dir');
+  if (dataDir !== undefined && !isAbsolute(dataDir))
+    throw new UsageError('--node-data-dir must be an absolute path on the host', fullName(command));
+  const engineHost = flags.text('engine-host');
+  return {
+    address,
+    role: flags.bool('manager') === true ? 'manager' : 'worker',
+    place: {
+      listen: flags.text('listen-addr') ?? null,
+      advertise: flags.text('advertise-addr') ?? null,
+      dataPath: flags.text('data-path-addr') ?? null,
+      availability: flags.text('availability') ?? null,
+    },
+    settings: {
+      ...(dataDir === undefined ? {} : { 'data-dir': resolve(dataDir) }),
+      ...(engineHost === undefined ? {} : { 'engine-host': engineHost }),
+    },
+  };
+}
+
+interface Cluster {
+  readonly manager: InfoView;
+  readonly nodes: readonly NodeView[];
+}
+
+async function addHost(
+  rollout: Rollout,
+  shell: RootShell,
+  request: Request,
+  cluster: Cluster,
+): Promise<void> {
+  const { outside } = rollout;
+  const { address } = request;
+  const { dataDir, hasSystemd } = await prepareHost(rollout, shell, request, cluster);
+  let node: NodeView;
+  try {
+    const nodeId = await join(rollout, shell, dataDir, request, cluster.manager);
+    report(outside, address.host, 'waiting for the node to be ready');
+    await rememberAddress(rollout, nodeId, address);
+    node = await waitUntilReady(rollout, nodeId);
+  } catch (error) {
+    throw withAdvice(
+      error,
+      `swarmd is installed on ${address.host}. Run this command again to finish, or "swarmd uninstall" there to remove it.`,
+    );
+  }
+  const { hostname, swarmdVersion } = node.description;
+  printLine(
+    outside,
+    printable(
+      `Node ${hostname} (${node.id}) is a ${node.spec.role} of the cluster, with swarmd ${swarmdVersion}.`,
+    ),
+  );
+  for (const warning of warningsOf(node, request, hasSystemd))
+    printError(outside, printable(`Warning: ${warning}`));
+}
+
+/** Leaves the host with a running daemon. */
+async function prepareHost(
+  rollout: Rollout,
+  shell: RootShell,
+  { address, settings }: Request,
+  { manager, nodes }: Cluster,
+): Promise<{ readonly dataDir: string; readonly hasSystemd: boolean }> {
+  const { outside } = rollout;
+  report(outside, address.host, 'checking the host');
+  const found = await inspectHost(rollout, shell, (config) => configuredDataDir(config, shell.name));
+  const config = withSettings(found.machine.config, settings);
+  const dataDir = configuredDataDir(config, shell.name);
+  // The directory that the user names may hold a node, too.
+  const named =
+    dataDir === found.daemon.dataDir ? found.daemon : await inspectDaemon(shell, dataDir, outside.interrupt);
+  if (named !== found.daemon && (named.member !== null || named.runs !== 'no'))
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `${dataDir} on ${shell.name} is in use by another node; choose another directory`,
+    );
+  const nodeIds = nodes.map(({ id }) => id);
+  const change = planAdd(found, {
+    clusterId: manager.clusterId,
+    nodeIds,
+    binary: found.binary,
+    config,
+    dataDir,
+  });
+  if (change === null) report(outside, address.host, 'swarmd is already installed and running');
+  else await applyChange(outside, shell, address.host, change);
+  return { dataDir, hasSystemd: found.machine.hasSystemd };
+}
+
+/** Returns the id of the host's node. */
+function join(
+  { outside, api }: Rollout,
+  shell: RootShell,
+  dataDir: string,
+  { address, role, place }: Request,
+  manager: InfoView,
+): Promise<string> {
+  const options = { signal: outside.interrupt };
+  return withHostApi(shell, dataDir, async (hostApi) => {
+    const { nodeId } = await hostApi.call('info', {}, options);
+    if (nodeId !== '') return nodeId;
+    report(outside, address.host, `joining as a ${role}`);
+    const tokens = await api.call('cluster.tokens', { rotate: null }, options);
+    const remotes = [...new Set([manager.advertiseAddress, ...manager.managers.map((one) => one.address)])];
+    return (await hostApi.call('node.join', { ...place, token: tokens[role], remotes }, options)).nodeId;
+  });
+}
+
+function warningsOf({ spec, description }: NodeView, { role }: Request, hasSystemd: boolean): string[] {
+  const { hostname, runtimes, warnings = [] } = description;
+  const change = `swarmd node ${role === 'manager' ? 'promote' : 'demote'} ${hostname}`;
+  return [
+    ...(spec.role === role
+      ? []
+      : [`${hostname} had joined as a ${spec.role} before; "${change}" changes that`]),
+    ...(hasSystemd
+      ? []
+      : [
+          `${hostname} does not run systemd, so swarmd will NOT start at boot; have its init system run "swarmd daemon"`,
+        ]),
+    ...(runtimes.includes('docker') ? [] : [`${hostname} has no Docker Engine, so it runs no containers`]),
+    ...warnings.map((warning) => `${hostname}: ${warning}`),
+  ];
+}

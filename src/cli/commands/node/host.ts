@@ -1,0 +1,204 @@
+/** What `node add` and `node upgrade` share: a host under root access, and waiting for its node. */
+import { createReadStream } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { pipeline, type Readable } from 'node:stream';
+import { constants, createGzip } from 'node:zlib';
+import { sleep } from '../../../base/clock.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { connectApi } from '../../../http/client.ts';
+import { CONFIG_FILE, DEFAULT_DATA_DIR } from '../../../install/paths.ts';
+import type { NodeView } from '../../../model/api.ts';
+import { type Binary, BinarySet } from '../../../remote/binary.ts';
+import { inspectDaemon, inspectMachine } from '../../../remote/host-facts.ts';
+import { type InspectedHost, supportedArchitecture } from '../../../remote/preflight.ts';
+import type { RootShell } from '../../../remote/root-shell.ts';
+import { changeScript, type HostChange } from '../../../remote/scripts.ts';
+import type { SshAddress } from '../../../remote/ssh-address.ts';
+import { printable } from '../../../remote/text.ts';
+import { Tunnel } from '../../../remote/tunnel.ts';
+import { isHealthy } from '../../../remote/upgrade-order.ts';
+import { parseYaml } from '../../../compose/yaml/tree.ts';
+import type { ApiConnection, Outside } from '../../context.ts';
+import type { FlagReader } from '../../flags/values.ts';
+import { onLatest } from '../../connection/conflict-retry.ts';
+import { bytesText, printLine } from '../../output/format.ts';
+
+/** The node label that records how a node is reached. */
+export const SSH_LABEL = 'swarmd.ssh';
+/** Time for a node to become ready unless `--timeout` gives another. */
+export const NODE_READY_MS = 120_000;
+/** Time for copying and installing the executable. */
+export const INSTALL_MS = 1_800_000;
+const POLL_MS = 200;
+
+/** What the steps of one command work with. */
+export interface Rollout {
+  readonly outside: Outside;
+  /** A manager of the cluster. */
+  readonly api: ApiConnection;
+  readonly binaries: BinarySet;
+  readonly timeoutMs: number;
+}
+
+/** Reads `--binary` and `--timeout`. */
+export async function rolloutSettings(outside: Outside, flags: FlagReader): Promise<Omit<Rollout, 'api'>> {
+  const timeoutMs = flags.durationMs('timeout') ?? NODE_READY_MS;
+  const paths = flags.list('binary').map((path) => resolve(outside.cwd, path));
+  return { outside, timeoutMs, binaries: await BinarySet.load(paths, outside.executable) };
+}
+
+/** Prints one line of progress about a host. */
+export function report(outside: Outside, name: string, text: string): void {
+  printLine(outside, printable(`${name}: ${text}`));
+}
+
+/** Inspects a host and picks its executable. `dataDirOf` finds the data directory, given the configuration file. */
+export async function inspectHost(
+  { outside, binaries }: Rollout,
+  shell: RootShell,
+  dataDirOf: (config: string) => string,
+): Promise<InspectedHost & { readonly binary: Binary }> {
+  const { name } = shell;
+  const machine = await inspectMachine(shell, outside.interrupt);
+  const binary = await binaries.pick(supportedArchitecture(name, machine), name);
+  return {
+    name,
+    machine,
+    binary,
+    daemon: await inspectDaemon(shell, dataDirOf(machine.config), outside.interrupt),
+  };
+}
+
+/** The data directory that a host's configuration file gives. */
+export function configuredDataDir(config: string, hostName: string): string {
+  const root = parseYaml(`${CONFIG_FILE} on ${hostName}`, config);
+  const value = root?.kind === 'mapping' ? root.entries.get('data-dir')?.value : undefined;
+  if (value?.kind !== 'scalar') return DEFAULT_DATA_DIR;
+  return resolve(dirname(CONFIG_FILE), value.text.replace(/^~\//, '/root/'));
+}
+
+/** Copies, installs and restarts as `change` says, and reports the progress under `name`. */
+export async function applyChange(
+  outside: Outside,
+  shell: RootShell,
+  name: string,
+  change: HostChange,
+): Promise<void> {
+  const { binary } = change;
+  const options = { signal: outside.interrupt, timeoutMs: INSTALL_MS };
+  if (binary === null) {
+    report(outside, name, 'starting the daemon');
+    await shell.run(changeScript(change), options);
+    return;
+  }
+  await shell.run(changeScript(change), { ...options, input: () => upload(outside, name, binary) });
+}
+
+function upload(outside: Outside, name: string, binary: Binary): Readable {
+  const { terminal } = outside;
+  report(
+    outside,
+    name,
+    `copying swarmd ${binary.version} for ${binary.architecture} (${bytesText(binary.sizeBytes)})`,
+  );
+  const file = createReadStream(binary.path, { highWaterMark: 1024 * 1024 });
+  // A failed read truncates the upload, which the host then rejects.
+  const compressed = pipeline(file, createGzip({ level: constants.Z_BEST_SPEED }), () => {});
+  if (terminal.isTty) {
+    // The cursor returns to the start of the line, so that the next line of output replaces the percentage.
+    file.on('data', () =>
+      terminal.stdout.write(Buffer.from(`${Math.floor((100 * file.bytesRead) / binary.sizeBytes)}%\r`)),
+    );
+  }
+  compressed.once('end', () => report(outside, name, 'verifying, installing and starting'));
+  return compressed;
+}
+
+/** Calls `work` with a connection to the daemon that uses `dataDir` on a host. */
+export async function withHostApi<T>(
+  shell: RootShell,
+  dataDir: string,
+  work: (api: ApiConnection) => Promise<T>,
+): Promise<T> {
+  const tunnel = new Tunnel({ launcher: shell.launcher, socketPath: null, dataDir });
+  const api = connectApi(shell.name, tunnel);
+  try {
+    return await work(api);
+  } finally {
+    api.close();
+    tunnel.close();
+  }
+}
+
+/**
+ * Polls the cluster's nodes until `obstacle` returns null, and returns them. Errors of a manager that restarts or of an
+ * election are retried. Throws TIMEOUT with the last obstacle.
+ */
+export async function waitForCluster(
+  { outside, api, timeoutMs }: Rollout,
+  obstacle: (nodes: readonly NodeView[]) => string | null,
+): Promise<readonly NodeView[]> {
+  const expired = new AbortController();
+  const timer = outside.clock.setTimer(timeoutMs, () =>
+    expired.abort(new SwarmdError('TIMEOUT', 'timed out')),
+  );
+  const signal = AbortSignal.any([outside.interrupt, expired.signal]);
+  let reason: string | null = 'the manager did not respond';
+  try {
+    for (;;) {
+      try {
+        const nodes = await api.call('node.list', {}, { signal });
+        reason = obstacle(nodes);
+        if (reason === null) return nodes;
+      } catch (error) {
+        if (!(error instanceof SwarmdError) || signal.aborted) throw error;
+        reason = error.message;
+      }
+      await sleep(outside.clock, POLL_MS, signal);
+    }
+  } catch (error) {
+    if (!expired.signal.aborted) throw error;
+    throw new SwarmdError('TIMEOUT', printable(`after ${timeoutMs / 1000} s: ${reason}`));
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** Waits until a node is ready and, as a manager, reachable; with `version`, also until it reports that version. */
+export async function waitUntilReady(rollout: Rollout, nodeId: string, version?: string): Promise<NodeView> {
+  const nodes = await waitForCluster(rollout, (listed) => {
+    const node = listed.find(({ id }) => id === nodeId);
+    if (node === undefined) return `the cluster has no node ${nodeId}`;
+    const { hostname, swarmdVersion } = node.description;
+    if (node.status.state !== 'ready')
+      return `node ${hostname} is ${node.status.state}; see its daemon's log`;
+    if (!isHealthy(node) || (node.spec.role === 'manager' && node.managerStatus === undefined))
+      return `the leader cannot reach manager ${hostname}; check its advertised address and its firewall`;
+    return version === undefined || swarmdVersion === version
+      ? null
+      : `node ${hostname} still runs ${swarmdVersion}`;
+  });
+  return nodes.find(({ id }) => id === nodeId) as NodeView;
+}
+
+/** Records in the cluster how a node is reached, so that `node upgrade` finds it from any machine. */
+export async function rememberAddress(
+  { outside, api }: Rollout,
+  nodeId: string,
+  { url }: SshAddress,
+): Promise<void> {
+  const options = { signal: outside.interrupt };
+  await onLatest(async () => {
+    const { meta, spec } = await api.call('node.inspect', { ref: nodeId }, options);
+    if (spec.labels[SSH_LABEL] === url) return;
+    const labels = { ...spec.labels, [SSH_LABEL]: url };
+    await api.call('node.update', { ref: nodeId, version: meta.version, spec: { ...spec, labels } }, options);
+  });
+}
+
+/** `error` with a last line that says how to go on. */
+export function withAdvice(error: unknown, advice: string): unknown {
+  if (!(error instanceof SwarmdError)) return error;
+  // The advice replaces the general hint for the error's code.
+  return new SwarmdError('FAILED_PRECONDITION', `${printable(error.message)}\n${advice}`, { cause: error });
+}

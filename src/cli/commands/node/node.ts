@@ -1,0 +1,320 @@
+/** The `node` commands; `add` and `upgrade` are implemented in files of their own. */
+import type { NodeView } from '../../../model/api.ts';
+import type { NodeSpec } from '../../../model/spec.ts';
+import { FlagReader, keyValues } from '../../flags/values.ts';
+import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
+import type { ApiConnection, Outside } from '../../context.ts';
+import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
+import { printForecast } from '../../output/forecast.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { onLatest } from '../../connection/conflict-retry.ts';
+import { forEachRef, withNearestName } from '../../connection/lookup.ts';
+import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
+import { prettyNode } from '../../output/pretty.ts';
+import { nodeColumns, nodeRow } from '../../output/rows.ts';
+import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
+
+/** The `node` commands. */
+export function registerNode(program: SwarmdCommand, run: Run): void {
+  const node = program.sub(
+    'node',
+    'the machines of the cluster: ls, add, inspect, update, upgrade, promote, demote, ps, rm',
+  );
+  registerList(node, run);
+  registerAdd(node, run);
+  registerInspect(node, run);
+  registerUpdate(node, run);
+  registerUpgrade(node, run);
+  registerRole(node, run, 'promote', 'manager');
+  registerRole(node, run, 'demote', 'worker');
+  registerPs(node, run);
+  registerRemove(node, run);
+}
+
+/** `self` is the node that answers. */
+export async function inspectNode(outside: Outside, api: ApiConnection, ref: string): Promise<NodeView> {
+  const options = { signal: outside.interrupt };
+  if (ref === 'self') {
+    const { nodeId } = await api.call('info', {}, options);
+    return api.call('node.inspect', { ref: nodeId }, options);
+  }
+  try {
+    return await api.call('node.inspect', { ref }, options);
+  } catch (error) {
+    const nodes = await api.call('node.list', {}, options);
+    throw withNearestName(
+      error,
+      ref,
+      nodes.map((node) => node.description.hostname),
+    );
+  }
+}
+
+function withRolloutFlags(command: SwarmdCommand): SwarmdCommand {
+  command
+    .list(
+      '--binary <path>',
+      'executable to install, one for each architecture (default: this one, or swarmd-linux-ARCH beside it)',
+    )
+    .value('--timeout <duration>', 'how long to wait for a node to be ready (default: 2m)');
+  return withConnectionFlags(command);
+}
+
+function registerAdd(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('add', 'install swarmd on a host over ssh and join it to the cluster')
+    .argument('<ssh://user@host>', 'the host; the user is root or has passwordless sudo')
+    .flag('--manager', 'join as a manager')
+    .value('--advertise-addr <host:port>', 'how other nodes reach it (default: detected)')
+    .value('--listen-addr <host:port>', 'where it listens for other nodes (default: 0.0.0.0:2377)')
+    .value(
+      '--data-path-addr <address>',
+      'its address for traffic between tasks (default: the advertised one)',
+    )
+    .oneOf('--availability <state>', 'may it run tasks?', ['active', 'pause', 'drain'])
+    .value('--node-data-dir <directory>', 'its data directory (default: /var/lib/swarmd)')
+    .value('--engine-host <address>', 'its Docker Engine, or "none" (default: /var/run/docker.sock)');
+  withRolloutFlags(command).run(run, async ([url = ''], self) =>
+    (await import('./add.ts')).addNode(run.outside, self, url),
+  );
+}
+
+function registerUpgrade(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('upgrade', 'install a new version on nodes over ssh: workers first, the leader last; no task moves')
+    .argument('[node...]', 'names or ids (default: all)')
+    .list('--ssh <node=address>', 'how to reach a node that `node add` did not add: web1=ssh://root@web1')
+    .flag('--dry-run', 'show the order and check the hosts; nothing is changed');
+  withRolloutFlags(command).run(run, async (refs, self) =>
+    (await import('./upgrade.ts')).upgradeNodes(run.outside, self, refs),
+  );
+}
+
+/** `node promote` and `node demote`: several nodes, one after the other. */
+function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeSpec['role']): void {
+  const help = role === 'manager' ? 'make workers managers' : 'make managers workers';
+  const command = parent.sub(name, help).argument('<node...>', 'names, ids or "self"');
+  withConnectionFlags(command).run(run, (refs, self) => {
+    const { outside } = run;
+    return withApi(self, outside, (api) =>
+      forEachRef(
+        refs,
+        async (ref) => printLine(outside, await onLatest(() => setRole(outside, api, ref, role))),
+        (error) => printError(outside, `Error: ${error.message}`),
+      ),
+    );
+  });
+}
+
+async function setRole(
+  outside: Outside,
+  api: ApiConnection,
+  ref: string,
+  role: NodeSpec['role'],
+): Promise<string> {
+  const node = await inspectNode(outside, api, ref);
+  const { hostname } = node.description;
+  if (node.spec.role === role) return `Node ${hostname} is already a ${role}.`;
+  const params = { ref: node.id, version: node.meta.version, spec: { ...node.spec, role } };
+  await api.call('node.update', params, { signal: outside.interrupt });
+  return role === 'manager'
+    ? `Node ${hostname} promoted to a manager in the swarm.`
+    : `Manager ${hostname} demoted in the swarm.`;
+}
+
+function registerList(parent: SwarmdCommand, run: Run): void {
+  const list = parent
+    .sub('ls', 'list nodes')
+    .alias('list')
+    .flag('--versions', "add a column with each node's swarmd version");
+  withListFlags(list).run(run, (_args, command) => {
+    const { outside } = run;
+    return withApi(command, outside, async (api) => {
+      const options = command.opts<{
+        filter: string[];
+        format?: string;
+        quiet?: boolean;
+        versions?: boolean;
+      }>();
+      const signal = outside.interrupt;
+      const [nodes, info] = await Promise.all([
+        api.call('node.list', {}, { signal }),
+        api.call('info', {}, { signal }),
+      ]);
+      const filters = parseFilters(options.filter, [
+        'id',
+        'label',
+        'node.label',
+        'membership',
+        'name',
+        'role',
+      ]);
+      const listed = nodes
+        .filter(
+          (node) =>
+            matchesFilter(filters, 'id', (value) => node.id.startsWith(value)) &&
+            matchesFilter(filters, 'name', (value) => node.description.hostname.startsWith(value)) &&
+            matchesFilter(filters, 'role', (value) => node.spec.role === value) &&
+            matchesFilter(filters, 'membership', (value) => value === 'accepted') &&
+            matchesLabels(filters, 'label', node.description.engineLabels) &&
+            matchesLabels(filters, 'node.label', node.spec.labels),
+        )
+        .sort((a, b) => naturalCompare(a.description.hostname, b.description.hostname));
+      const rows = listed.map((node) => nodeRow(node, info.nodeId));
+      const extra = options.versions === true ? [['VERSION', 'Version'] as const] : [];
+      printList(outside, rows, [...nodeColumns, ...extra], options);
+      if (options.format === undefined && options.quiet !== true) printWarnings(outside, listed);
+      return 0;
+    });
+  });
+}
+
+/** Warnings under a list of nodes; the rest is counted. */
+const WARNINGS_MAX = 5;
+
+/** What a node that is down said last may be over. */
+function printWarnings(outside: Outside, nodes: readonly NodeView[]): void {
+  const lines = nodes
+    .filter(({ status }) => status.state !== 'down')
+    .flatMap(({ description: { hostname, warnings = [] } }) =>
+      warnings.map((text) => `${hostname}: ${text}`),
+    );
+  for (const line of lines.slice(0, WARNINGS_MAX)) printError(outside, `Warning: ${line}`);
+  if (lines.length > WARNINGS_MAX)
+    printError(outside, `and ${lines.length - WARNINGS_MAX} more; see "swarmd node inspect --pretty NODE"`);
+}
+
+function registerInspect(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('inspect', 'show everything about nodes')
+    .argument('<node...>', 'names, ids or "self"')
+    .value('-f, --format <format>', 'json or a template such as "{{.Status.State}}"')
+    .flag('--pretty', 'for people');
+  withConnectionFlags(command).run(run, (refs, self) => {
+    const { outside } = run;
+    return withApi(self, outside, async (api) => {
+      const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
+      const found: NodeView[] = [];
+      const exitCode = await forEachRef(
+        refs,
+        async (ref) => {
+          found.push(await inspectNode(outside, api, ref));
+        },
+        (error) => printError(outside, `Error: ${error.message}`),
+      );
+      if (pretty === true) for (const node of found) outside.terminal.stdout.write(prettyNode(node));
+      else printInspect(outside, found, format);
+      return exitCode;
+    });
+  });
+}
+
+function registerUpdate(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('update', 'change labels, availability and role of a node')
+    .argument('<node>', 'name, id or "self"')
+    .value('--availability <state>', 'active, pause (no new tasks) or drain (tasks move away)')
+    .list('--label-add <name=value>', 'add or change a label')
+    .list('--label-rm <name>', 'remove a label')
+    .flag('--dry-run', 'with --availability drain: show where its tasks would go; nothing is changed')
+    .value('--role <role>', 'worker or manager');
+  withConnectionFlags(command).run(run, (args, self) => {
+    const { outside } = run;
+    const flags = new FlagReader(self.opts());
+    const availability = flags.oneOf('availability', ['active', 'pause', 'drain']);
+    const role = flags.oneOf('role', ['worker', 'manager']);
+    if ((availability ?? role) === undefined && !flags.has('label-add') && !flags.has('label-rm')) {
+      throw new UsageError(
+        'nothing to change; give --availability, --role, --label-add or --label-rm',
+        fullName(self),
+        1,
+      );
+    }
+    const dryRun = flags.bool('dry-run') === true;
+    if (dryRun && availability !== 'drain') {
+      throw new UsageError('--dry-run goes with --availability drain', fullName(self));
+    }
+    return withApi(self, outside, async (api) => {
+      if (dryRun) {
+        const node = await inspectNode(outside, api, args[0] ?? '');
+        const params = { lose: [], drain: [node.id] };
+        const forecast = await api.call('node.forecast', params, { signal: outside.interrupt });
+        printForecast(outside, forecast, undefined);
+        return 0;
+      }
+      const removed = new Set(flags.list('label-rm'));
+      const added = keyValues('label-add', flags.list('label-add'));
+      await onLatest(async () => {
+        const { id, meta, spec: before } = await inspectNode(outside, api, args[0] ?? '');
+        const kept = Object.entries(before.labels).filter(([name]) => !removed.has(name));
+        const spec: NodeSpec = {
+          ...before,
+          availability: availability ?? before.availability,
+          role: role ?? before.role,
+          labels: { ...Object.fromEntries(kept), ...added },
+        };
+        await api.call(
+          'node.update',
+          { ref: id, version: meta.version, spec },
+          { signal: outside.interrupt },
+        );
+      });
+      printLine(outside, args[0] ?? '');
+      return 0;
+    });
+  });
+}
+
+function registerPs(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('ps', 'list the tasks of nodes')
+    .argument('[node...]', 'names or ids (default: self)');
+  withTaskFlags(command).run(run, (refs, self) => {
+    const { outside } = run;
+    return withApi(self, outside, async (api) => {
+      const signal = outside.interrupt;
+      const nodes = await api.call('node.list', {}, { signal });
+      const lists = [];
+      for (const ref of refs.length === 0 ? ['self'] : refs) {
+        const node = await inspectNode(outside, api, ref);
+        lists.push(await api.call('task.list', { service: null, node: node.id, stack: null }, { signal }));
+      }
+      printTasks(outside, lists.flat(), nodes, self.opts());
+      return 0;
+    });
+  });
+}
+
+function registerRemove(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('rm', 'remove nodes that have left')
+    .alias('remove')
+    .argument('<node...>', 'names or ids')
+    .flag('-f, --force', 'even if the node is not down');
+  withConnectionFlags(command).run(run, (refs, self) => {
+    const { outside } = run;
+    const force = self.opts<{ force?: boolean }>().force === true;
+    return withApi(self, outside, (api) =>
+      forEachRef(
+        refs,
+        async (ref) => {
+          const node = await inspectNode(outside, api, ref);
+          const removed = await api.call(
+            'node.remove',
+            { ref: node.id, force },
+            { signal: outside.interrupt },
+          );
+          printLine(outside, ref);
+          for (const { name, services } of removed?.volumes ?? []) {
+            const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
+            printError(
+              outside,
+              `warning: gave up volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
+            );
+          }
+        },
+        (error) => printError(outside, `Error: ${error.message}`),
+      ),
+    );
+  });
+}

@@ -1,0 +1,299 @@
+/** What the `package` commands do. */
+import { SwarmdError } from '../../../base/errors.ts';
+import { systemRandom } from '../../../base/random.ts';
+import { sameData } from '../../../base/deep-equal.ts';
+import { didYouMean } from '../../../compose/compose-error.ts';
+import { parseEnvFile } from '../../../compose/env-file.ts';
+import { notesOf, planPackage } from '../../../compose/package/plan.ts';
+import {
+  checkSecrecy,
+  type OptionValues,
+  type Package,
+  rangeOf,
+  refuseValues,
+} from '../../../compose/package/package.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
+import type { ApiConnection, Outside } from '../../context.ts';
+import { deployStack, isRefusal } from '../stack/apply.ts';
+import { withApi } from '../../connection/host.ts';
+import { listConfigs } from '../../connection/lookup.ts';
+import {
+  durationWords,
+  formatTable,
+  labelsText,
+  naturalCompare,
+  printError,
+  printLine,
+  printList,
+} from '../../output/format.ts';
+import {
+  listRevisions,
+  publicValues,
+  readRevision,
+  type Release,
+  type Revision,
+  REVISIONS_MAX,
+  STACK_NAME_MAX,
+  writeRevision,
+} from './revisions.ts';
+import { fetchPackage } from './source.ts';
+import { readGiven } from '../stack/compose-files.ts';
+import { type DeployFlags, prepareDeployment } from '../stack/deploy.ts';
+import { removeStack } from '../stack/stack.ts';
+
+/** Gives the exit code. */
+type Action = (
+  outside: Outside,
+  command: SwarmdCommand,
+  args: readonly (string | undefined)[],
+) => Promise<number>;
+
+interface PackageFlags {
+  readonly set: readonly string[];
+  readonly unset: readonly string[];
+  readonly options: readonly string[];
+  readonly sha256?: string;
+}
+
+export const describe: Action = async (outside, command, [source = '']) => {
+  const { name, version, description, options } = await fetchPackage(
+    outside,
+    source,
+    command.opts<PackageFlags>().sha256,
+  );
+  printLine(outside, `${name} ${version}\n${description}`.trimEnd());
+  const rows = [...options].map(([key, option]) => {
+    const fallback = option.default ?? (option.generate === true ? '(generated)' : '(must be given)');
+    return [key, rangeOf(option), fallback, option.description];
+  });
+  if (rows.length > 0)
+    printLine(outside, `\n${formatTable(['OPTION', 'TAKES', 'DEFAULT', 'DESCRIPTION'], rows).trimEnd()}`);
+  return 0;
+};
+
+export const install: Action = async (outside, command, [source = '', name]) => {
+  const from = await fetchPackage(outside, source, command.opts<PackageFlags>().sha256);
+  const values = await givenValues(outside, command);
+  const stack = name ?? from.name;
+  if (stack.length > STACK_NAME_MAX)
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `the name ${stack} is too long; use ${STACK_NAME_MAX} characters or fewer`,
+    );
+  return await withApi(command, outside, async (api) => {
+    const signal = outside.interrupt;
+    if ((await listRevisions(api, stack, signal)).length > 0)
+      throw new SwarmdError(
+        'ALREADY_EXISTS',
+        `${stack} is installed; give this one another name, or change it: swarmd package upgrade ${stack}`,
+      );
+    const objects = await Promise.all([
+      api.call('service.list', { stack }, { signal }),
+      api.call('secret.list', { stack }, { signal }),
+      listConfigs(api, stack, signal),
+    ]);
+    if (objects.some(({ length }) => length > 0))
+      throw new SwarmdError(
+        'ALREADY_EXISTS',
+        `a stack ${stack} exists; write another name after the package`,
+      );
+    return await deploy(outside, command, api, { stack, revisions: [] }, { from, values });
+  });
+};
+
+export const upgrade: Action = (outside, command, [stack = '', source]) =>
+  withApi(command, outside, async (api) => {
+    const { sha256, unset } = command.opts<PackageFlags>();
+    const found = await installed(outside, api, stack);
+    const { current } = found;
+    const from = source === undefined ? current.from : await fetchPackage(outside, source, sha256);
+    if (from.name !== current.from.name)
+      throw new SwarmdError(
+        'FAILED_PRECONDITION',
+        `${stack} is the package ${current.from.name}, not ${from.name}; install that one beside it`,
+      );
+    const given = await givenValues(outside, command);
+    checkSecrecy(current.from, from, given);
+    const values = new Map([...keptValues(outside, current, from, unset), ...given]);
+    return await deploy(outside, command, api, found, { from, values });
+  });
+
+export const rollback: Action = (outside, command, [stack = '', number]) =>
+  withApi(command, outside, async (api) => {
+    const found = await installed(outside, api, stack);
+    const { revisions } = found;
+    const wanted =
+      number === undefined ? revisions.at(-2) : revisions.find((one) => String(one.number) === number);
+    if (wanted === undefined) {
+      const known = revisions.map((one) => one.number).join(', ');
+      throw new SwarmdError(
+        'NOT_FOUND',
+        `${stack} has no revision ${number ?? 'to go back to'}; it has ${known}`,
+      );
+    }
+    const release = await readRevision(api, wanted, outside.interrupt);
+    checkSecrecy(found.current.from, release.from, new Map());
+    return await deploy(outside, command, api, found, release);
+  });
+
+const COLUMNS = [
+  ['REVISION', 'Revision'],
+  ['PACKAGE', 'Package'],
+  ['VERSION', 'Version'],
+  ['DEPLOYED', 'Deployed'],
+] as const;
+
+function rowOf({ clock }: Outside, { stack, number, name, version, at }: Revision): Record<string, string> {
+  return {
+    Name: stack,
+    Revision: String(number),
+    Package: name,
+    Version: version,
+    Deployed: `${durationWords(clock.nowMs() - at)} ago`,
+  };
+}
+
+export const list: Action = (outside, command) =>
+  withApi(command, outside, async (api) => {
+    const latest = new Map(
+      (await listRevisions(api, null, outside.interrupt)).map((one) => [one.stack, one]),
+    );
+    const rows = [...latest.values()]
+      .sort((a, b) => naturalCompare(a.stack, b.stack))
+      .map((one) => rowOf(outside, one));
+    printList(outside, rows, [['NAME', 'Name'], ...COLUMNS], command.opts());
+    return 0;
+  });
+
+export const history: Action = (outside, command, [stack = '']) =>
+  withApi(command, outside, async (api) => {
+    const rows = (await installed(outside, api, stack)).revisions.map(async (revision) => {
+      const release = await readRevision(api, revision, outside.interrupt);
+      return { ...rowOf(outside, revision), Options: labelsText(publicValues(release)) };
+    });
+    printList(outside, await Promise.all(rows), [...COLUMNS, ['OPTIONS', 'Options']], command.opts());
+    return 0;
+  });
+
+export const uninstall: Action = (outside, command, [stack = '']) =>
+  withApi(command, outside, async (api) => {
+    await installed(outside, api, stack);
+    return (await removeStack(outside, api, stack, true)) ? 0 : 1;
+  });
+
+interface Installation {
+  readonly stack: string;
+  /** The oldest first. */
+  readonly revisions: readonly Revision[];
+  /** What the last one holds. */
+  readonly current?: Release;
+}
+
+async function installed(
+  { interrupt }: Outside,
+  api: ApiConnection,
+  stack: string,
+): Promise<Required<Installation>> {
+  const all = await listRevisions(api, null, interrupt);
+  const revisions = all.filter((one) => one.stack === stack);
+  const last = revisions.at(-1);
+  if (last !== undefined) return { stack, revisions, current: await readRevision(api, last, interrupt) };
+  const hint = didYouMean(
+    stack,
+    all.map((one) => one.stack),
+  );
+  throw new SwarmdError(
+    'NOT_FOUND',
+    `no package is installed as "${stack}".${hint || ' See swarmd package ls.'}`,
+  );
+}
+
+async function givenValues(outside: Outside, command: SwarmdCommand): Promise<OptionValues> {
+  const { options, set } = command.opts<PackageFlags>();
+  const values = new Map<string, string>();
+  for (const file of options) {
+    // Taken as written: a `$` or a quote may be part of a password.
+    const read = parseEnvFile(Buffer.from(readGiven(outside, file)), (name) => outside.env[name]);
+    if (!read.ok) throw new UsageError(`--options ${file}: ${read.reason}`, fullName(command));
+    for (const [name, value] of read.value) values.set(name, value);
+  }
+  for (const entry of set) {
+    const [, name = '', value = outside.env[name]] = /^([^=]*)(?:=(.*))?$/s.exec(entry) ?? [];
+    if (value === undefined)
+      throw new UsageError(
+        `--set ${name}: your environment has no such variable; write NAME=VALUE`,
+        fullName(command),
+      );
+    values.set(name, value);
+  }
+  return values;
+}
+
+/** What was given before, as far as the next version still has it. */
+function keptValues(
+  outside: Outside,
+  current: Release,
+  next: Package,
+  unset: readonly string[],
+): OptionValues {
+  const unknown = unset.filter((name) => !current.values.has(name) && !next.options.has(name));
+  refuseValues(
+    next,
+    unknown.map((name) => `there is no option ${name} to unset.${didYouMean(name, current.values.keys())}`),
+  );
+  const kept = [...current.values].filter(([name]) => !unset.includes(name));
+  for (const [name] of kept)
+    if (!next.options.has(name))
+      printError(outside, `warning: ${next.name} ${next.version} has no option ${name} any more`);
+  return new Map(kept.filter(([name]) => next.options.has(name)));
+}
+
+async function deploy(
+  outside: Outside,
+  command: SwarmdCommand,
+  api: ApiConnection,
+  installation: Installation,
+  release: Release,
+): Promise<number> {
+  const { stack } = installation;
+  const { from, values } = release;
+  const call = { signal: outside.interrupt };
+  const existing = {
+    services: await api.call('service.list', { stack }, call),
+    secrets: await api.call('secret.list', { stack }, call),
+  };
+  const plan = planPackage(from, stack, values, existing, systemRandom());
+  const code = await prepareDeployment(outside, command, plan, (...job) =>
+    asRevision(api, installation, release, call.signal, () => deployStack(...job)),
+  )(api);
+  const { quiet, dryRun } = command.opts<DeployFlags>();
+  if (code === 0 && quiet !== true && dryRun !== true)
+    printLine(
+      outside,
+      `${from.name} ${from.version} is deployed as stack ${stack}\n${notesOf(from, values)}`.trimEnd(),
+    );
+  return code;
+}
+
+/** Does `work` as the next revision, or as the last one again where that says the same. One that is refused leaves none. */
+async function asRevision<T>(
+  api: ApiConnection,
+  { stack, revisions, current }: Installation,
+  release: Release,
+  signal: AbortSignal,
+  work: () => Promise<T>,
+): Promise<T> {
+  if (
+    current?.from.text === release.from.text &&
+    sameData(publicValues(current), Object.fromEntries(release.values))
+  )
+    return await work();
+  const remove = (ref: string): Promise<null> => api.call('config.remove', { ref }, { signal });
+  const id = await writeRevision(api, stack, (revisions.at(-1)?.number ?? 0) + 1, release, signal);
+  const done = await work().catch(async (error: unknown) => {
+    if (isRefusal(error)) await remove(id);
+    throw error;
+  });
+  for (const old of revisions.slice(0, 1 - REVISIONS_MAX)) await remove(old.id);
+  return done;
+}

@@ -1,0 +1,76 @@
+/** Gets a package from a file, from standard input or from the web. */
+import { hash } from 'node:crypto';
+import { errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { type Package, PACKAGE_BYTES_MAX, readPackage } from '../../../compose/package/package.ts';
+import type { Outside } from '../../context.ts';
+import { readSource } from '../stack/compose-files.ts';
+
+/** Time in which a package must have come, milliseconds. */
+export const FETCH_TIMEOUT_MS = 30_000;
+const REDIRECTS_MAX = 5;
+
+/**
+ * The package at `source`. `sha256`: the digest it must have, in hexadecimal; without one nothing is taken over plain HTTP.
+ * Throws UNAVAILABLE, INVALID_ARGUMENT or COMPOSE.
+ */
+export async function fetchPackage(
+  outside: Outside,
+  source: string,
+  sha256: string | undefined,
+): Promise<Package> {
+  const url = /^https?:\/\//.test(source) ? URL.parse(source) : null;
+  // The rest of an address may be a token.
+  const file = url === null ? source : `${url.origin}${url.pathname}`;
+  const text =
+    url === null
+      ? await readSource(outside, source)
+      : await download(url, file, sha256 !== undefined, outside.interrupt);
+  if (Buffer.byteLength(text) > PACKAGE_BYTES_MAX)
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `${file} has more than ${PACKAGE_BYTES_MAX} bytes; keep large files in images`,
+    );
+  const digest = hash('sha256', text);
+  if (sha256 !== undefined && sha256.toLowerCase() !== digest)
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `${file} is not the package that --sha256 names: its digest is ${digest}`,
+    );
+  return readPackage(file, text);
+}
+
+/** Stops reading once it has more than a package may. */
+async function download(url: URL, file: string, isPinned: boolean, interrupt: AbortSignal): Promise<string> {
+  try {
+    const answer = await follow(
+      url,
+      isPinned,
+      AbortSignal.any([interrupt, AbortSignal.timeout(FETCH_TIMEOUT_MS)]),
+    );
+    let content = Buffer.alloc(0);
+    for await (const chunk of answer.body ?? []) {
+      content = Buffer.concat([content, chunk]);
+      if (content.length > PACKAGE_BYTES_MAX) break;
+    }
+    return content.toString('utf8');
+  } catch (cause) {
+    interrupt.throwIfAborted();
+    const reason = errorMessage((cause as Error).cause ?? cause);
+    throw new SwarmdError('UNAVAILABLE', `${file} cannot be fetched: ${reason}`, { cause });
+  }
+}
+
+async function follow(first: URL, isPinned: boolean, signal: AbortSignal): Promise<Response> {
+  let url = first;
+  for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
+    if (url.protocol !== 'https:' && !isPinned)
+      throw new Error('anybody on the way could change it; use https, or give its digest with --sha256');
+    const answer = await fetch(url, { signal, redirect: 'manual' });
+    if (answer.ok) return answer;
+    await answer.body?.cancel();
+    const next = answer.headers.get('location');
+    if (next === null) throw new Error(`the server answers ${answer.status} ${answer.statusText}`);
+    url = new URL(next, url);
+  }
+  throw new Error('it redirects again and again');
+}

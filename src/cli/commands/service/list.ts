@@ -1,0 +1,243 @@
+/** `service ls`, `service ps`, `service inspect` and `service rm`. */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import type { ClusterNode, Task } from '../../../model/objects.ts';
+import type { Run, SwarmdCommand } from '../../command.ts';
+import type { ApiConnection, Outside } from '../../context.ts';
+import { autoscaleFacts, type ScaledView, withAutoscaling } from '../../output/autoscale.ts';
+import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { forEachRef, withNearestName } from '../../connection/lookup.ts';
+import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
+import {
+  autoscaleColumns,
+  scheduleColumns,
+  serviceColumns,
+  serviceRow,
+  taskColumns,
+  taskName,
+  taskRows,
+} from '../../output/rows.ts';
+import { prettyService } from '../../output/pretty.ts';
+import { lastRunText, nextRunText } from '../../output/schedule.ts';
+
+interface ListFlags {
+  readonly filter: readonly string[];
+  readonly format?: string;
+  readonly quiet?: boolean;
+}
+
+/** The flags of every listing. */
+export function withListFlags(command: SwarmdCommand): SwarmdCommand {
+  command
+    .list('-f, --filter <key=value>', 'show only what matches')
+    .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
+    .flag('-q, --quiet', 'ids only');
+  return withConnectionFlags(command);
+}
+
+/** The flags of the task listings. */
+export function withTaskFlags(command: SwarmdCommand): SwarmdCommand {
+  return withListFlags(command)
+    .flag('--no-resolve', 'ids instead of names')
+    .flag('--no-trunc', 'full ids and errors');
+}
+
+export function registerServiceList(parent: SwarmdCommand, run: Run): void {
+  withListFlags(parent.sub('ls', 'list services').alias('list')).run(run, async (_args, command) => {
+    const { outside } = run;
+    const services = await withApi(command, outside, async (api) =>
+      withAutoscaling(
+        api,
+        await api.call('service.list', { stack: null }, { signal: outside.interrupt }),
+        outside.interrupt,
+      ),
+    );
+    printServices(outside, services, command.opts<ListFlags>(), []);
+    return 0;
+  });
+}
+
+/** Prints services as `service ls` and `stack services` do. */
+export function printServices(
+  outside: Outside,
+  services: readonly ServiceView[],
+  options: ListFlags,
+  moreFilters: readonly string[],
+): void {
+  const filters = parseFilters(options.filter, ['id', 'label', 'mode', 'name', ...moreFilters]);
+  const rows = services
+    .filter(
+      ({ id, spec }) =>
+        matchesFilter(filters, 'id', (value) => id.startsWith(value)) &&
+        matchesFilter(filters, 'name', (value) => spec.name.startsWith(value)) &&
+        matchesFilter(filters, 'service', (value) => spec.name === value || id.startsWith(value)) &&
+        matchesFilter(filters, 'mode', (value) => spec.mode.kind === value) &&
+        matchesLabels(filters, 'label', spec.labels),
+    )
+    .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
+    .map((service) => serviceRow(service, outside.clock.nowMs()));
+  // Columns of what no service of the list has are left out.
+  const extras = [autoscaleColumns, scheduleColumns].filter((columns) =>
+    rows.some((row) => columns.some(([, field]) => row[field] !== '')),
+  );
+  printList(outside, rows, [...serviceColumns, ...extras.flat()], options);
+}
+
+interface TaskFlags extends ListFlags {
+  readonly trunc?: boolean;
+  readonly resolve?: boolean;
+}
+
+/** Prints tasks as `service ps`, `stack ps` and `node ps` do. */
+export function printTasks(
+  outside: Outside,
+  tasks: readonly Task[],
+  nodes: readonly ClusterNode[],
+  options: TaskFlags,
+): void {
+  const filters = parseFilters(options.filter, ['id', 'name', 'node', 'desired-state', 'label']);
+  const matching = tasks.filter((task) => {
+    const hostname = nodes.find((node) => node.id === task.nodeId)?.description.hostname ?? '';
+    return (
+      matchesFilter(filters, 'id', (value) => task.id.startsWith(value)) &&
+      matchesFilter(filters, 'name', (value) => taskName(task).startsWith(value)) &&
+      matchesFilter(filters, 'node', (value) => task.nodeId.startsWith(value) || hostname === value) &&
+      matchesFilter(filters, 'desired-state', (value) => task.desiredState === value.toLowerCase()) &&
+      matchesLabels(filters, 'label', task.serviceAnnotations.labels)
+    );
+  });
+  const rows = taskRows(matching, nodes, {
+    full: options.trunc === false,
+    raw: options.resolve === false,
+    nowMs: outside.clock.nowMs(),
+  });
+  printList(outside, rows, taskColumns, options);
+}
+
+export function registerServicePs(parent: SwarmdCommand, run: Run): void {
+  const command = parent.sub('ps', 'list the tasks of services').argument('<service...>', 'names or ids');
+  withTaskFlags(command).run(run, async (refs, self) => {
+    const { outside } = run;
+    return withApi(self, outside, async (api) => {
+      const signal = outside.interrupt;
+      const nodes = await api.call('node.list', {}, { signal });
+      const tasks: Task[] = [];
+      const notes: string[] = [];
+      const exitCode = await forEachRef(
+        refs,
+        async (ref) => {
+          const service = await viewService(outside, api, ref);
+          notes.push(...notesOf(service, outside.clock.nowMs()));
+          tasks.push(
+            ...(await api.call('task.list', { service: service.id, node: null, stack: null }, { signal })),
+          );
+        },
+        (error) => printError(outside, `Error: ${error.message}`),
+      );
+      const options = self.opts<TaskFlags>();
+      if (exitCode === 0 || tasks.length > 0) printTasks(outside, tasks, nodes, options);
+      // Not for scripts, which read the list.
+      if (options.quiet !== true && options.format === undefined)
+        for (const note of notes) printError(outside, note);
+      return exitCode;
+    });
+  });
+}
+
+/** The last and the next run of a job with a schedule; how a service stands that scales itself. */
+function notesOf(service: ScaledView, nowMs: number): string[] {
+  const { name } = service.spec;
+  const scaling = autoscaleFacts(service, nowMs).map(
+    ([label, text]) => `${name}: ${label.toLowerCase()} ${text}`,
+  );
+  if (scaling.length > 0) return scaling;
+  const [last, next] = [lastRunText(service, nowMs), nextRunText(service, nowMs)];
+  if (last === '' && next === '') return [];
+  return [`${name}: last run ${last || 'none yet'}, next run ${next || 'none'}`];
+}
+
+/** A service by reference; an unknown one is told with the nearest name. */
+export async function inspectService(
+  outside: Outside,
+  api: ApiConnection,
+  ref: string,
+): Promise<ServiceView> {
+  try {
+    return await api.call('service.inspect', { ref }, { signal: outside.interrupt });
+  } catch (error) {
+    throw await withNearestService(outside, api, error, ref);
+  }
+}
+
+/** The same with what its tasks need, where it scales itself. */
+export async function viewService(outside: Outside, api: ApiConnection, ref: string): Promise<ScaledView> {
+  const service = await inspectService(outside, api, ref);
+  const [view = service] = await withAutoscaling(api, [service], outside.interrupt);
+  return view;
+}
+
+/** The error, with the nearest name where it says that there is no service `ref`. */
+export async function withNearestService(
+  outside: Outside,
+  api: ApiConnection,
+  error: unknown,
+  ref: string,
+): Promise<unknown> {
+  if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') return error;
+  const services = await api.call('service.list', { stack: null }, { signal: outside.interrupt });
+  return withNearestName(
+    error,
+    ref,
+    services.map((service) => service.spec.name),
+  );
+}
+
+export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('inspect', 'show everything about services')
+    .argument('<service...>', 'names or ids')
+    .value('-f, --format <format>', 'json or a template such as "{{.Spec.Name}}"')
+    .flag('--pretty', 'for people');
+  withConnectionFlags(command).run(run, (refs, self) => {
+    const { outside } = run;
+    return withApi(self, outside, async (api) => {
+      const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
+      const found: ScaledView[] = [];
+      const exitCode = await forEachRef(
+        refs,
+        async (ref) => {
+          found.push(await viewService(outside, api, ref));
+        },
+        (error) => printError(outside, `Error: ${error.message}`),
+      );
+      if (pretty === true) {
+        const networks = await api.call('network.list', { stack: null }, { signal: outside.interrupt });
+        for (const service of found)
+          outside.terminal.stdout.write(prettyService(service, networks, outside.clock.nowMs()));
+      } else printInspect(outside, found, format);
+      return exitCode;
+    });
+  });
+}
+
+export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('rm', 'remove services')
+    .alias('remove')
+    .argument('<service...>', 'names or ids');
+  withConnectionFlags(command).run(run, (refs, self) => {
+    const { outside } = run;
+    return withApi(self, outside, (api) =>
+      forEachRef(
+        refs,
+        async (ref) => {
+          const service = await inspectService(outside, api, ref);
+          await api.call('service.remove', { ref: service.id }, { signal: outside.interrupt });
+          printLine(outside, ref);
+        },
+        (error) => printError(outside, `Error: ${error.message}`),
+      ),
+    );
+  });
+}

@@ -1,0 +1,134 @@
+/** `service logs`: lines of all tasks of a service, or of one task. */
+import { escapeValue } from '../../../base/control-characters.ts';
+import type { ServiceLogBatch } from '../../../model/api.ts';
+import type { LogRecord } from '../../../model/task-io.ts';
+import { parseDurationMs } from '../../../model/quantities.ts';
+import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
+import type { Outside } from '../../context.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { printRaw, shortId } from '../../output/format.ts';
+import { withNearestService } from './list.ts';
+
+interface LogFlags {
+  readonly follow?: boolean;
+  readonly tail: string;
+  readonly timestamps?: boolean;
+  readonly since?: string;
+  readonly container?: string;
+  readonly raw?: boolean;
+  readonly details?: boolean;
+  readonly trunc?: boolean;
+  readonly resolve?: boolean;
+  readonly taskIds?: boolean;
+}
+
+export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('logs', 'show the output of a service or task')
+    .argument('<service|task>', 'name or id')
+    .flag('-f, --follow', 'keep showing new lines')
+    .value('-n, --tail <lines>', 'last lines of each task only', 'all')
+    .flag('-t, --timestamps', 'with the time of each line')
+    .value('--since <time>', 'lines after a time (2026-01-31T12:00:00Z) or duration (10m)')
+    .value('-c, --container <name>', 'of this sidecar or init container')
+    .flag('--raw', 'the lines only')
+    .flag('--details', 'with the ids of node, service and task')
+    .flag('--no-trunc', 'full ids')
+    .flag('--no-resolve', 'ids instead of names')
+    .flag('--no-task-ids', 'without task ids');
+  withConnectionFlags(command).run(run, (args, self) => logs(run.outside, self, args[0] ?? ''));
+}
+
+async function logs(outside: Outside, command: SwarmdCommand, ref: string): Promise<number> {
+  const flags = command.opts<LogFlags>();
+  const params = {
+    ref,
+    follow: flags.follow === true,
+    tail: parseTail(command, flags.tail),
+    sinceMs: flags.since === undefined ? null : parseSince(command, flags.since, outside.clock.nowMs()),
+    ...(flags.container === undefined ? {} : { container: flags.container }),
+  };
+  return withApi(command, outside, async (api) => {
+    let exitCode = 0;
+    try {
+      for await (const batch of api.serviceLogs(params, { signal: outside.interrupt })) {
+        if (batch.kind === 'notice') exitCode = 1;
+        printBatch(outside, batch, flags);
+      }
+    } catch (error) {
+      // Ctrl-C is how a follow ends.
+      if (!outside.interrupt.aborted) throw await withNearestService(outside, api, error, ref);
+    }
+    return exitCode;
+  });
+}
+
+/** Prints a batch in as few writes as its changes between stdout and stderr allow. */
+function printBatch(outside: Outside, batch: ServiceLogBatch, flags: LogFlags): void {
+  const { terminal } = outside;
+  if (batch.kind === 'notice') {
+    terminal.stderr.write(`${escapeValue(formatNotice(batch, flags))}\n`);
+    return;
+  }
+  const prefix = flags.raw === true ? '' : `${escapeValue(nameOf(batch, flags))}    | `;
+  let text = '';
+  let stream: LogRecord['stream'] = 'stdout';
+  for (const record of batch.records) {
+    if (record.stream !== stream && text !== '') {
+      printRaw(outside, text, stream);
+      text = '';
+    }
+    stream = record.stream;
+    const before = prefixOf(batch, record, prefix, flags);
+    if (flags.raw === true && record.bytes !== undefined) {
+      printRaw(outside, text + before, stream);
+      terminal[stream].write(Buffer.from(record.bytes, 'base64'));
+      text = record.partial === true ? '' : '\n';
+    } else text += `${before}${record.line}${flags.raw === true && record.partial === true ? '' : '\n'}`;
+  }
+  if (text !== '') printRaw(outside, text, stream);
+}
+
+function formatNotice(notice: Extract<ServiceLogBatch, { kind: 'notice' }>, flags: LogFlags): string {
+  const { taskId, nodeId, hostname, message } = notice;
+  const full = flags.trunc === false;
+  if (taskId === '') return `warning: ${message}`;
+  const host = flags.resolve === false ? shortId(nodeId, full) : hostname;
+  return `warning: no output of task ${shortId(taskId, full)} on node ${host}: ${message}`;
+}
+
+type Lines = Extract<ServiceLogBatch, { kind: 'lines' }>;
+
+/** `web.1.TASK@host` */
+function nameOf({ taskId, nodeId, hostname, slot, serviceName }: Lines, flags: LogFlags): string {
+  const full = flags.trunc === false;
+  const place = slot > 0 ? String(slot) : shortId(nodeId, full);
+  const task = flags.taskIds === false ? '' : `.${shortId(taskId, full)}`;
+  const host = flags.resolve === false ? shortId(nodeId, full) : hostname;
+  return `${serviceName}.${place}${task}@${host}`;
+}
+
+function prefixOf(batch: Lines, record: LogRecord, prefix: string, flags: LogFlags): string {
+  const time = flags.timestamps === true ? `${new Date(record.atMs).toISOString()} ` : '';
+  const details =
+    flags.details === true ? `node=${batch.nodeId},task=${batch.taskId},slot=${batch.slot} ` : '';
+  return `${time}${prefix}${details}`;
+}
+
+function parseTail(command: SwarmdCommand, text: string): number | null {
+  if (text === 'all') return null;
+  if (!/^[0-9]{1,9}$/.test(text))
+    throw new UsageError(`--tail takes a number of lines or "all", not "${text}"`, fullName(command));
+  return Number(text);
+}
+
+function parseSince(command: SwarmdCommand, text: string, nowMs: number): number {
+  const duration = parseDurationMs(text);
+  if (duration.ok) return nowMs - duration.value;
+  const at = /^[0-9]+(\.[0-9]+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
+  if (!Number.isNaN(at)) return at;
+  throw new UsageError(
+    `--since takes a duration such as 10m or a time such as 2026-01-31T12:00:00Z, not "${text}"`,
+    fullName(command),
+  );
+}

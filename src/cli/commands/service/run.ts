@@ -1,0 +1,33 @@
+/** `service run`. */
+import type { Run, SwarmdCommand } from '../../command.ts';
+import { FlagReader } from '../../flags/values.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { printLine } from '../../output/format.ts';
+import { reportOutcome, waitForService } from '../../wait.ts';
+import { inspectService } from './list.ts';
+
+export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('run', 'run a job now, whatever its schedule says, and wait for its end')
+    .argument('<service>', 'name or id')
+    .flag('--replace', 'end the last run if it goes on')
+    .flag('-d, --detach', 'do not wait')
+    .flag('-q, --quiet', 'no progress')
+    .value('--timeout <duration>', 'longest wait');
+  withConnectionFlags(command).run(run, ([ref = ''], self) => {
+    const { outside } = run;
+    const flags = new FlagReader(self.opts());
+    const timeoutMs = flags.durationMs('timeout') ?? null;
+    return withApi(self, outside, async (api) => {
+      const { id } = await inspectService(outside, api, ref);
+      const replace = flags.bool('replace') === true;
+      await api.call('service.run', { ref: id, replace }, { signal: outside.interrupt });
+      printLine(outside, ref);
+      if (flags.bool('detach') === true) return 0;
+      const quiet = flags.bool('quiet') === true;
+      const wait = { quiet, strict: false, watchMaxMs: 0, timeoutMs, isRun: true };
+      const outcome = await waitForService(outside, api, id, wait);
+      return reportOutcome(outside, outcome, false, ref);
+    });
+  });
+}

@@ -1,0 +1,225 @@
+/** `service update`, `service rollback` and `service scale`. */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { Service } from '../../../model/objects.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
+import type { ApiConnection, Outside } from '../../context.ts';
+import { FlagReader } from '../../flags/values.ts';
+import { printForecast } from '../../output/forecast.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { onLatest, requireSameSpec } from '../../connection/conflict-retry.ts';
+import { fetchIds, forEachRef } from '../../connection/lookup.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { type ResolvedImage, resolveImage, withImage } from '../../image-digest.ts';
+import { warnOfRootProcesses } from '../../flags/process.ts';
+import { registryAuthFor } from '../../registry-auth.ts';
+import { changeSpec } from '../../flags/service-change.ts';
+import { addServiceFlags } from '../../flags/service.ts';
+import { inspectService } from './list.ts';
+import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
+import { reportOutcome, waitForService } from '../../wait.ts';
+
+export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('update', 'change a service; its tasks are replaced step by step')
+    .argument('<service>', 'name or id')
+    .value('--image <image>', 'image to run')
+    .value('--args <command>', 'arguments of the command')
+    .flag('--force', 'replace the tasks even if nothing changed')
+    .flag('--rollback', 'go back to the previous spec');
+  addServiceFlags(command, 'update');
+  withConnectionFlags(command);
+  command.run(run, (args, self) => update(run.outside, self, args[0] ?? ''));
+}
+
+async function update(outside: Outside, command: SwarmdCommand, ref: string): Promise<number> {
+  const flags = new FlagReader(command.opts());
+  const timeoutMs = flags.durationMs('timeout') ?? null;
+  if (flags.bool('rollback') === true && flags.bool('dry-run') === true) {
+    throw new UsageError('--dry-run does not go with --rollback', fullName(command));
+  }
+  if (flags.bool('rollback') === true) return rollback(outside, command, ref);
+  return withApi(command, outside, async (api) => {
+    const signal = outside.interrupt;
+    const isForecast = flags.bool('dry-run') === true;
+    const ids = await fetchIds(outside, api, isForecast ? [] : flags.list('network-add'));
+    const changed = async (): Promise<{ service: Service; spec: ServiceSpec }> => {
+      const service = await inspectService(outside, api, ref);
+      const environment = (name: string): string | undefined => outside.env[name];
+      return { service, spec: changeSpec({ flags, spec: service.spec, environment, ids }) };
+    };
+    if (isForecast) {
+      const { service, spec } = await changed();
+      const forecast = await api.call('service.forecast', { service: service.id, spec }, { signal });
+      printForecast(outside, forecast, undefined);
+      return 0;
+    }
+    let resolved: ResolvedImage | undefined;
+    const service = await onLatest(async () => {
+      const { service: latest, spec } = await changed();
+      const { image } = spec.task.container;
+      const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(outside, image) : {};
+      if (flags.has('image') && flags.bool('resolve-image') !== false)
+        resolved ??= await resolveImage(outside, command, image, credentials.registryAuth);
+      const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
+      const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
+      await api.call('service.update', params, { signal });
+      if (flags.has('user')) await warnOfRootProcesses(outside, api, [spec]);
+      warnOfLocalVolumes(outside, 'flag', [named], [latest]);
+      return latest;
+    });
+    printLine(outside, ref);
+    return waitUnlessDetached(outside, api, service, { ref, flags, timeoutMs });
+  });
+}
+
+async function waitUnlessDetached(
+  outside: Outside,
+  api: ApiConnection,
+  { id, updateStatus: before }: Service,
+  { ref, flags, timeoutMs }: { ref: string; flags: FlagReader; timeoutMs: number | null },
+): Promise<number> {
+  if (flags.bool('detach') === true) return 0;
+  const strict = flags.bool('strict') === true;
+  const isRun = flags.bool('force') === true;
+  const quiet = flags.bool('quiet') === true;
+  const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, before, isRun };
+  const outcome = await waitForService(outside, api, id, wait);
+  return reportOutcome(outside, outcome, strict, ref);
+}
+
+export function registerServiceRollback(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('rollback', 'go back to the previous spec of a service')
+    .argument('<service>', 'name or id')
+    .flag('-d, --detach', 'do not wait')
+    .flag('-q, --quiet', 'no progress')
+    .value('--timeout <duration>', 'longest wait');
+  withConnectionFlags(command);
+  command.run(run, (args, self) => rollback(run.outside, self, args[0] ?? ''));
+}
+
+async function rollback(outside: Outside, command: SwarmdCommand, ref: string): Promise<number> {
+  const flags = new FlagReader(command.opts());
+  const timeoutMs = flags.durationMs('timeout') ?? null;
+  return withApi(command, outside, async (api) => {
+    const signal = outside.interrupt;
+    const service = await inspectService(outside, api, ref);
+    await onLatest(async () => {
+      const { specVersion, meta } = await inspectService(outside, api, service.id);
+      requireSameSpec(ref, service, { specVersion }, 'look at it, then roll it back');
+      await api.call('service.rollback', { ref: service.id, version: meta.version }, { signal });
+    });
+    printLine(outside, ref);
+    if (flags.bool('detach') === true) return 0;
+    const quiet = flags.bool('quiet') === true;
+    const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, isRollback: true };
+    const outcome = await waitForService(outside, api, service.id, wait);
+    return reportOutcome(outside, outcome, false, ref);
+  });
+}
+
+export function registerServiceScale(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('scale', 'set the number of tasks: swarmd service scale web=5 api=2')
+    .argument('<service=replicas...>', 'services and their replicas')
+    .flag('-d, --detach', 'do not wait')
+    .flag('-q, --quiet', 'no progress')
+    .value('--timeout <duration>', 'longest wait for each service')
+    .flag('--dry-run', 'show where the tasks would go, each service for itself; nothing is changed');
+  withConnectionFlags(command);
+  command.run(run, (args, self) => scale(run.outside, self, args));
+}
+
+function parseScale(
+  command: SwarmdCommand,
+  text: string,
+): { readonly ref: string; readonly replicas: number } {
+  const match = /^(.+)=([0-9]{1,9})$/.exec(text);
+  if (match === null)
+    throw new UsageError(`"${text}" is not SERVICE=REPLICAS, such as web=3`, fullName(command), 1);
+  return { ref: match[1] ?? '', replicas: Number(match[2]) };
+}
+
+interface ScaleFlags {
+  readonly detach?: boolean;
+  readonly dryRun?: boolean;
+  readonly quiet?: boolean;
+}
+
+async function scale(outside: Outside, command: SwarmdCommand, args: readonly string[]): Promise<number> {
+  const wanted = new Map(
+    args.map((text) => parseScale(command, text)).map((entry) => [entry.ref, entry.replicas]),
+  );
+  const { detach, dryRun, quiet = false } = command.opts<ScaleFlags>();
+  const timeoutMs = new FlagReader(command.opts()).durationMs('timeout') ?? null;
+  return withApi(command, outside, async (api) => {
+    const scaled: Service[] = [];
+    const failed = (error: SwarmdError): void => printError(outside, `Error: ${error.message}`);
+    let exitCode = await forEachRef(
+      [...wanted.keys()],
+      async (ref) => {
+        const replicas = wanted.get(ref) ?? 0;
+        try {
+          scaled.push(await onLatest(() => scaleOne(outside, api, ref, replicas, dryRun === true)));
+        } catch (error) {
+          throw asTyped(error, `${ref}=${replicas}`);
+        }
+      },
+      failed,
+    );
+    if (detach === true || dryRun === true) return exitCode;
+    for (const { id, spec, updateStatus: before } of scaled) {
+      const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, before };
+      const outcome = await waitForService(outside, api, id, wait);
+      exitCode = Math.max(exitCode, reportOutcome(outside, outcome, false, spec.name));
+      if (outcome.kind === 'interrupted') break;
+    }
+    return exitCode;
+  });
+}
+
+/** The refusal of a number with what was typed in place of the field that it sets. */
+function asTyped(error: unknown, typed: string): unknown {
+  if (!(error instanceof SwarmdError)) return error;
+  const { code, message, details, cause } = error;
+  return new SwarmdError(
+    code,
+    message.replace(/^mode\.\w+: /, () => `${typed}: `),
+    { details, cause },
+  );
+}
+
+/** Scales one service; gives it as it was before. */
+async function scaleOne(
+  outside: Outside,
+  api: ApiConnection,
+  ref: string,
+  replicas: number,
+  dryRun: boolean,
+): Promise<Service> {
+  const signal = outside.interrupt;
+  const service = await inspectService(outside, api, ref);
+  const { mode } = service.spec;
+  if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      `scale can only be used with replicated or replicated-job mode; service ${ref} is of mode ${mode.kind}: it runs one task on each node and cannot be scaled`,
+    );
+  }
+  const changed =
+    mode.kind === 'replicated' ? { ...mode, replicas } : { ...mode, totalCompletions: replicas };
+  const spec = { ...service.spec, mode: changed };
+  if (dryRun) {
+    printLine(outside, `${ref} scaled to ${replicas} would mean:`);
+    printForecast(
+      outside,
+      await api.call('service.forecast', { service: service.id, spec }, { signal }),
+      undefined,
+    );
+    return service;
+  }
+  await api.call('service.update', { ref: service.id, version: service.meta.version, spec }, { signal });
+  printLine(outside, `${ref} scaled to ${replicas}`);
+  return service;
+}

@@ -1,0 +1,279 @@
+/** Deploying a stack: makes what it needs, creates and updates its services, prunes. */
+import { escapeValue } from '../../../base/control-characters.ts';
+import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
+import type { DeployedService } from '../../../model/api.ts';
+import type { Service, UpdateStatus } from '../../../model/objects.ts';
+import type { ServiceSpec } from '../../../model/spec.ts';
+import {
+  changedKeys,
+  planPrerequisites,
+  planServices,
+  type Prerequisites,
+  type ServiceChange,
+  servicesToPrune,
+} from '../../../compose/diff.ts';
+import type { StackPlan } from '../../../compose/load-stack.ts';
+import type { IdsByName } from '../../../compose/resolve.ts';
+import type { ApiConnection, Outside } from '../../context.ts';
+import { chooseVersions, type StackObject, type VersionedPlan } from './file-versions.ts';
+import { OVERTAKEN_MAX } from '../../connection/conflict-retry.ts';
+import { fetchIds, listConfigs } from '../../connection/lookup.ts';
+import { printError, printLine } from '../../output/format.ts';
+import { warnOfRootProcesses } from '../../flags/process.ts';
+import { registryAuthFor } from '../../registry-auth.ts';
+import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
+
+/** Bytes of services changed together; an entry of the log takes half as much again. */
+const ENTRY_BYTES = 1_000_000;
+
+export interface DeployOptions {
+  readonly prune: boolean;
+  readonly quiet: boolean;
+  readonly withRegistryAuth: boolean;
+  /** Gives the services the images to run, by what runs now. */
+  readonly withImages: (
+    services: readonly ServiceSpec[],
+    existing: readonly Service[],
+  ) => Promise<readonly ServiceSpec[]>;
+}
+
+export interface Deployed {
+  /** Names of the services created or changed. */
+  readonly changed: ReadonlySet<string>;
+  /** How the last update of each service stood before, by name. */
+  readonly before: ReadonlyMap<string, UpdateStatus | undefined>;
+}
+
+/** Deploys the plan. */
+export async function deployStack(...job: Parameters<typeof deployOnce>): Promise<Deployed> {
+  for (let overtaken = 0; ; overtaken++) {
+    try {
+      return await deployOnce(...job);
+    } catch (error) {
+      // Another deployment made something first: what is there now may be just what the plan asks for.
+      const isOvertaken = error instanceof SwarmdError && error.code === 'ALREADY_EXISTS';
+      if (!isOvertaken || overtaken === OVERTAKEN_MAX) throw error;
+    }
+  }
+}
+
+async function deployOnce(
+  outside: Outside,
+  api: ApiConnection,
+  asked: StackPlan,
+  options: DeployOptions,
+): Promise<Deployed> {
+  const say: Say = (line) => {
+    if (!options.quiet) printLine(outside, line);
+  };
+  const { plan, services, needed, superseded } = await compare(outside, api, asked);
+  const made: StackObject[] = [];
+  try {
+    await makeNeeded(outside, api, needed, say, made);
+    const changed = await deployServices(outside, api, plan, services, options, say);
+    if (options.prune) await removeUnused(outside, api, superseded, say);
+    const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
+    return { changed: new Set(changed), before };
+  } catch (error) {
+    // Left behind, they would stand in the way of the next try: secrets and configs never change.
+    if (isRefusal(error)) await removeUnused(outside, api, made, say);
+    throw error;
+  }
+}
+
+/** Prints what deploying the plan would create, update and remove; changes nothing. */
+export async function previewStack(
+  outside: Outside,
+  api: ApiConnection,
+  asked: StackPlan,
+  { prune, withImages }: DeployOptions,
+): Promise<void> {
+  const { plan, services, needed, superseded } = await compare(outside, api, asked);
+  const named = { ...plan, services: await withImages(plan.services, services) };
+  const { changes, problems } = planServices(named, services, withNew(await fetchIds(outside, api), needed));
+  refuseProblems(plan, problems);
+  const made = (['secrets', 'configs', 'networks'] as const).flatMap((kinds) =>
+    needed[kinds].map(({ name }) => `Would create ${kinds.slice(0, -1)} ${name}`),
+  );
+  const removed = prune ? servicesToPrune(plan, services) : [];
+  for (const line of [
+    ...made,
+    ...removed.map(({ spec }) => `Would remove service ${spec.name}`),
+    ...changes.map(previewLine),
+    ...(prune ? superseded : []).map(({ kind, name }) => `Would remove ${kind} ${name}`),
+    'nothing was changed',
+  ])
+    printLine(outside, line);
+}
+
+function previewLine(change: ServiceChange): string {
+  const { name } = change.spec;
+  if (change.kind === 'unchanged') return `Service ${name} is up to date`;
+  if (change.kind === 'create') return `Would create service ${name}`;
+  return `Would update service ${name}: ${changedKeys(change.existing.spec, change.spec).join(', ')}`;
+}
+
+/** The ids, and one that nothing has for each object that is still to be made. */
+function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
+  const add = <Id extends string>(
+    known: ReadonlyMap<string, Id>,
+    specs: readonly { readonly name: string }[],
+  ): ReadonlyMap<string, Id> => new Map([...known, ...specs.map(({ name }) => [name, 'new' as Id] as const)]);
+  return {
+    networks: add(ids.networks, needed.networks),
+    secrets: add(ids.secrets, needed.secrets),
+    configs: add(ids.configs, needed.configs),
+  };
+}
+
+/** What the cluster has of services, and what the plan needs besides them. Throws when the plan cannot be deployed. */
+async function compare(
+  outside: Outside,
+  api: ApiConnection,
+  asked: StackPlan,
+): Promise<
+  Omit<VersionedPlan, 'problems'> & { readonly services: readonly Service[]; readonly needed: Prerequisites }
+> {
+  const call = { signal: outside.interrupt };
+  const [services, networks, secrets, configs] = await Promise.all([
+    api.call('service.list', { stack: null }, call),
+    api.call('network.list', { stack: null }, call),
+    api.call('secret.list', { stack: null }, call),
+    listConfigs(api, null, outside.interrupt),
+  ]);
+  const existing = { services, networks, secrets, configs };
+  const { plan, superseded, problems } = await chooseVersions(api, asked, existing, outside.interrupt);
+  const needed = planPrerequisites(plan, existing);
+  refuseProblems(plan, [...needed.problems, ...problems]);
+  for (const note of needed.notes) printError(outside, `warning: ${note}`);
+  await warnOfRootProcesses(outside, api, plan.services);
+  warnOfLocalVolumes(outside, 'compose', plan.services, services);
+  return { plan, superseded, services, needed };
+}
+
+const REFUSALS: ReadonlySet<ErrorCode> = new Set([
+  'INVALID_ARGUMENT',
+  'FAILED_PRECONDITION',
+  'ALREADY_EXISTS',
+  'NOT_FOUND',
+  'RESOURCE_EXHAUSTED',
+]);
+
+/** Whether a deployment failed in a way that is certain to have changed no service. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof SwarmdError && REFUSALS.has(error.code);
+}
+
+type Say = (line: string) => void;
+
+/** Makes the secrets, configs and networks that the services need, and adds each to `made`. */
+async function makeNeeded(
+  outside: Outside,
+  api: ApiConnection,
+  needed: Prerequisites,
+  say: Say,
+  made: StackObject[],
+): Promise<void> {
+  const call = { signal: outside.interrupt };
+  const add = async (
+    kind: StackObject['kind'],
+    name: string,
+    work: () => Promise<{ id: string }>,
+  ): Promise<void> => {
+    made.push({ kind, name, id: (await work()).id });
+    say(`Creating ${kind} ${name}`);
+  };
+  for (const spec of needed.secrets)
+    await add('secret', spec.name, () => api.call('secret.create', { spec }, call));
+  for (const spec of needed.configs)
+    await add('config', spec.name, () => api.call('config.create', { spec }, call));
+  for (const spec of needed.networks)
+    await add('network', spec.name, () => api.call('network.create', { spec }, call));
+}
+
+/** Removes objects, as far as nobody uses them by now. */
+async function removeUnused(
+  outside: Outside,
+  api: ApiConnection,
+  objects: readonly StackObject[],
+  say: Say,
+): Promise<void> {
+  for (const { kind, id, name } of objects) {
+    try {
+      await api.call(`${kind}.remove`, { ref: id }, { signal: outside.interrupt });
+      say(`Removing ${kind} ${name}`);
+    } catch (error) {
+      if (!(error instanceof SwarmdError)) throw error;
+    }
+  }
+}
+
+/**
+ * Creates, changes and prunes services, and says so once it is done: they are refused together. Returns the names of those
+ * created or changed.
+ */
+async function deployServices(
+  outside: Outside,
+  api: ApiConnection,
+  plan: StackPlan,
+  services: readonly Service[],
+  options: DeployOptions,
+  say: Say,
+): Promise<readonly string[]> {
+  const call = { signal: outside.interrupt };
+  const named = { ...plan, services: await options.withImages(plan.services, services) };
+  const { changes, problems } = planServices(named, services, await fetchIds(outside, api));
+  refuseProblems(plan, problems);
+  const removed = options.prune ? servicesToPrune(plan, services) : [];
+  const steps = changes.map((change) => stepOf(outside, change, options.withRegistryAuth));
+  for (const [i, entry] of inEntries(steps).entries()) {
+    const leaving = i === 0 ? removed : [];
+    const wishes = entry.flatMap(({ wish }) => wish ?? []);
+    const remove = leaving.map(({ id }) => id);
+    if (wishes.length + remove.length > 0)
+      await api.call('service.deploy', { services: wishes, remove }, call);
+    for (const { spec } of leaving) say(`Removing service ${spec.name}`);
+    for (const { line } of entry) say(line);
+  }
+  return steps.flatMap(({ wish }) => wish?.spec.name ?? []);
+}
+
+/** What is asked of the managers for one service, null where it is as it should be, and what to say of it. */
+interface Step {
+  readonly wish: DeployedService | null;
+  readonly line: string;
+}
+
+function stepOf(outside: Outside, change: ServiceChange, withRegistryAuth: boolean): Step {
+  const { spec } = change;
+  if (change.kind === 'unchanged') return { wish: null, line: `Service ${spec.name} is up to date` };
+  const credentials = withRegistryAuth ? registryAuthFor(outside, spec.task.container.image) : {};
+  if (change.kind === 'create')
+    return { wish: { spec, specVersion: null, ...credentials }, line: `Creating service ${spec.name}` };
+  const { id, specVersion } = change.existing;
+  return { wish: { spec, specVersion, ...credentials }, line: `Updating service ${spec.name} (id: ${id})` };
+}
+
+/** Services that are changed together: what is more than an entry of the log takes goes in several. */
+function inEntries(steps: readonly Step[]): Step[][] {
+  const entries: Step[][] = [[]];
+  let left = ENTRY_BYTES;
+  for (const step of steps) {
+    // A service keeps its previous spec beside the new one.
+    const bytes = step.wish === null ? 0 : 2 * JSON.stringify(step.wish).length;
+    if (bytes > left && left < ENTRY_BYTES) {
+      entries.push([]);
+      left = ENTRY_BYTES;
+    }
+    entries.at(-1)?.push(step);
+    left -= bytes;
+  }
+  return entries;
+}
+
+function refuseProblems(plan: StackPlan, problems: readonly string[]): void {
+  if (problems.length === 0) return;
+  const lines = problems.map(escapeValue);
+  const list = lines.length === 1 ? ` ${lines[0]}` : `\n  ${lines.join('\n  ')}`;
+  throw new SwarmdError('FAILED_PRECONDITION', `stack ${plan.name} cannot be deployed:${list}`);
+}

@@ -1,0 +1,164 @@
+/**
+ * Reads the compose files of a command and hands their text to the pure loader, which is only loaded then: every command would
+ * start later.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import { ok, refuse, type Result } from '../../../base/result.ts';
+import type { LoadStackInput, StackPlan, StackSource } from '../../../compose/load-stack.ts';
+import type { StackWarning } from '../../../compose/yaml/reader.ts';
+import type { ReadFile } from '../../../compose/load-context.ts';
+import type { Outside } from '../../context.ts';
+import { printError } from '../../output/format.ts';
+
+/** Why a file cannot be read, in words. */
+export function fileProblem(path: string, error: unknown): string {
+  switch (systemErrorCode(error)) {
+    case 'ENOENT':
+      return `there is no file ${path}`;
+    case 'EACCES':
+      return `the file ${path} may not be read by this user`;
+    case 'EISDIR':
+      return `${path} is a folder, not a file`;
+    default:
+      return `the file ${path} cannot be read: ${String(error)}`;
+  }
+}
+
+const readFile: ReadFile = (path) => {
+  try {
+    return ok(readFileSync(path));
+  } catch (error) {
+    return refuse(fileProblem(path, error));
+  }
+};
+
+/** Help of the flag that names files of variables. */
+export const ENV_FILE = 'file of variables for the compose files, such as .env; the environment wins';
+
+/** `compose.yml:4: services.web.build: why` */
+export function warningText({ file, line, key, message }: StackWarning): string {
+  return `${file}:${line}: ${key}: ${message}`;
+}
+
+/** What a command says of its files: the compose files (`-` is standard input), and those with variables for them. */
+export interface StackFiles {
+  readonly composeFile: readonly string[];
+  readonly envFile?: readonly string[];
+}
+
+/** Loads the stack `name`. Throws SwarmdError COMPOSE. */
+export async function readStack(
+  outside: Outside,
+  name: string | null,
+  files: StackFiles,
+): Promise<StackPlan> {
+  return loadSources(outside, await readSources(outside, name, files), files);
+}
+
+/** The plan of files that were read, with a hint where their variables are in a file that was not named. */
+export async function loadSources(
+  outside: Outside,
+  input: LoadStackInput,
+  files: StackFiles,
+): Promise<StackPlan> {
+  const { loadStack } = await import('../../../compose/load-stack.ts');
+  try {
+    const plan = loadStack(input);
+    const hint = await hintOfVariables(
+      outside,
+      input,
+      files,
+      plan.warnings.map(({ message }) => message),
+    );
+    if (hint !== '') printError(outside, `warning: ${hint}`);
+    return plan;
+  } catch (error) {
+    if (!(error instanceof SwarmdError)) throw error;
+    const unset = (error.details['unset'] ?? []) as readonly StackWarning[];
+    for (const warning of unset) printError(outside, `warning: ${warningText(warning)}`);
+    const complaints = [error.message, ...unset.map(({ message }) => message)];
+    const hint = await hintOfVariables(outside, input, files, complaints);
+    if (hint === '') throw error;
+    throw new SwarmdError(error.code, `${error.message}\n${hint}`, { details: error.details, cause: error });
+  }
+}
+
+/**
+ * Docker's stacks do not read the `.env` beside a file, and compose does. Says so where it has variables that the files are
+ * said to lack; '' otherwise.
+ */
+async function hintOfVariables(
+  outside: Outside,
+  { directory }: LoadStackInput,
+  { envFile = [] }: StackFiles,
+  complaints: readonly string[],
+): Promise<string> {
+  const lacking = complaints.flatMap((text) => [
+    ...text.matchAll(/variable (\w+) is (?:not set|missing a value)/g),
+  ]);
+  const path = join(directory, '.env');
+  if (lacking.length === 0 || envFile.length > 0 || !existsSync(path)) return '';
+  const variables = await readVariables(outside, path);
+  // One that cannot be read was not asked for.
+  if (!variables.ok) return '';
+  const names = [...new Set(lacking.flatMap(([, name = '']) => (variables.value.has(name) ? name : [])))];
+  if (names.length === 0) return '';
+  const shown =
+    names.length > 3 ? `${names.slice(0, 2).join(', ')} and ${names.length - 2} more` : names.join(', ');
+  const near = relative(outside.cwd, path);
+  const file = near.startsWith('..') ? path : near;
+  return `${file} has ${shown}; it is read with --env-file ${file}`;
+}
+
+async function readVariables(outside: Outside, file: string): Promise<Result<ReadonlyMap<string, string>>> {
+  const { parseVariables } = await import('../../../compose/variables-file.ts');
+  const content = readFile(resolve(outside.cwd, file));
+  return content.ok ? parseVariables(content.value, (name) => outside.env[name]) : content;
+}
+
+/** What the loader needs of compose files. */
+export async function readSources(
+  outside: Outside,
+  name: string | null,
+  { composeFile: files, envFile = [] }: StackFiles,
+): Promise<LoadStackInput> {
+  const sources: StackSource[] = [];
+  for (const file of files)
+    sources.push({ file: file === '-' ? 'stdin' : file, text: await readSource(outside, file) });
+  const variables = new Map<string, string>();
+  for (const file of envFile) {
+    const read = await readVariables(outside, file);
+    if (!read.ok) throw new SwarmdError('COMPOSE', `--env-file ${file}: ${read.reason}`);
+    for (const [variable, value] of read.value) variables.set(variable, value);
+  }
+  const first = files.find((file) => file !== '-');
+  return {
+    sources,
+    stack: name,
+    environment: (variable) => outside.env[variable] ?? variables.get(variable),
+    readFile,
+    directory: first === undefined ? outside.cwd : dirname(resolve(outside.cwd, first)),
+    home: outside.home,
+  };
+}
+
+/** The text of a file a flag names. Throws INVALID_ARGUMENT when it cannot be read. */
+export function readGiven(outside: Outside, file: string): string {
+  try {
+    return readFileSync(resolve(outside.cwd, file), 'utf8');
+  } catch (error) {
+    throw new SwarmdError('INVALID_ARGUMENT', fileProblem(file, error), { cause: error });
+  }
+}
+
+/** The text of a compose file; `-` is standard input. Throws COMPOSE. */
+export async function readSource(outside: Outside, file: string): Promise<string> {
+  if (file === '-') return Buffer.from(await outside.readStdin()).toString('utf8');
+  try {
+    return readFileSync(resolve(outside.cwd, file), 'utf8');
+  } catch (error) {
+    throw new SwarmdError('COMPOSE', fileProblem(file, error), { cause: error });
+  }
+}

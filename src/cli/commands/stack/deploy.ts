@@ -1,0 +1,127 @@
+/** `stack deploy`. */
+import { escapeValue } from '../../../base/control-characters.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import { parseDurationMs } from '../../../model/quantities.ts';
+import type { StackPlan } from '../../../compose/load-stack.ts';
+import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
+import type { ApiConnection, Outside } from '../../context.ts';
+import { deployStack, previewStack, type DeployOptions } from './apply.ts';
+import { unwrap } from '../../flags/values.ts';
+import { withApi, withConnectionFlags } from '../../connection/host.ts';
+import { pinStack, resolveModes, type ResolveMode } from '../../image-digest.ts';
+import { printError } from '../../output/format.ts';
+import { registryAuthFor } from '../../registry-auth.ts';
+import { ENV_FILE, readStack, type StackFiles, warningText } from './compose-files.ts';
+import { reportOutcome, waitForServices } from '../../wait.ts';
+
+/** Time in which a service that was not changed, and keeps failing, shows it. */
+const STEADY_MS = 5_000;
+
+/** What {@link withDeployFlags} gives a command. */
+export interface DeployFlags {
+  readonly detach: boolean;
+  readonly dryRun?: boolean;
+  readonly prune?: boolean;
+  readonly quiet?: boolean;
+  readonly strict?: boolean;
+  readonly withRegistryAuth?: boolean;
+  readonly resolveImage?: ResolveMode;
+  readonly timeout: string;
+}
+
+export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
+  const command = parent
+    .sub('deploy', 'create or change a stack from compose files')
+    .alias('up')
+    .argument('[stack]', "name of the stack (default: the file's `name`)")
+    .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
+    .list('--env-file <file>', ENV_FILE)
+    .flag(
+      '--prune',
+      'remove services that are no longer in the file, and unused versions of its secrets and configs',
+    );
+  withDeployFlags(command).run(run, (args, self) => deploy(run.outside, self, args[0] ?? null));
+}
+
+/** Adds the flags of every command that deploys a stack. */
+export function withDeployFlags(command: SwarmdCommand): SwarmdCommand {
+  command
+    .flag('-d, --detach', 'do not wait (default; --detach=false waits for all services)', true)
+    .flag('--dry-run', 'show what would be created, updated and removed; nothing is changed')
+    .flag('-q, --quiet', 'no progress')
+    .flag('--strict', 'refuse keys that a cluster cannot honour; a rollback while waiting is a failure')
+    .value('--timeout <duration>', 'longest wait with --detach=false', '10m')
+    .oneOf(
+      '--resolve-image <mode>',
+      'pin images to what their tags mean now: always (default), changed (only where the file names another image) or never',
+      resolveModes,
+    )
+    .flag('--with-registry-auth', 'give the nodes your credentials for the registries of the images');
+  return withConnectionFlags(command);
+}
+
+async function deploy(outside: Outside, command: SwarmdCommand, name: string | null): Promise<number> {
+  const flags = command.opts<StackFiles>();
+  if (flags.composeFile.length === 0) {
+    const file = name !== null && /\.ya?ml$/.test(name) ? `: -c ${name}` : '';
+    throw new UsageError(`give at least one compose file with -c${file}`, fullName(command), 1);
+  }
+  const deployment = prepareDeployment(outside, command, await readStack(outside, name, flags));
+  return withApi(command, outside, deployment);
+}
+
+/**
+ * Checks flags and warnings. What it returns deploys the plan as the flags say and gives the exit code.
+ * @param deploys makes the change itself; a dry run does not call it.
+ */
+export function prepareDeployment(
+  outside: Outside,
+  command: SwarmdCommand,
+  plan: StackPlan,
+  deploys = deployStack,
+): (api: ApiConnection) => Promise<number> {
+  const flags = command.opts<DeployFlags>();
+  const timeoutMs = unwrap('timeout', parseDurationMs(flags.timeout));
+  const strict = flags.strict === true;
+  reportWarnings(outside, plan, strict);
+  return async (api) => {
+    const quiet = flags.quiet === true;
+    const withRegistryAuth = flags.withRegistryAuth === true;
+    const authOf = (image: string): string | undefined =>
+      withRegistryAuth ? registryAuthFor(outside, image).registryAuth : undefined;
+    const mode = flags.resolveImage ?? 'always';
+    const options: DeployOptions = {
+      prune: flags.prune === true,
+      quiet,
+      withRegistryAuth,
+      withImages: (specs, existing) => pinStack(outside, command, mode, specs, existing, authOf),
+    };
+    if (flags.dryRun === true) {
+      await previewStack(outside, api, plan, options);
+      return 0;
+    }
+    const { changed, before } = await deploys(outside, api, plan, options);
+    if (flags.detach) return 0;
+    const names = plan.services.map((service) => service.name);
+    const results = await waitForServices(outside, api, names, (name) => {
+      const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
+      return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name) };
+    });
+    if (results.some(({ outcome }) => outcome.kind === 'interrupted')) {
+      printError(outside, `The work goes on without this command. To look: swarmd stack ps ${plan.name}`);
+    }
+    const codes = results.map(({ ref, outcome }) =>
+      outcome.kind === 'interrupted' ? 0 : reportOutcome(outside, outcome, strict, ref),
+    );
+    return Math.max(0, ...codes);
+  };
+}
+
+/** Prints warnings, or refuses the stack for them. */
+function reportWarnings(outside: Outside, plan: StackPlan, strict: boolean): void {
+  const lines = plan.warnings.map(warningText);
+  if (strict && lines.length > 0) {
+    throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
+  }
+  for (const line of lines) printError(outside, `warning: ${line}`);
+}

@@ -1,0 +1,89 @@
+/** Finds out which versions of its secrets and configs a stack is deployed with (compose/file-versions.ts). */
+import { SwarmdError } from '../../../base/errors.ts';
+import type { SecretSpec } from '../../../model/spec.ts';
+import { contentChanged, type ExistingObjects } from '../../../compose/diff.ts';
+import {
+  type FileKind,
+  fileKinds,
+  type FileObject,
+  neededFileIds,
+  nextVersion,
+  versionsOf,
+  withFileName,
+} from '../../../compose/file-versions.ts';
+import type { StackPlan } from '../../../compose/load-stack.ts';
+import type { ApiConnection } from '../../context.ts';
+import { onLatest } from '../../connection/conflict-retry.ts';
+
+/** A secret, config or network of the cluster. */
+export interface StackObject {
+  readonly kind: FileKind | 'network';
+  readonly id: string;
+  readonly name: string;
+}
+
+export interface VersionedPlan {
+  /** With the name of the version that has the file's content, or of a new one. */
+  readonly plan: StackPlan;
+  /** Other versions that nothing needed even before this deployment. */
+  readonly superseded: readonly StackObject[];
+  /** Of objects that differ and have a fixed name. */
+  readonly problems: readonly string[];
+}
+
+/** Compares the plan's secrets and configs with those that exist; changes nothing. */
+export async function chooseVersions(
+  api: ApiConnection,
+  asked: StackPlan,
+  existing: ExistingObjects,
+  signal: AbortSignal,
+): Promise<VersionedPlan> {
+  let plan = asked;
+  const others: StackObject[] = [];
+  const problems: string[] = [];
+  for (const kind of fileKinds) {
+    const objects: readonly FileObject[] = existing[`${kind}s`];
+    for (const wanted of asked[`${kind}s`]) {
+      const { name } = wanted;
+      const versions = asked.versioned[`${kind}s`].has(name) ? versionsOf(asked, kind, name, objects) : [];
+      const candidates = versions.length > 0 ? versions : objects.filter(({ spec }) => spec.name === name);
+      const same = await firstLike(api, kind, candidates, wanted, signal);
+      if (versions.length > 0)
+        plan = withFileName(plan, kind, name, same?.spec.name ?? nextVersion(name, objects));
+      else if (candidates.length > 0 && same === null)
+        problems.push(contentChanged(asked, `${kind}s`, name, objects));
+      for (const { id, spec } of versions) if (id !== same?.id) others.push({ kind, id, name: spec.name });
+    }
+  }
+  if (others.length === 0) return { plan, superseded: [], problems };
+  const tasks = await api.call('task.list', { service: null, node: null, stack: null }, { signal });
+  const needed = neededFileIds(existing.services, tasks);
+  return { plan, superseded: others.filter(({ id }) => !needed.has(id)), problems };
+}
+
+/** Secrets cannot be read, so the managers compare: they refuse an update with other content, and skip one without news. */
+async function firstLike(
+  api: ApiConnection,
+  kind: FileKind,
+  candidates: readonly FileObject[],
+  { data, templating }: SecretSpec,
+  signal: AbortSignal,
+): Promise<FileObject | null> {
+  for (const candidate of candidates.filter(({ spec }) => spec.templating === templating)) {
+    const ref = candidate.id;
+    try {
+      await onLatest(async () => {
+        const { meta, spec } = await api.call(`${kind}.inspect`, { ref }, { signal });
+        await api.call(
+          `${kind}.update`,
+          { ref, version: meta.version, labels: spec.labels, data },
+          { signal },
+        );
+      });
+      return candidate;
+    } catch (error) {
+      if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') throw error;
+    }
+  }
+  return null;
+}

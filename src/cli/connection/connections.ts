@@ -1,0 +1,61 @@
+/** The real connections of one command to daemons: sockets, TLS, and one shared ssh tunnel for each host. */
+import { systemClock } from '../../base/clock.ts';
+import { askEngine, connectApi, type Transport } from '../../http/client.ts';
+import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
+import { type SshSettings, sshLauncher } from '../../remote/ssh.ts';
+import type { Tunnel } from '../../remote/tunnel.ts';
+import { readClientCertificates } from './client-certificates.ts';
+import type { ApiConnection, Endpoint, Outside } from '../context.ts';
+import { retryChanges } from './idempotent-retry.ts';
+
+/** Opens connections on demand; `close` ends the ssh processes behind them. */
+export class Connections {
+  readonly #sshSettings: () => SshSettings;
+  readonly #tunnels = new Map<string, Promise<Tunnel>>();
+
+  constructor(sshSettings: () => SshSettings) {
+    this.#sshSettings = sshSettings;
+  }
+
+  readonly connect: Outside['connect'] = (target): ApiConnection => {
+    const endpoint = typeof target === 'string' ? { host: target } : target;
+    const client = connectApi(endpoint.host, this.#transport(endpoint));
+    const api = retryChanges(client, { clock: systemClock(), newKey: () => crypto.randomUUID() });
+    if (!isSshUrl(endpoint.host)) return api;
+    return { ...api, logIn: async (signal) => await (await this.#tunnel(endpoint)).open(signal) };
+  };
+
+  readonly askEngine: Outside['askEngine'] = (endpoint, path, headers, signal) =>
+    askEngine(endpoint.host, path, headers, signal, this.#transport(endpoint));
+
+  close(): void {
+    for (const loading of this.#tunnels.values())
+      loading.then(
+        (tunnel) => tunnel.close(),
+        // The caller that needed it has reported why it could not be created.
+        () => {},
+      );
+  }
+
+  #transport(endpoint: Endpoint): Transport | undefined {
+    if (isSshUrl(endpoint.host)) return { dial: async () => await (await this.#tunnel(endpoint)).dial() };
+    if (endpoint.certPath === undefined || !endpoint.host.startsWith('tcp://')) return undefined;
+    return readClientCertificates(endpoint.certPath, endpoint.certPathSource ?? 'certificates');
+  }
+
+  #tunnel(endpoint: Endpoint): Promise<Tunnel> {
+    const tunnel = this.#tunnels.get(endpoint.host) ?? this.#createTunnel(endpoint);
+    this.#tunnels.set(endpoint.host, tunnel);
+    return tunnel;
+  }
+
+  async #createTunnel({ host, neverPrompts }: Endpoint): Promise<Tunnel> {
+    const address = parseSshAddress(host);
+    const settings = this.#sshSettings();
+    const silent = sshLauncher(address, { ...settings, prompts: 'forbidden' });
+    // Commands that use a local socket start faster without HTTP/2.
+    const { Tunnel } = await import('../../remote/tunnel.ts');
+    const launcher = neverPrompts === true ? silent : sshLauncher(address, settings);
+    return new Tunnel({ launcher, relauncher: silent, socketPath: address.socketPath });
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Which daemon a command talks to. The first of these decides: `--host` or `--context`, `--data-dir` or `--config`,
+ * SWARMD_HOST, SWARMD_CONTEXT, SWARMD_DATA_DIR or SWARMD_CONFIG, the current context, the daemon of this machine.
+ */
+import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
+import { DEFAULT_CONTEXT, findContext, readContexts } from './context-store.ts';
+import type { ApiConnection, Endpoint, Outside } from '../context.ts';
+import { localSocketOf } from '../daemon/data-dir.ts';
+import { inheritedFlags } from '../flags/inherited.ts';
+
+/** Adds `--host`, `--context` and `--data-dir` to a command, so that they may also stand after its name. */
+export function withConnectionFlags(command: SwarmdCommand, names = '-H, --host <address>'): SwarmdCommand {
+  return command
+    .value(names, 'daemon to talk to: ssh://user@host, tcp://host:port or unix:///path (env SWARMD_HOST)')
+    .value('--context <context>', 'daemon to talk to, by the name of a context (env SWARMD_CONTEXT)')
+    .value('--data-dir <folder>', "the daemon's data folder (env SWARMD_DATA_DIR)");
+}
+
+/** The setting that selects the daemon. */
+export type Selection =
+  | { readonly source: '--host' | 'SWARMD_HOST'; readonly host: string }
+  | { readonly source: '--context' | 'SWARMD_CONTEXT' | 'current' | 'local'; readonly context: string };
+
+/** Finds the setting that decides; reads the stored contexts only if no flag or variable does. */
+export function selectionOf(command: SwarmdCommand, outside: Outside): Selection {
+  const given = inheritedFlags(command);
+  const host = given['host'] ?? given['H'] ?? '';
+  const context = given['context'] ?? '';
+  if (host !== '' && context !== '')
+    throw new UsageError('give either --host or --context', fullName(command));
+  if (host !== '') return { source: '--host', host };
+  if (context !== '') return { source: '--context', context };
+  const local = { source: 'local', context: DEFAULT_CONTEXT } as const;
+  if (given['dataDir'] !== undefined || given['config'] !== undefined) return local;
+  const { SWARMD_HOST = '', SWARMD_CONTEXT = '', SWARMD_DATA_DIR = '', SWARMD_CONFIG = '' } = outside.env;
+  if (SWARMD_HOST !== '') return { source: 'SWARMD_HOST', host: SWARMD_HOST };
+  if (SWARMD_CONTEXT !== '') return { source: 'SWARMD_CONTEXT', context: SWARMD_CONTEXT };
+  if (SWARMD_DATA_DIR !== '' || SWARMD_CONFIG !== '') return local;
+  return { source: 'current', context: readContexts(outside).current };
+}
+
+/** The daemon that a command talks to. */
+export function endpointOf(command: SwarmdCommand, outside: Outside): Endpoint {
+  const selection = selectionOf(command, outside);
+  if ('host' in selection) {
+    const { host } = selection;
+    const certPath = outside.env['SWARMD_CERT_PATH'] ?? '';
+    return certPath === '' ? { host } : { host, certPath, certPathSource: 'SWARMD_CERT_PATH' };
+  }
+  if (selection.context === DEFAULT_CONTEXT) return { host: `unix://${localSocketOf(command, outside)}` };
+  const { name, host, certPath } = findContext(readContexts(outside), selection.context);
+  return certPath === undefined ? { host } : { host, certPath, certPathSource: `context "${name}"` };
+}
+
+/** The address of the daemon's API. */
+export function hostOf(command: SwarmdCommand, outside: Outside): string {
+  return endpointOf(command, outside).host;
+}
+
+/** Whether the daemon is reached over the network, and so may be on another machine. */
+export function isRemote({ host }: Endpoint): boolean {
+  return /^(ssh|tcp):\/\//.test(host);
+}
+
+/** Calls `work` with a connection to the daemon and closes it. */
+export async function withApi<T>(
+  command: SwarmdCommand,
+  outside: Outside,
+  work: (api: ApiConnection) => Promise<T>,
+): Promise<T> {
+  const api = outside.connect(endpointOf(command, outside));
+  try {
+    // ssh's prompts must be over before a command reads the terminal or starts a timer.
+    await api.logIn?.(outside.interrupt);
+    return await work(api);
+  } finally {
+    api.close();
+  }
+}

@@ -1,0 +1,36 @@
+/** Keeps commands that act on this machine from running while the user addresses another one. */
+import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
+import { DEFAULT_CONTEXT } from './context-store.ts';
+import type { Outside } from '../context.ts';
+import { endpointOf, isRemote, selectionOf } from './host.ts';
+import { inheritedFlags } from '../flags/inherited.ts';
+import { printError } from '../output/format.ts';
+
+const LOCAL_ONLY = new Set([
+  ...['init', 'join', 'swarm init', 'swarm join', 'daemon', 'quickstart'],
+  ...['install', 'uninstall', 'snapshot restore', 'log inspect'],
+]);
+
+/** Throws a UsageError if `command` acts only on this machine and a remote daemon is selected. */
+export function rejectRemoteDaemon(command: SwarmdCommand, outside: Outside): void {
+  const name = fullName(command).replace(/^swarmd /, '');
+  if (!LOCAL_ONLY.has(name)) return;
+  // A service must start at boot whichever context root last selected, and quickstart has a daemon of its own.
+  const { host, context } = inheritedFlags(command);
+  if (['daemon', 'quickstart'].includes(name) && host === undefined && context === undefined) return;
+  const selection = selectionOf(command, outside);
+  if ('context' in selection && selection.context === DEFAULT_CONTEXT) return;
+  const endpoint = endpointOf(command, outside);
+  if (!isRemote(endpoint)) return;
+  const setting = 'context' in selection ? `context "${selection.context}"` : selection.source;
+  const problem = `"swarmd ${name}" acts only on this machine, but ${setting} selects ${endpoint.host}`;
+  // Scripts written for 0.1.0 export a TCP address once and then start nodes.
+  if (selection.source === 'SWARMD_HOST' && endpoint.host.startsWith('tcp://')) {
+    printError(outside, `Warning: ${problem}`);
+    return;
+  }
+  const here = selection.source.startsWith('--')
+    ? `omit ${selection.source}`
+    : `use "swarmd --context ${DEFAULT_CONTEXT} ${name}"`;
+  throw new UsageError(`${problem}; run it on that host, or ${here} to run it here`, '', 1);
+}

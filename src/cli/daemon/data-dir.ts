@@ -1,0 +1,52 @@
+/** Where the daemon of this machine keeps its data and its socket, and which configuration applies to it. */
+import { realpathSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { SwarmdCommand } from '../command.ts';
+import { type ConfigFile, pathOf, readConfigFile } from './config-file.ts';
+import type { Outside } from '../context.ts';
+import { inheritedFlags } from '../flags/inherited.ts';
+import { readSavedOptions } from './saved-options.ts';
+
+/** The data directory, absolute: flag, environment, configuration file, or the default for the user. */
+export function dataDirOf(command: SwarmdCommand, outside: Outside): string {
+  return givenDataDir(command, outside) ?? configuredDataDir(readConfigFile(command, outside), outside);
+}
+
+function givenDataDir(command: SwarmdCommand, outside: Outside): string | undefined {
+  const given = inheritedFlags(command)['dataDir'] ?? outside.env['SWARMD_DATA_DIR'];
+  return given === undefined || given === '' ? undefined : resolve(outside.cwd, given);
+}
+
+function configuredDataDir({ entries }: ConfigFile, outside: Outside): string {
+  const entry = entries.get('data-dir');
+  if (entry !== undefined) return pathOf('data-dir', entry.value, outside.home);
+  return outside.isRoot ? '/var/lib/swarmd' : join(outside.home, '.local', 'share', 'swarmd');
+}
+
+/**
+ * The entries of the configuration file that apply to this command's daemon. The default file describes one daemon: a
+ * second one with another data directory must not take its socket and ports.
+ */
+export function configEntriesOf(command: SwarmdCommand, outside: Outside): ConfigFile['entries'] {
+  const file = readConfigFile(command, outside);
+  const given = givenDataDir(command, outside);
+  if (file.isNamed || given === undefined) return file.entries;
+  return realPath(given) === realPath(configuredDataDir(file, outside)) ? file.entries : new Map();
+}
+
+function realPath(path: string): string {
+  try {
+    return realpathSync(path);
+  } catch {
+    return path;
+  }
+}
+
+/** Path of the API socket of this machine's daemon: where it last listened, even if the file has changed since. */
+export function localSocketOf(command: SwarmdCommand, outside: Outside): string {
+  const dataDir = dataDirOf(command, outside);
+  const { socket } = readSavedOptions(dataDir);
+  if (socket !== undefined) return socket;
+  const entry = configEntriesOf(command, outside).get('socket');
+  return entry === undefined ? join(dataDir, 'swarmd.sock') : pathOf('socket', entry.value, outside.home);
+}

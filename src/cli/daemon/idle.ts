@@ -1,0 +1,113 @@
+/** A daemon that runs in no cluster: `init` and `join` have it make or enter one instead of starting another. */
+import { join } from 'node:path';
+import { sleep } from '../../base/clock.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import type { EnterParams, InfoView } from '../../model/api.ts';
+import { defaultClusterSpec } from '../../model/defaults.ts';
+import { liveOwner } from '../../daemon/data-dir/lock.ts';
+import type { NodeOptions, StartMode } from '../../daemon/types.ts';
+import { formatAddress } from '../../rpc/address.ts';
+import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
+import type { ApiConnection, Outside } from '../context.ts';
+import { daemonSettingsOf } from '../flags/daemon.ts';
+import { localSocketOf } from './data-dir.ts';
+import { onLatest } from '../connection/conflict-retry.ts';
+
+/** Flags that say how a daemon itself runs: one that does already was given its own. */
+const ITS_OWN = [
+  ...['socket', 'api-addr', 'api-certs', 'dns-addr', 'engine-host', 'node-generic-resource'],
+  ...['metrics-addr', 'keep-images', 'keep-volumes', 'log-level', 'log-format'],
+];
+
+/** How long `init` and `join` wait for a process that holds the data directory to answer or exit. */
+const ANSWER_WAIT_MS = 30_000;
+const POLL_MS = 100;
+
+/**
+ * The socket of a daemon that runs in no cluster with this data directory; null if there is none. A daemon locks its
+ * directory before it answers, so one that is still starting is waited for.
+ */
+export async function findIdleDaemon(
+  outside: Outside,
+  command: SwarmdCommand,
+  { dataDir, socketPath }: NodeOptions,
+): Promise<string | null> {
+  const deadline = outside.clock.monotonicMs() + ANSWER_WAIT_MS;
+  for (;;) {
+    // It may have been started with another socket than this command would use.
+    for (const socket of new Set([socketPath, localSocketOf(command, outside)])) {
+      const info = await infoAt(outside, socket);
+      if (info !== null) return info.role === 'none' && info.isLocked !== true ? socket : null;
+    }
+    const owner = await liveOwner(join(dataDir, 'swarmd.pid'));
+    if (owner === null || outside.clock.monotonicMs() > deadline) return null;
+    await sleep(outside.clock, POLL_MS, outside.interrupt);
+  }
+}
+
+async function infoAt(outside: Outside, socket: string): Promise<InfoView | null> {
+  const api = outside.connect(`unix://${socket}`);
+  try {
+    return await api.call('info', {}, { signal: outside.interrupt });
+  } catch (error) {
+    if (error instanceof SwarmdError) return null;
+    throw error;
+  } finally {
+    api.close();
+  }
+}
+
+/** Has the daemon at `api` do as `mode` says. Usage error for flags that it was started without. */
+export async function enterBy(
+  api: ApiConnection,
+  command: SwarmdCommand,
+  options: NodeOptions,
+  mode: Extract<StartMode, { readonly kind: 'init' | 'join' }>,
+  outside: Outside,
+): Promise<InfoView> {
+  const signal = outside.interrupt;
+  const isGiven = (name: string): boolean => {
+    const option = command.options.find((one) => one.name() === name);
+    return option !== undefined && command.getOptionValueSource(option.attributeName()) === 'cli';
+  };
+  const late = ITS_OWN.filter(isGiven);
+  if (late.length > 0) {
+    throw new UsageError(
+      `a daemon in no cluster runs with this data folder and goes on as it was started; leave out --${late.join(', --')}, or stop it first`,
+      fullName(command),
+      1,
+    );
+  }
+  const { listen, advertise, dataPathAddress, availability } = options;
+  const { flags } = daemonSettingsOf(command, outside);
+  // What is not said is as the daemon was started.
+  const place: EnterParams = {
+    listen: flags.has('listen-addr') ? formatAddress(listen.host, listen.port) : null,
+    advertise: advertise.host === '' ? null : formatAddress(advertise.host, advertise.port),
+    dataPath: dataPathAddress === '' ? null : dataPathAddress,
+    availability: flags.has('availability') ? availability : null,
+  };
+  if (mode.kind === 'init') {
+    const { clusterSpec, labels } = options;
+    const spec = clusterSpec === undefined ? null : { ...defaultClusterSpec, ...clusterSpec };
+    const info = await api.call('node.init', { ...place, force: false, spec }, { signal });
+    if (flags.has('label')) await setLabels(api, info.nodeId, labels, signal);
+    return info;
+  }
+  const { token, remote } = mode;
+  const remotes = [formatAddress(remote.host, remote.port)];
+  return await api.call('node.join', { ...place, token, remotes }, { signal });
+}
+
+/** `node.init` takes no labels: the daemon uses those that it was started with. */
+async function setLabels(
+  api: ApiConnection,
+  ref: string,
+  labels: NodeOptions['labels'],
+  signal: AbortSignal,
+): Promise<void> {
+  await onLatest(async () => {
+    const { meta, spec } = await api.call('node.inspect', { ref }, { signal });
+    await api.call('node.update', { ref, version: meta.version, spec: { ...spec, labels } }, { signal });
+  });
+}

@@ -1,0 +1,256 @@
+/** Running a daemon: in this process until a signal, or in the background. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { sleep } from '../../base/clock.ts';
+import { SwarmdError } from '../../base/errors.ts';
+import { isOpen, OPEN_METRICS } from '../../daemon/metrics/exposure-warning.ts';
+import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../../daemon/types.ts';
+import { fullName, type SwarmdCommand } from '../command.ts';
+import { namedConfigPath } from './config-file.ts';
+import type { ApiConnection, BackgroundDaemon, Outside } from '../context.ts';
+import { daemonSettingsOf, moveOf, nodeOptionsOf } from '../flags/daemon.ts';
+import { printError, printLine } from '../output/format.ts';
+import { saveOptions } from './saved-options.ts';
+
+/** Time a background daemon has to answer. */
+const START_MS = 60_000;
+const POLL_MS = 100;
+
+/** Lines of the log shown when it does not. */
+const LOG_LINES_SHOWN = 15;
+
+/** Set in the environment of a daemon in the background. */
+export const BACKGROUND = 'SWARMD_BACKGROUND';
+
+/** Ends a daemon that will be started again at once. */
+export const RESTART_SIGNAL = 'SIGUSR2';
+
+/** Tells about a daemon that has started. */
+type Announce = (
+  api: ApiConnection,
+  node: Pick<RunningNode, 'nodeId' | 'advertised' | 'socketPath'>,
+) => Promise<void>;
+
+/** Starts a daemon as the flags say and tells about it with `announce`; returns when it has ended or is detached. */
+export async function runDaemon(
+  outside: Outside,
+  command: SwarmdCommand,
+  mode: StartMode,
+  announce: Announce,
+): Promise<number> {
+  const { checkConfigFile } = await import('./config-file-check.ts');
+  checkConfigFile(command, outside);
+  const options = nodeOptionsOf(command, outside);
+  if (mode.kind === 'resume' || mode.kind === 'force-new-cluster')
+    return await start(outside, command, { ...options, move: moveOf(command, outside) }, mode, announce);
+  const { enterBy, findIdleDaemon } = await import('./idle.ts');
+  const enterIdleDaemon = async (): Promise<boolean> => {
+    const socketPath = await findIdleDaemon(outside, command, options);
+    if (socketPath === null) return false;
+    const api = outside.connect(`unix://${socketPath}`);
+    try {
+      const { nodeId, advertiseAddress: advertised } = await enterBy(api, command, options, mode, outside);
+      await announce(api, { nodeId, advertised, socketPath });
+      return true;
+    } finally {
+      api.close();
+    }
+  };
+  if (await enterIdleDaemon()) return 0;
+  try {
+    return await start(outside, command, options, mode, announce);
+  } catch (error) {
+    const isLocked = error instanceof SwarmdError && error.code === 'LOCKED';
+    // A daemon that started at the same moment may have taken the lock first.
+    if ((isLocked || isDetached(command)) && (await enterIdleDaemon())) return 0;
+    throw isLocked ? await memberError(outside, options, error) : error;
+  }
+}
+
+function isDetached(command: SwarmdCommand): boolean {
+  return command.opts<{ detach?: boolean }>().detach === true;
+}
+
+function start(
+  outside: Outside,
+  command: SwarmdCommand,
+  options: NodeOptions,
+  mode: StartMode,
+  announce: Announce,
+): Promise<number> {
+  return (isDetached(command) ? runInBackground : runHere)(outside, command, options, mode, announce);
+}
+
+/** Who makes or enters a cluster where the daemon is in one looks for this rather than for its folder. */
+async function memberError(
+  outside: Outside,
+  { socketPath }: NodeOptions,
+  error: SwarmdError,
+): Promise<SwarmdError> {
+  const api = outside.connect(`unix://${socketPath}`);
+  try {
+    const { role } = await api.call('info', {}, { signal: outside.interrupt });
+    if (role === 'none') return error;
+    const ways =
+      'leave that first with "swarmd leave", or give another node on this machine its own --data-dir';
+    return new SwarmdError('LOCKED', `This node is already part of a swarm, as ${role}; ${ways}`, {
+      cause: error,
+    });
+  } catch {
+    return error;
+  } finally {
+    api.close();
+  }
+}
+
+async function runHere(
+  outside: Outside,
+  command: SwarmdCommand,
+  options: NodeOptions,
+  mode: StartMode,
+  announce: Announce,
+): Promise<number> {
+  const { fromFile } = daemonSettingsOf(command, outside);
+  const node = await outside.startNode(options, mode);
+  saveOptions(options, fromFile);
+  // The command that started this one in the background tells; what it tells (a token) is not for the log.
+  if (outside.env[BACKGROUND] !== undefined) return untilEnded(outside, node);
+  const api = outside.connect(`unix://${node.socketPath}`);
+  try {
+    await announce(api, node);
+  } catch (error) {
+    await node.stop();
+    throw error;
+  } finally {
+    api.close();
+  }
+  printLine(
+    outside,
+    `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: swarmd daemon ${placeArgs(command, outside, options).join(' ')}`,
+  );
+  return untilEnded(outside, node);
+}
+
+/** The flags that make another process use the same data directory and configuration file. */
+function placeArgs(command: SwarmdCommand, outside: Outside, { dataDir }: NodeOptions): string[] {
+  const config = namedConfigPath(command, outside);
+  return ['--data-dir', dataDir, ...(config === undefined ? [] : ['--config', config])];
+}
+
+/** Waits for the daemon to end; a signal stops it in order. */
+export async function untilEnded(
+  outside: Outside,
+  node: RunningNode,
+  stopOptions: StopOptions = {},
+): Promise<number> {
+  const stop = (): void => {
+    const { reason } = outside.interrupt;
+    const restarts = reason instanceof SwarmdError && reason.details['signal'] === RESTART_SIGNAL;
+    // What stop meets is told by `ended`.
+    node.stop(restarts ? { ...stopOptions, restarts } : stopOptions).catch(() => {});
+  };
+  if (outside.interrupt.aborted) stop();
+  else outside.interrupt.addEventListener('abort', stop, { once: true });
+  try {
+    return await node.ended;
+  } finally {
+    outside.interrupt.removeEventListener('abort', stop);
+  }
+}
+
+/** The command line of this command without --detach. */
+function backgroundArgs(command: SwarmdCommand, outside: Outside, options: NodeOptions): string[] {
+  const args: string[] = [];
+  for (const option of command.options) {
+    const value: unknown = command.opts()[option.attributeName()];
+    const name = option.long ?? '';
+    if (['--detach', '--no-detach', '--data-dir', '--config'].includes(name)) continue;
+    if (typeof value === 'string') args.push(name, value);
+    else if (Array.isArray(value)) for (const item of value as string[]) args.push(name, item);
+    // `--no-autolock` overrides the configuration file.
+    else if (value === !option.negate) args.push(name);
+  }
+  const words = fullName(command).split(' ').slice(1);
+  return [...words, ...placeArgs(command, outside, options), ...args, ...command.args];
+}
+
+async function runInBackground(
+  outside: Outside,
+  command: SwarmdCommand,
+  options: NodeOptions,
+  mode: StartMode,
+  announce: Announce,
+): Promise<number> {
+  const logFile = join(options.dataDir, 'swarmd.log');
+  const api = outside.connect(`unix://${options.socketPath}`);
+  try {
+    if (await answers(outside, api)) {
+      throw new SwarmdError('LOCKED', `a daemon already runs with the data folder ${options.dataDir}`);
+    }
+    const daemon = outside.startBackground(backgroundArgs(command, outside, options), logFile);
+    const info = await untilAnswer(outside, api, daemon, logFile, mode);
+    const { nodeId, advertiseAddress: advertised } = info;
+    await announce(api, { nodeId, advertised, socketPath: options.socketPath });
+    printLine(outside, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
+    // In the foreground its log says so.
+    const { metrics } = options;
+    if (metrics !== undefined && !metrics.isKnown && isOpen(metrics))
+      printError(outside, `warning: ${OPEN_METRICS}`);
+    return 0;
+  } finally {
+    api.close();
+  }
+}
+
+async function answers(outside: Outside, api: ApiConnection): Promise<boolean> {
+  try {
+    await api.call('info', {}, { signal: outside.interrupt });
+    return true;
+  } catch (error) {
+    if (error instanceof SwarmdError && error.code === 'UNAVAILABLE') return false;
+    throw error;
+  }
+}
+
+async function untilAnswer(
+  outside: Outside,
+  api: ApiConnection,
+  daemon: BackgroundDaemon,
+  logFile: string,
+  mode: StartMode,
+): Promise<{ nodeId: string; advertiseAddress: string }> {
+  const deadline = outside.clock.monotonicMs() + START_MS;
+  for (;;) {
+    const ended = daemon.exitCode();
+    if (ended !== null) {
+      throw new SwarmdError(
+        'UNAVAILABLE',
+        `the daemon ended with exit code ${ended}; its last words:\n${lastLines(logFile)}`,
+      );
+    }
+    try {
+      const info = await api.call('info', {}, { signal: outside.interrupt });
+      // A daemon started by init or join answers only as a member; any other answer is from another daemon.
+      if (mode.kind === 'resume' || info.nodeId !== '') return info;
+    } catch (error) {
+      outside.interrupt.throwIfAborted();
+      if (!(error instanceof SwarmdError)) throw error;
+    }
+    if (outside.clock.monotonicMs() > deadline) {
+      throw new SwarmdError(
+        'TIMEOUT',
+        `the daemon (process ${daemon.pid}) did not answer in ${START_MS / 1000} s; its last words:\n${lastLines(logFile)}`,
+      );
+    }
+    await sleep(outside.clock, POLL_MS, outside.interrupt);
+  }
+}
+
+function lastLines(logFile: string): string {
+  try {
+    const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n');
+    return lines.slice(-LOG_LINES_SHOWN).join('\n');
+  } catch {
+    return `(there is no log at ${logFile})`;
+  }
+}

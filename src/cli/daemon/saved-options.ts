@@ -1,0 +1,174 @@
+/**
+ * What a daemon was started with, kept in its data folder, so that `swarmd daemon` needs no flag twice.
+ *
+ * Only what init and join cannot put into the node's identity. Values from the configuration file are recorded too,
+ * because clients look for the socket here, but they are marked and never serve as defaults: removing a key from that
+ * file must take effect.
+ */
+import { accessSync, constants, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { rejectNewerFormat } from '../../base/stored-format.ts';
+import type { NodeOptions } from '../../daemon/types.ts';
+
+const FILE = 'daemon.json';
+const FORMAT = 1;
+
+/** The options that are saved, as the flags' texts. */
+export interface SavedOptions {
+  readonly engineHost?: string;
+  readonly dnsAddress?: string;
+  readonly socket?: string;
+  readonly genericResources?: readonly string[];
+  readonly keep?: NonNullable<NodeOptions['keep']>;
+  readonly apiAddress?: string;
+  /** Folder of the certificates of the API over TCP. */
+  readonly apiCertificates?: string;
+  readonly metricsAddress?: string;
+  /** The flags whose values came from the configuration file. */
+  readonly fromFile?: readonly string[];
+}
+
+type TextOption =
+  | 'engineHost'
+  | 'dnsAddress'
+  | 'socket'
+  | 'apiAddress'
+  | 'apiCertificates'
+  | 'metricsAddress';
+
+/** The flag behind each saved field, and behind each field of `keep`. */
+const FLAGS: Readonly<Record<string, string>> = {
+  engineHost: 'engine-host',
+  dnsAddress: 'dns-addr',
+  socket: 'socket',
+  genericResources: 'node-generic-resource',
+  apiAddress: 'api-addr',
+  apiCertificates: 'api-certs',
+  metricsAddress: 'metrics-addr',
+  imageMs: 'keep-images',
+  volumeMs: 'keep-volumes',
+};
+
+/**
+ * What was saved in a data directory, with paths that follow the directory if it was moved; nothing when there is no
+ * readable file. Throws FAILED_PRECONDITION for a newer format.
+ */
+export function readSavedOptions(dataDir: string): SavedOptions {
+  const path = join(dataDir, FILE);
+  const value = readObject(path);
+  rejectNewerFormat(path, value, FORMAT);
+  const text = (key: TextOption): Partial<SavedOptions> =>
+    typeof value[key] === 'string' ? { [key]: value[key] } : {};
+  const list = (key: 'genericResources' | 'fromFile'): Partial<SavedOptions> =>
+    Array.isArray(value[key]) && value[key].every((one) => typeof one === 'string')
+      ? { [key]: value[key] }
+      : {};
+  const keep = keepOf(value['keep']);
+  const saved = {
+    ...text('engineHost'),
+    ...text('dnsAddress'),
+    ...text('socket'),
+    ...list('genericResources'),
+    ...(Object.keys(keep).length === 0 ? {} : { keep }),
+    ...text('apiAddress'),
+    ...text('apiCertificates'),
+    ...text('metricsAddress'),
+    ...list('fromFile'),
+  };
+  const before = typeof value['dataDir'] === 'string' ? value['dataDir'] : guessDataDir(saved, dataDir);
+  return before === null ? saved : relocated(saved, before, dataDir);
+}
+
+function readObject(path: string): Readonly<Record<string, unknown>> {
+  try {
+    return { ...(JSON.parse(readFileSync(path, 'utf8')) as object) };
+  } catch {
+    return {};
+  }
+}
+
+/**
+ * Version 0.1.0 did not record where the data directory was. The socket's directory is taken for it if that is a data
+ * directory (this one is a copy) or cannot be used any more, unless it is below /run, which every boot empties. With a
+ * socket elsewhere, certificates that are missing at their saved path and present here tell.
+ */
+function guessDataDir({ socket, apiCertificates }: SavedOptions, dataDir: string): string | null {
+  const directory = socket === undefined ? null : dirname(socket);
+  if (directory !== null && !directory.startsWith(`${dataDir}/`)) {
+    const isGone = !isWritable(directory) && !/^(\/var)?\/run(\/|$)/.test(directory);
+    if (isGone || existsSync(join(directory, FILE))) return directory;
+  }
+  if (apiCertificates === undefined || existsSync(apiCertificates)) return null;
+  return existsSync(join(dataDir, basename(apiCertificates))) ? dirname(apiCertificates) : null;
+}
+
+function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function relocated(saved: SavedOptions, before: string, dataDir: string): SavedOptions {
+  const moved = (key: 'socket' | 'apiCertificates'): Partial<SavedOptions> => {
+    const path = saved[key];
+    return path !== undefined && `${path}/`.startsWith(`${before}/`)
+      ? { [key]: join(dataDir, path.slice(before.length)) }
+      : {};
+  };
+  return { ...saved, ...moved('socket'), ...moved('apiCertificates') };
+}
+
+/** The saved options that serve as defaults: those that the configuration file neither gave then nor gives now. */
+export function savedDefaults(saved: SavedOptions, fromFileNow: readonly string[]): SavedOptions {
+  const configured = new Set([...(saved.fromFile ?? []), ...fromFileNow]);
+  const remaining = (fields: object): object =>
+    Object.fromEntries(Object.entries(fields).filter(([field]) => !configured.has(FLAGS[field] ?? '')));
+  return { ...remaining(saved), keep: remaining(saved.keep ?? {}) };
+}
+
+function textsOf({ generic, genericNames = {} }: NonNullable<NodeOptions['genericResources']>): string[] {
+  return Object.entries(generic).flatMap(([kind, count]) =>
+    (genericNames[kind] ?? [count]).map((value) => `${kind}=${value}`),
+  );
+}
+
+function keepOf(value: unknown): NonNullable<NodeOptions['keep']> {
+  const members = typeof value === 'object' && value !== null ? Object.entries(value) : [];
+  const known = members.filter(
+    ([key, time]) => ['imageMs', 'volumeMs'].includes(key) && (time === null || typeof time === 'number'),
+  );
+  return Object.fromEntries(known) as NonNullable<NodeOptions['keep']>;
+}
+
+/** Saves what the daemon runs with. A folder that cannot be written only costs the convenience. */
+export function saveOptions(options: NodeOptions, fromFile: readonly string[] = []): void {
+  const saved: SavedOptions = {
+    engineHost: options.engineHost ?? 'none',
+    dnsAddress: options.dns === null ? 'none' : `${options.dns.host}:${options.dns.port}`,
+    socket: options.socketPath,
+    ...(options.genericResources === undefined
+      ? {}
+      : { genericResources: textsOf(options.genericResources) }),
+    ...(options.keep === undefined ? {} : { keep: options.keep }),
+    ...(options.api === undefined ? {} : { apiAddress: formatAddress(options.api) }),
+    ...(options.api?.files === undefined ? {} : { apiCertificates: dirname(options.api.files.cert) }),
+    ...(options.metrics === undefined ? {} : { metricsAddress: formatAddress(options.metrics) }),
+    ...(fromFile.length === 0 ? {} : { fromFile }),
+  };
+  const path = join(options.dataDir, FILE);
+  const document = { format: FORMAT, dataDir: options.dataDir, ...saved };
+  try {
+    // Clients read it at any time.
+    writeFileSync(`${path}.new`, `${JSON.stringify(document, null, 2)}\n`, { mode: 0o600 });
+    renameSync(`${path}.new`, path);
+  } catch {
+    // The node runs; the next start takes flags or defaults.
+  }
+}
+
+function formatAddress({ host, port }: { readonly host: string; readonly port: number }): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}

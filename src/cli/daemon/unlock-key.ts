@@ -1,0 +1,44 @@
+/** The key of locked managers, shown and asked for. */
+import { SwarmdError } from '../../base/errors.ts';
+import type { ApiConnection, Outside } from '../context.ts';
+import { printLine } from '../output/format.ts';
+
+/** Shows what `swarm unlock` will ask for. */
+export async function printUnlockKey(outside: Outside, api: ApiConnection): Promise<void> {
+  const { unlockKey } = await api.call(
+    'cluster.unlock-key',
+    { rotate: false },
+    { signal: outside.interrupt },
+  );
+  if (unlockKey === null) return;
+  printLine(
+    outside,
+    'To unlock a manager after it starts again, run `swarmd swarm unlock` and give this key:\n',
+  );
+  printLine(outside, `    ${unlockKey}\n`);
+  printLine(
+    outside,
+    'Keep it in a safe place: without it a manager that was stopped cannot be started again.',
+  );
+}
+
+/** One line of standard input; what is typed at a terminal is not shown. */
+export async function readUnlockKey(outside: Outside): Promise<string> {
+  const typing = outside.openTyping();
+  if (typing.isTty) {
+    outside.terminal.stderr.write('Please enter unlock key: ');
+    typing.setRaw(true);
+  }
+  let text = '';
+  try {
+    for await (const bytes of typing.input) {
+      text += Buffer.from(bytes).toString('utf8');
+      if (text.includes('\u0003')) throw new SwarmdError('CANCELLED', 'interrupted');
+      if (/[\r\n]/.test(text)) break;
+    }
+  } finally {
+    typing.close();
+    if (typing.isTty) outside.terminal.stderr.write('\n');
+  }
+  return (text.split(/[\r\n]/)[0] ?? '').trim();
+}

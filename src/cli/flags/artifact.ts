@@ -1,0 +1,33 @@
+/** The flag `--artifact`: what a process is made of, as `SOURCE` or `source=SOURCE,target=PATH,sha256=HEX,unpack=false`. */
+import type { Artifact } from '../../model/spec.ts';
+import { UsageError } from '../command.ts';
+import { commaPairs, type FlagReader } from './values.ts';
+
+export function parseArtifact(flag: string, text: string): Artifact {
+  if (!/^(?:source|target|sha256|unpack)=/.test(text)) return { source: text };
+  const pairs = commaPairs(flag, text);
+  for (const key of pairs.keys()) {
+    if (!['source', 'target', 'sha256', 'unpack'].includes(key))
+      throw new UsageError(`--${flag}: "${key}" is not one of source, target, sha256, unpack`);
+  }
+  const [source, target, sha256] = ['source', 'target', 'sha256'].map((key) => pairs.get(key));
+  if (source === undefined || source === '') throw new UsageError(`--${flag}: "${text}" needs source=SOURCE`);
+  return {
+    source,
+    ...(target === undefined ? {} : { target }),
+    ...(sha256 === undefined ? {} : { sha256 }),
+    ...(pairs.get('unpack') === 'false' ? { unpack: false } : {}),
+  };
+}
+
+/** The artifacts after `--artifact-add` and `--artifact-rm`; absent: none. */
+export function changedArtifacts(
+  flags: FlagReader,
+  before: readonly Artifact[] | undefined,
+): readonly Artifact[] | undefined {
+  const removed = new Set(flags.list('artifact-rm'));
+  const added = flags.list('artifact-add').map((text) => parseArtifact('artifact-add', text));
+  const kept = (before ?? []).filter(({ source }) => !removed.has(source));
+  const all = [...kept, ...added];
+  return all.length === 0 ? undefined : all;
+}

@@ -1,0 +1,320 @@
+/** The flags that start a daemon, and the options they resolve to (flag, environment, file, saved, default). */
+import { join, resolve } from 'node:path';
+import type { LogLevel } from '../../base/log.ts';
+import { DATA_PATH_PORT } from '../../model/defaults.ts';
+import { parseGenericResources } from '../../model/placement/generic-resources.ts';
+import type { ClusterSpec } from '../../model/spec.ts';
+import type { NodeOptions } from '../../daemon/types.ts';
+import { formatAddress, parseEndpoint } from '../../rpc/address.ts';
+import { compact } from '../../compose/yaml/reader.ts';
+import { UsageError, fullName, SwarmdCommand } from '../command.ts';
+import { withConfigFlag } from '../daemon/config-file.ts';
+import { type ConfigKey, configKeysOf, flagValueOf } from '../daemon/config-file-values.ts';
+import type { Outside } from '../context.ts';
+import { FlagReader, keyValues, unwrap } from './values.ts';
+import { configEntriesOf, dataDirOf } from '../daemon/data-dir.ts';
+import { readSavedOptions, type SavedOptions, savedDefaults } from '../daemon/saved-options.ts';
+
+/** Port of node-to-node traffic when none is given. */
+export const CLUSTER_PORT = 2377;
+
+/** Adds the flags that say where a node is: its folder and addresses. */
+export function withPlaceFlags(command: SwarmdCommand): SwarmdCommand {
+  return withConfigFlag(command)
+    .value('--data-dir <folder>', 'folder of identity, state and tasks (env SWARMD_DATA_DIR)')
+    .value('--listen-addr <host:port>', `where other nodes connect (default: 0.0.0.0:${CLUSTER_PORT})`)
+    .value('--advertise-addr <host:port>', 'how other nodes reach this one (default: found by itself)')
+    .value('--data-path-addr <address>', 'address for traffic between tasks (default: the advertised one)');
+}
+
+/** Adds the flags every daemon command has. */
+export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
+  return withPlaceFlags(command)
+    .value('--socket <path>', 'socket of the API (default: swarmd.sock in the data folder)')
+    .value('--api-addr <host:port>', 'also serve the API here, for clients with a certificate (port: 2376)')
+    .value(
+      '--api-certs <folder>',
+      "cert.pem and key.pem of that API and ca.pem of its clients (default: the cluster's own)",
+    )
+    .value(
+      '--metrics-addr <host:port>',
+      'serve metrics for Prometheus here, to whoever asks, or "none" (port: 9323)',
+    )
+    .value('--dns-addr <host:port>', 'also answer DNS here')
+    .value(
+      '--engine-host <address>',
+      'Docker Engine, or "none" (default: $DOCKER_HOST or /var/run/docker.sock)',
+    )
+    .list('--label <name=value>', 'label of this node')
+    .list('--node-generic-resource <kind=value>', 'resource this node offers: ssd=3, or gpu=NAME for each')
+    .oneOf('--availability <state>', 'may this node run tasks?', ['active', 'pause', 'drain'])
+    .value(
+      '--keep-images <duration>',
+      'remove pulled images this long after nothing needs them (7 days), or "forever"',
+    )
+    .value(
+      '--keep-volumes <duration>',
+      'remove named volumes this long after their service is gone (default: never)',
+    )
+    .oneOf('--log-level <level>', 'how much is logged (default: info)', ['debug', 'info', 'warn', 'error'])
+    .oneOf('--log-format <format>', 'form of the log (default: text)', ['text', 'json'])
+    .flag('-d, --detach', 'run in the background, log to swarmd.log in the data folder');
+}
+
+/** Flags of docker's for the cluster that have no place here, for `init` and `update`. */
+const refusedForClusters: Readonly<Record<string, string>> = {
+  '--external-ca <url>': 'the managers sign the certificates of the nodes themselves',
+  '--max-snapshots <count>': 'old snapshots remove themselves; `swarmd snapshot save` makes backups',
+  '--snapshot-interval <count>': 'a manager decides by the size of its log when to take a snapshot',
+};
+/** Docker's defaults of these. */
+const HARMLESS = ['0', '10000'];
+
+/** Adds the settings of a cluster that `init` gives and `update` changes. */
+export function withSettingsFlags(command: SwarmdCommand): SwarmdCommand {
+  return command
+    .value('--task-history-limit <count>', 'old tasks kept for each slot (default: 5)')
+    .value('--dispatcher-heartbeat <duration>', 'time between heartbeats of the nodes (default: 1s)')
+    .value('--cert-expiry <duration>', 'life of the certificates of the nodes (default: 2160h, 90 days)')
+    .value(
+      '--placement-strategy <name>',
+      'how nodes are filled: spread, binpack or least-used (default: spread)',
+    )
+    .flag('--autolock', 'managers encrypt keys and state on disk, and need a key after each start')
+    .refuses(refusedForClusters, HARMLESS);
+}
+
+/** Adds what only a new cluster has. */
+export function withClusterFlags(command: SwarmdCommand): SwarmdCommand {
+  return withSettingsFlags(command)
+    .flag('--force-new-cluster', 'go on with the cluster in the data folder when the other managers are lost')
+    .list('--default-addr-pool <cidr>', 'pool that network subnets are cut from (default: 10.0.0.0/8)')
+    .value('--default-addr-pool-mask-length <bits>', 'prefix length of those subnets (default: 24)')
+    .refuses(
+      {
+        '--data-path-port <port>': `traffic between tasks uses port ${DATA_PATH_PORT}, so that nodes agree without being told`,
+      },
+      ['0', '4789', String(DATA_PATH_PORT)],
+    );
+}
+
+/** `host`, `host:port`, `:port` or `[ipv6]:port`. */
+export function parseAddress(
+  command: SwarmdCommand,
+  flag: string,
+  text: string,
+  port: number,
+): { host: string; port: number } {
+  const address = parseEndpoint(text, port);
+  if (address.ok) return address.value;
+  throw new UsageError(`--${flag}: ${address.reason}`, fullName(command));
+}
+
+/** The keys of the configuration file: the flags of `init`, which has those of every daemon and of a new cluster. */
+export function configKeys(): ReadonlyMap<string, ConfigKey> {
+  return configKeysOf(withClusterFlags(withDaemonFlags(new SwarmdCommand())));
+}
+
+/** Flags that have an environment variable, such as SWARMD_LISTEN_ADDR. */
+const IN_ENVIRONMENT: readonly string[] = [
+  ...['listen-addr', 'advertise-addr', 'socket', 'api-addr', 'metrics-addr', 'dns-addr'],
+  ...['engine-host', 'log-level', 'log-format'],
+];
+
+/** What a daemon is explicitly configured with. */
+export interface DaemonSettings {
+  /** For each flag its value on the command line, else in the environment, else in the configuration file. */
+  readonly flags: FlagReader;
+  /** The flags whose value comes from the file. */
+  readonly fromFile: readonly string[];
+}
+
+/** Merges the command line, the environment and the configuration file. */
+export function daemonSettingsOf(command: SwarmdCommand, outside: Outside): DaemonSettings {
+  const entries = configEntriesOf(command, outside);
+  const given = new FlagReader(command.opts());
+  const values: Record<string, unknown> = { ...command.opts() };
+  const fromFile: string[] = [];
+  for (const [name, key] of configKeys()) {
+    if (given.has(name)) continue;
+    const variable = IN_ENVIRONMENT.includes(name)
+      ? outside.env[`SWARMD_${name.toUpperCase().replaceAll('-', '_')}`]
+      : undefined;
+    const entry = entries.get(name);
+    if (variable) values[key.option.attributeName()] = variable;
+    else if (entry !== undefined) {
+      values[key.option.attributeName()] = flagValueOf(key, entry.value, outside.home);
+      fromFile.push(name);
+    }
+  }
+  return { flags: new FlagReader(values), fromFile };
+}
+
+/** The options of the daemon that a command starts. */
+export function nodeOptionsOf(command: SwarmdCommand, outside: Outside): NodeOptions {
+  const dataDir = dataDirOf(command, outside);
+  const { flags, fromFile } = daemonSettingsOf(command, outside);
+  const last = readSavedOptions(dataDir);
+  const saved = savedDefaults(last, fromFile);
+  const options = resolveOptions(command, outside, { dataDir, flags, saved, fromFile });
+  if (options.metrics === undefined) return options;
+  const isKnown = formatAddress(options.metrics.host, options.metrics.port) === last.metricsAddress;
+  return { ...options, metrics: { ...options.metrics, isKnown } };
+}
+
+/** Parses the settings, with what was saved and then the defaults for the rest. Throws UsageError. */
+export function resolveOptions(
+  command: SwarmdCommand,
+  outside: Outside,
+  {
+    dataDir,
+    flags,
+    saved,
+    fromFile,
+  }: DaemonSettings & { readonly dataDir: string; readonly saved: SavedOptions },
+): NodeOptions {
+  const listen = flags.text('listen-addr');
+  const advertise = flags.text('advertise-addr');
+  const dns = flags.text('dns-addr') ?? saved.dnsAddress;
+  const socket = flags.text('socket') ?? saved.socket;
+  const keep = {
+    ...saved.keep,
+    ...keepOf(flags, 'images', 'imageMs'),
+    ...keepOf(flags, 'volumes', 'volumeMs'),
+  };
+  const socketPath = socket === undefined ? join(dataDir, 'swarmd.sock') : resolve(outside.cwd, socket);
+  const engine = flags.text('engine-host');
+  // DOCKER_HOST is part of the environment, so it precedes the file.
+  const engineHost = fromFile.includes('engine-host')
+    ? engineHostFrom(undefined, outside, engine, socketPath)
+    : engineHostFrom(engine, outside, saved.engineHost, socketPath);
+  const clusterSpec = clusterSpecOf(flags);
+  const generic = flags.list('node-generic-resource');
+  const offered = generic.length > 0 ? generic : (saved.genericResources ?? []);
+  const api = apiAddressOf(command, outside, flags, saved);
+  const metrics = metricsAddressOf(command, flags, saved);
+  return {
+    ...(offered.length === 0
+      ? {}
+      : { genericResources: unwrap('node-generic-resource', parseGenericResources(offered)) }),
+    dataDir,
+    listen: listenOf(command, listen),
+    advertise:
+      advertise === undefined ? { host: '', port: 0 } : parseAddress(command, 'advertise-addr', advertise, 0),
+    dataPathAddress: flags.text('data-path-addr') ?? '',
+    socketPath,
+    ...(api === undefined ? {} : { api }),
+    ...(metrics === undefined ? {} : { metrics }),
+    dns: dns === undefined || dns === 'none' ? null : parseAddress(command, 'dns-addr', dns, 53),
+    engineHost,
+    runtimes: engineHost === null ? ['process'] : ['docker', 'process'],
+    labels: keyValues('label', flags.list('label')),
+    availability: flags.oneOf('availability', ['active', 'pause', 'drain']) ?? 'active',
+    ...(Object.keys(keep).length === 0 ? {} : { keep }),
+    ...(Object.keys(clusterSpec).length === 0 ? {} : { clusterSpec }),
+    ...(outside.env['SWARMD_CGROUP'] === 'delegated' ? { hasDelegatedCgroup: true } : {}),
+    logLevel: (flags.text('log-level') ?? 'info') as LogLevel,
+    logFormat: flags.text('log-format') === 'json' ? 'json' : 'text',
+  };
+}
+
+function keepOf(flags: FlagReader, what: string, key: string): Record<string, number | null> {
+  const flag = `keep-${what}`;
+  if (flags.text(flag) === undefined) return {};
+  return { [key]: flags.text(flag) === 'forever' ? null : (flags.durationMs(flag) ?? null) };
+}
+
+/** Docker's port for its API over TLS. */
+export const API_PORT = 2376;
+
+function apiAddressOf(
+  command: SwarmdCommand,
+  outside: Outside,
+  flags: FlagReader,
+  saved: SavedOptions,
+): NodeOptions['api'] {
+  const given = flags.text('api-addr') ?? saved.apiAddress;
+  if (given === undefined || given === 'none') return undefined;
+  const { host, port } = parseAddress(command, 'api-addr', given, API_PORT);
+  const address = { host: host === '' ? '0.0.0.0' : host, port };
+  const folder = flags.text('api-certs') ?? saved.apiCertificates;
+  if (folder === undefined) return address;
+  const file = (name: string): string => resolve(outside.cwd, folder, name);
+  return { ...address, files: { cert: file('cert.pem'), key: file('key.pem'), ca: file('ca.pem') } };
+}
+
+/** Docker's usual port for metrics. */
+export const METRICS_PORT = 9323;
+
+function metricsAddressOf(
+  command: SwarmdCommand,
+  flags: FlagReader,
+  saved: SavedOptions,
+): NodeOptions['metrics'] {
+  const given = flags.text('metrics-addr') ?? saved.metricsAddress;
+  if (given === undefined || given === 'none') return undefined;
+  const { host: named, port } = parseAddress(command, 'metrics-addr', given, METRICS_PORT);
+  if (port === 0) {
+    throw new UsageError(
+      `--metrics-addr: "${given}" has port 0; name one, so that Prometheus can find it`,
+      fullName(command),
+    );
+  }
+  const host = named === '' ? '0.0.0.0' : named;
+  return { host, port, isKnown: false };
+}
+
+/** The addresses that were given to a node that has some already. */
+export function moveOf(command: SwarmdCommand, outside: Outside): NonNullable<NodeOptions['move']> {
+  const { flags } = daemonSettingsOf(command, outside);
+  const listen = flags.text('listen-addr');
+  const advertise = flags.text('advertise-addr');
+  const dataPathAddress = flags.text('data-path-addr');
+  return {
+    ...(listen === undefined ? {} : { listen: listenOf(command, listen) }),
+    ...(advertise === undefined ? {} : { advertise: parseAddress(command, 'advertise-addr', advertise, 0) }),
+    ...(dataPathAddress === undefined ? {} : { dataPathAddress }),
+  };
+}
+
+function listenOf(command: SwarmdCommand, text: string | undefined): NodeOptions['listen'] {
+  const address = parseAddress(command, 'listen-addr', text ?? '', CLUSTER_PORT);
+  return { host: address.host === '' ? '0.0.0.0' : address.host, port: address.port };
+}
+
+/** The engine's address as given, else of the environment, as saved, the usual socket; null for "none". */
+export function engineHostFrom(
+  given: string | undefined,
+  outside: Outside,
+  saved?: string,
+  socketPath = '',
+): string | null {
+  const { SWARMD_ENGINE_HOST: own, DOCKER_HOST } = outside.env;
+  // Users of the docker CLI may have named swarmd itself there.
+  const docker = DOCKER_HOST === `unix://${socketPath}` ? undefined : DOCKER_HOST;
+  // An empty variable counts as none set, as it does for docker.
+  const chosen = [given, own, docker, saved].find((address) => address !== undefined && address !== '');
+  return chosen === 'none' ? null : (chosen ?? 'unix:///var/run/docker.sock');
+}
+
+/** The settings of a cluster that were given. */
+export function settingsOf(flags: FlagReader): Partial<ClusterSpec> {
+  return compact({
+    taskHistoryLimit: flags.count('task-history-limit'),
+    heartbeatMs: flags.durationMs('dispatcher-heartbeat'),
+    certificateLifeMs: flags.durationMs('cert-expiry'),
+    placementStrategy: flags.oneOf('placement-strategy', ['spread', 'binpack', 'least-used']),
+    autolock: flags.bool('autolock'),
+  });
+}
+
+function clusterSpecOf(flags: FlagReader): Partial<ClusterSpec> {
+  const pool = flags.list('default-addr-pool');
+  return {
+    ...settingsOf(flags),
+    ...compact({
+      defaultAddressPool: pool.length === 0 ? undefined : pool,
+      subnetSize: flags.count('default-addr-pool-mask-length'),
+    }),
+  };
+}

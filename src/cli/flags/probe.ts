@@ -1,0 +1,87 @@
+/**
+ * The flags `--startup-probe`, `--readiness-probe` and `--liveness-probe`.
+ *
+ * What to do comes last, its options before it, so that a command may hold anything: `interval=5s,http:8080/health`,
+ * `tcp:5432`, `timeout=3s,exec:pg_isready -U app`. `off` takes a probe away.
+ */
+import type { Probe, ProbeAction, Probes } from '../../model/spec.ts';
+import { parseDurationMs } from '../../model/quantities.ts';
+import { splitShellWords } from '../../compose/service/shell-words.ts';
+import { UsageError } from '../command.ts';
+import { type FlagReader, unwrap } from './values.ts';
+
+const durations: Readonly<Record<string, 'initialDelayMs' | 'intervalMs' | 'timeoutMs'>> = {
+  delay: 'initialDelayMs',
+  interval: 'intervalMs',
+  timeout: 'timeoutMs',
+};
+const counts: Readonly<Record<string, 'failureThreshold' | 'successThreshold'>> = {
+  failures: 'failureThreshold',
+  successes: 'successThreshold',
+};
+
+/** The probes after the flags; absent: none. */
+export function probesOf(flags: FlagReader, before: Probes | undefined): Probes | undefined {
+  const probes: { startup?: Probe; readiness?: Probe; liveness?: Probe } = { ...before };
+  for (const kind of ['startup', 'readiness', 'liveness'] as const) {
+    const flag = `${kind}-probe`;
+    const value = flags.text(flag);
+    if (value === undefined) continue;
+    if (value === 'off') delete probes[kind];
+    else probes[kind] = parseProbe(flag, value);
+  }
+  return Object.keys(probes).length === 0 ? undefined : probes;
+}
+
+/** Reads one probe; a refusal names the flag. */
+export function parseProbe(flag: string, value: string): Probe {
+  const options: Partial<Record<Exclude<keyof Probe, 'action'>, number>> = {};
+  const http: { headers?: Record<string, string>; statusMin?: number; statusMax?: number } = {};
+  let rest = value;
+  for (;;) {
+    const option = /^([a-z]+)=([^,]*),/.exec(rest);
+    if (option === null) break;
+    const [whole, name = '', setting = ''] = option;
+    rest = rest.slice(whole.length);
+    const duration = durations[name];
+    const count = counts[name];
+    if (duration !== undefined) options[duration] = unwrap(flag, parseDurationMs(setting));
+    else if (count !== undefined && /^[1-9]\d{0,4}$/.test(setting)) options[count] = Number(setting);
+    else if (!readHttpOption(http, name, setting)) {
+      throw new UsageError(
+        `--${flag}: "${name}=${setting}" is none of delay, interval, timeout (5s), failures, successes (3), status (200-299), header (Name:value)`,
+      );
+    }
+  }
+  return { action: parseAction(flag, rest, http), ...options };
+}
+
+function readHttpOption(
+  http: { headers?: Record<string, string>; statusMin?: number; statusMax?: number },
+  name: string,
+  setting: string,
+): boolean {
+  const status = name === 'status' ? /^(\d{3})(?:-(\d{3}))?$/.exec(setting) : null;
+  const header = name === 'header' ? /^([^:]+):\s*(.*)$/.exec(setting) : null;
+  if (status !== null) {
+    http.statusMin = Number(status[1]);
+    http.statusMax = Number(status[2] ?? status[1]);
+  } else if (header !== null) http.headers = { ...http.headers, [header[1] as string]: header[2] as string };
+  return status !== null || header !== null;
+}
+
+function parseAction(flag: string, value: string, http: object): ProbeAction {
+  const web = /^(https?):(\d{1,5})(\/.*)?$/.exec(value);
+  if (web !== null) {
+    const path = web[3] === undefined ? {} : { path: web[3] };
+    const scheme = web[1] === 'https' ? ({ scheme: 'https' } as const) : {};
+    return { kind: 'http', port: Number(web[2]), ...path, ...scheme, ...http };
+  }
+  const isPlain = Object.keys(http).length === 0;
+  const port = /^tcp:(\d{1,5})$/.exec(value);
+  if (port !== null && isPlain) return { kind: 'tcp', port: Number(port[1]) };
+  if (value.startsWith('exec:') && isPlain) {
+    return { kind: 'exec', command: unwrap(flag, splitShellWords(value.slice('exec:'.length))) };
+  }
+  throw new UsageError(`--${flag}: "${value}" is none of http:8080/path, tcp:5432, exec:COMMAND, off`);
+}

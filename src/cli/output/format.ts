@@ -1,0 +1,204 @@
+/** Printing: tables, `--format`, ids, times and the other small forms every listing shares. */
+import { styleText } from 'node:util';
+import { escapeText, escapeValue } from '../../base/control-characters.ts';
+import type { Outside, Terminal } from '../context.ts';
+import { renderTemplate, templateFields } from './template.ts';
+
+/** A row of a listing by field name, such as `{ID: '…', Name: 'web'}`. */
+export type Row = Readonly<Record<string, string | boolean>>;
+
+/** A column: header, the row's field, and what the cell shows where that is more than the field. */
+export type Column = readonly [header: string, field: string, cell?: (row: Row) => string];
+
+/** How a listing is asked for. */
+export interface ListOptions {
+  readonly format?: string | undefined;
+  readonly quiet?: boolean | undefined;
+}
+
+/** `outside` with a terminal that escapes the control characters in all text. Commands only ever get this one. */
+export function withEscapedOutput(outside: Outside): Outside {
+  const { terminal } = outside;
+  const escaping = (stream: Terminal['stdout']): Terminal['stdout'] => ({
+    write: (text) => stream.write(typeof text === 'string' ? escapeText(text) : text),
+  });
+  return {
+    ...outside,
+    terminal: { ...terminal, stdout: escaping(terminal.stdout), stderr: escaping(terminal.stderr) },
+  };
+}
+
+/** Prints without escaping: for our own colors and cursor movements, and for data that must stay exact. */
+export function printRaw(outside: Outside, text: string, stream: 'stdout' | 'stderr' = 'stdout'): void {
+  outside.terminal[stream].write(Buffer.from(text));
+}
+
+export function printLine(outside: Outside, line: string): void {
+  outside.terminal.stdout.write(`${line}\n`);
+}
+
+/** Prints one line: a line feed in `line` is escaped. */
+export function printError(outside: Outside, line: string): void {
+  outside.terminal.stderr.write(`${escapeValue(line)}\n`);
+}
+
+/** Prints text that may have several lines. Whoever joins them escapes the values in each. */
+export function printErrorLines(outside: Outside, text: string): void {
+  outside.terminal.stderr.write(`${text}\n`);
+}
+
+type Style = 'bold' | 'green' | 'red' | 'yellow';
+
+/** `text` in colour, where the terminal shows any. To be printed with {@link printRaw}. */
+export function styled({ terminal }: Outside, style: Style, text: string): string {
+  return terminal.color ? styleText(style, text, { validateStream: false }) : text;
+}
+
+/** Columns padded to their widest cell, three blanks between them. */
+export function formatTable(headers: readonly string[], cells: readonly (readonly string[])[]): string {
+  return alignColumns(
+    headers,
+    cells.map((row) => row.map(escapeValue)),
+  );
+}
+
+function alignColumns(headers: readonly string[], rows: readonly (readonly string[])[]): string {
+  const widths = headers.map((header, i) =>
+    Math.max(header.length, ...rows.map((row) => (row[i] ?? '').length)),
+  );
+  const line = (cells: readonly string[]): string =>
+    cells
+      .map((cell, i) => (i === headers.length - 1 ? cell : cell.padEnd((widths[i] ?? 0) + 3)))
+      .join('')
+      .trimEnd();
+  return [line(headers), ...rows.map(line)].map((text) => `${text}\n`).join('');
+}
+
+/** Prints a listing as `--format` and `--quiet` ask. `quietField` is what `-q` prints. */
+export function printList(
+  outside: Outside,
+  rows: readonly Row[],
+  columns: readonly Column[],
+  options: ListOptions,
+  quietField = 'ID',
+): void {
+  const { stdout } = outside.terminal;
+  const format = options.format ?? 'table';
+  if (options.quiet === true && (format === 'table' || format === '')) {
+    for (const row of rows) printLine(outside, escapeValue(String(row[quietField] ?? '')));
+  } else if (format === 'table' || format === '') {
+    stdout.write(
+      formatTable(
+        columns.map(([header]) => header),
+        rows.map((row) => columns.map(([, field, cell]) => cell?.(row) ?? String(row[field] ?? ''))),
+      ),
+    );
+  } else if (format === 'json') {
+    for (const row of rows) printLine(outside, JSON.stringify(row));
+  } else if (format.startsWith('table ')) {
+    printTemplateTable(outside, rows, columns, format.slice('table '.length));
+  } else {
+    for (const row of rows) printRaw(outside, `${renderRow(format, row)}\n`);
+  }
+}
+
+/** The template's own control characters stay; those of the row are escaped, after `json` so that its output is exact. */
+function renderRow(template: string, row: Row): string {
+  if (/\bjson\b/.test(template)) return escapeText(renderTemplate(template, row));
+  const fields = Object.entries(row).map(([name, value]) => [
+    name,
+    typeof value === 'string' ? escapeValue(value) : value,
+  ]);
+  return renderTemplate(template, Object.fromEntries(fields));
+}
+
+function printTemplateTable(
+  outside: Outside,
+  rows: readonly Row[],
+  columns: readonly Column[],
+  template: string,
+): void {
+  const headers = Object.fromEntries(
+    templateFields(template).map((field) => {
+      const column = columns.find(([, name]) => name.toLowerCase() === field.toLowerCase());
+      return [field, column?.[0] ?? field.replace(/([a-z])([A-Z])/g, '$1 $2').toUpperCase()];
+    }),
+  );
+  const cells = (row: Row): string[] => renderRow(template, row).split('\t');
+  printRaw(outside, alignColumns(cells(headers), rows.map(cells)));
+}
+
+/**
+ * Prints objects as `inspect` does: a JSON list, one JSON object a line, or a template for each. A template is how scripts
+ * extract a value, so its output is escaped only on a terminal.
+ */
+export function printInspect(
+  outside: Outside,
+  objects: readonly unknown[],
+  format: string | undefined,
+): void {
+  if (format === undefined || format === '') printLine(outside, JSON.stringify(objects, null, 4));
+  else if (format === 'json') for (const object of objects) printLine(outside, JSON.stringify(object));
+  else if (outside.terminal.isTty)
+    for (const object of objects) printLine(outside, renderTemplate(format, object));
+  else for (const object of objects) printRaw(outside, `${renderTemplate(format, object)}\n`);
+}
+
+/** Characters of an id shown unless `--no-trunc`. */
+export const SHORT_ID_LENGTH = 12;
+
+export function shortId(id: string, full = false): string {
+  return full ? id : id.slice(0, SHORT_ID_LENGTH);
+}
+
+/** `3 minutes`, `about an hour`: how long, in words. */
+export function durationWords(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000));
+  if (seconds < 1) return 'less than a second';
+  if (seconds === 1) return '1 second';
+  if (seconds < 60) return `${seconds} seconds`;
+  const minutes = Math.floor(seconds / 60);
+  if (minutes === 1) return 'about a minute';
+  if (minutes < 60) return `${minutes} minutes`;
+  const hours = Math.round(minutes / 60);
+  if (hours === 1) return 'about an hour';
+  if (hours < 48) return `${hours} hours`;
+  if (hours < 24 * 14) return `${Math.floor(hours / 24)} days`;
+  if (hours < 24 * 60) return `${Math.floor(hours / 24 / 7)} weeks`;
+  if (hours < 24 * 365 * 2) return `${Math.floor(hours / 24 / 30)} months`;
+  return `${Math.floor(hours / 24 / 365)} years`;
+}
+
+/** `64MiB`: a size in the unit that fits. */
+export function bytesText(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+  let value = bytes;
+  let unit = 0;
+  while (value >= 1024 && unit < units.length - 1) {
+    value /= 1024;
+    unit++;
+  }
+  return `${Number(value.toPrecision(4))}${units[unit] ?? ''}`;
+}
+
+let namesOrder: Intl.Collator | undefined;
+
+/** Names in the order people expect: web.2 before web.10. */
+export function naturalCompare(a: string, b: string): number {
+  // Thousands of names take a tenth of the time that `localeCompare` does.
+  namesOrder ??= new Intl.Collator('en', { numeric: true });
+  return namesOrder.compare(a, b);
+}
+
+/** The short form of an image people read: without `docker.io/`, `library/` and the digest. */
+export function familiarImage(image: string): string {
+  const withoutDigest = image.split('@')[0] ?? '';
+  return withoutDigest.replace(/^docker\.io\//, '').replace(/^library\//, '');
+}
+
+/** Labels as the LABELS field of listings: `a=b,c=`. */
+export function labelsText(labels: Readonly<Record<string, string>>): string {
+  return Object.entries(labels)
+    .map(([name, value]) => `${name}=${value}`)
+    .join(',');
+}

@@ -1,0 +1,84 @@
+/** The settings of a task's main container as labelled lines, for `service inspect --pretty`. Pure. */
+import type { ContainerSpec, HealthCheck, Labels, Probe } from '../../model/spec.ts';
+import { durationText } from '../../model/quantities.ts';
+
+/** A label and its value; one that is absent or empty is not shown. */
+export type Line = readonly [label: string, value: string | number | undefined];
+
+/** `a=b, c=d` */
+export function pairsText(pairs: Labels = {}): string {
+  return Object.entries(pairs)
+    .map(([key, value]) => `${key}=${value}`)
+    .join(', ');
+}
+
+/** `name (detail, detail)`, without the details that are absent. */
+export function withDetails(name: string, details: readonly (string | false | undefined)[]): string {
+  const given = details.filter(Boolean);
+  return given.length === 0 ? name : `${name} (${given.join(', ')})`;
+}
+
+function duration(name: string, ms: number | undefined): string | undefined {
+  return ms === undefined ? undefined : `${name} ${durationText(ms)}`;
+}
+
+function healthText(check: HealthCheck | undefined): string {
+  if (check === undefined) return '';
+  const [kind, ...words] = check.test;
+  if (kind === 'NONE') return 'disabled';
+  return withDetails(words.join(' ') || "the image's", [
+    duration('interval', check.intervalMs),
+    duration('timeout', check.timeoutMs),
+    duration('start period', check.startPeriodMs),
+    duration('start interval', check.startIntervalMs),
+    check.retries !== undefined && `retries ${check.retries}`,
+  ]);
+}
+
+function probeText(probe: Probe | undefined): string {
+  if (probe === undefined) return '';
+  const { action } = probe;
+  const target =
+    action.kind === 'exec'
+      ? action.command.join(' ')
+      : `${action.port}${action.kind === 'http' ? (action.path ?? '/') : ''}`;
+  return withDetails(`${action.kind}:${target}`, [duration('interval', probe.intervalMs)]);
+}
+
+function filesText(files: ContainerSpec['secrets'] | ContainerSpec['configs']): string {
+  return files
+    .map(({ name, file }) => withDetails(name, [file.name !== name && `as ${file.name}`]))
+    .join(', ');
+}
+
+export function containerLines(container: ContainerSpec): Line[] {
+  const { mounts, probes, dns } = container;
+  return [
+    ['Environment:', container.env.join(' ')],
+    ['User:', container.user],
+    ['Groups:', container.groups?.join(', ')],
+    ['Directory:', container.dir],
+    ['Hostname:', container.hostname],
+    ['Init:', container.init?.toString()],
+    ['Read-only root:', container.readOnly === true ? 'true' : ''],
+    ['Container labels:', pairsText(container.labels)],
+    [
+      'Mounts:',
+      mounts
+        .map((m) => `${m.type} ${m.source ?? ''}:${m.target}${m.readOnly ? ' (read only)' : ''}`)
+        .join(', '),
+    ],
+    ['Secrets:', filesText(container.secrets)],
+    ['Configs:', filesText(container.configs)],
+    ['Capabilities added:', container.capabilityAdd?.join(', ')],
+    ['Capabilities dropped:', container.capabilityDrop?.join(', ')],
+    ['Sysctls:', pairsText(container.sysctls)],
+    ['Ulimits:', container.ulimits?.map(({ name, soft, hard }) => `${name}=${soft}:${hard}`).join(', ')],
+    ['Hosts:', container.hosts?.join(', ')],
+    ['DNS servers:', dns?.nameservers.join(', ')],
+    ['Health check:', healthText(container.healthCheck)],
+    ['Startup probe:', probeText(probes?.startup)],
+    ['Readiness probe:', probeText(probes?.readiness)],
+    ['Liveness probe:', probeText(probes?.liveness)],
+  ];
+}

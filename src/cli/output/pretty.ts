@@ -1,0 +1,183 @@
+/** `inspect --pretty`: objects as indented lines. Pure. */
+import { escapeValue } from '../../base/control-characters.ts';
+import type { NodeView } from '../../model/api.ts';
+import type { Network } from '../../model/objects.ts';
+import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../../model/spec.ts';
+import { hostAndPort } from '../../model/network/port-addresses.ts';
+import { durationText } from '../../model/quantities.ts';
+import { autoscaleFacts, type ScaledView } from './autoscale.ts';
+import { bytesText } from './format.ts';
+import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
+import { workOf } from './rows.ts';
+import { scheduleFacts } from './schedule.ts';
+
+type Lines = Line[];
+/** Lines that have something to say. */
+type ToldLines = readonly (readonly [label: string, value: string | number])[];
+
+function told(lines: Lines): ToldLines {
+  return lines.flatMap(([label, value]) => (value === undefined || value === '' ? [] : [[label, value]]));
+}
+
+function render(lines: ToldLines): string {
+  return lines
+    .map(
+      ([label, value]) =>
+        `${label}${' '.repeat(Math.max(1, 20 - label.length))}${escapeValue(String(value))}\n`,
+    )
+    .join('');
+}
+
+function updateLines(title: string, config: UpdateConfig): Lines {
+  const parallelism = config.parallelism === 0 ? 'all at once' : `${config.parallelism} at a time`;
+  const delay = config.delayMs === 0 ? '' : `, ${durationText(config.delayMs)} between`;
+  return [
+    [
+      title,
+      `${parallelism}${delay}, ${config.order}, monitor ${durationText(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
+    ],
+  ];
+}
+
+const podText = ({ name, container, sidecar }: PodContainer): string =>
+  `${name} (${container.image}${sidecar === true ? ', sidecar' : ''})`;
+
+function amounts(amount: ResourceAmount | undefined): string {
+  return [
+    amount?.nanoCpus === undefined ? '' : `${amount.nanoCpus / 1e9} CPU`,
+    amount?.memoryBytes === undefined ? '' : bytesText(amount.memoryBytes),
+    amount?.pids === undefined ? '' : `${amount.pids} processes`,
+    ...Object.entries(amount?.generic ?? {}).map(([kind, count]) => `${kind}=${count}`),
+  ]
+    .filter((part) => part !== '')
+    .join(', ');
+}
+
+function modeText(mode: ServiceMode): string {
+  if (mode.kind === 'replicated') return `replicated, ${mode.replicas} replicas`;
+  if (mode.kind !== 'replicated-job') return mode.kind;
+  return `${mode.kind}, ${mode.totalCompletions} completions, ${mode.maxConcurrent} at a time`;
+}
+
+function networksText(task: TaskSpec, networks: readonly Network[]): string {
+  return task.networks
+    .map(({ target, aliases }) =>
+      withDetails(
+        networks.find(({ id }) => id === target)?.spec.name ?? target,
+        aliases.map((alias) => `alias ${alias}`),
+      ),
+    )
+    .join(', ');
+}
+
+function timeText(ms: number | undefined): string {
+  return ms === undefined ? '' : new Date(ms).toISOString();
+}
+
+/** A service for people. `networks` give the names of those that it uses. */
+export function prettyService(service: ScaledView, networks: readonly Network[], nowMs: number): string {
+  return render(serviceLines(service, networks, nowMs));
+}
+
+/** What there is to say of a service, by label. */
+export function serviceLines(service: ScaledView, networks: readonly Network[], nowMs: number): ToldLines {
+  const { spec } = service;
+  const { task, mode } = spec;
+  const { container } = task;
+  const { running, desired } = service.taskCounts;
+  const { limits, reservations } = task.resources;
+  const { placement } = task;
+  return told([
+    ['ID:', service.id],
+    ['Name:', spec.name],
+    ['Labels:', pairsText(spec.labels)],
+    ['Mode:', modeText(mode)],
+    ['Tasks:', `${running} of ${desired} running`],
+    ...scheduleFacts(service, nowMs),
+    ...autoscaleFacts(service, nowMs),
+    ['Last update:', service.updateStatus?.message || service.updateStatus?.state],
+    ['Update started:', timeText(service.updateStatus?.startedAt)],
+    ['Update completed:', timeText(service.updateStatus?.completedAt)],
+    ['Runtime:', task.runtime],
+    ['Init containers:', task.initContainers?.map(podText).join(', ')],
+    ['Sidecars:', task.sidecars?.map(podText).join(', ')],
+    [
+      'Runs:',
+      [
+        ...(task.runtime === 'docker' ? [workOf(task)] : (container.command ?? [])),
+        ...(container.args ?? []),
+      ].join(' '),
+    ],
+    ['Entrypoint:', task.runtime === 'docker' ? container.command?.join(' ') : ''],
+    ['Image digest:', container.image.split('@')[1]],
+    ['API access:', task.apiAccess === true ? 'true' : ''],
+    ...containerLines(container),
+    ['Networks:', networksText(task, networks)],
+    [
+      'Log driver:',
+      task.logDriver && withDetails(task.logDriver.name || 'default', [pairsText(task.logDriver.options)]),
+    ],
+    ['Limits:', amounts(limits)],
+    ['Reserved:', amounts(reservations)],
+    ['Placement:', placement.constraints.join(', ')],
+    ['Preferences:', placement.preferences.map(({ spread }) => `spread=${spread}`).join(', ')],
+    ['Max per node:', placement.maxReplicasPerNode || ''],
+    ['Restart:', `${task.restart.condition}, after ${durationText(task.restart.delayMs)}`],
+    ...updateLines('Update config:', spec.update),
+    ...updateLines('Rollback config:', spec.rollback),
+    ['Endpoint mode:', spec.endpoint.mode],
+    [
+      'Ports:',
+      service.endpoint.ports
+        .flatMap((p) =>
+          (p.hostIps?.map((ip) => hostAndPort(ip, p.publishedPort)) ?? [p.publishedPort]).map(
+            (place) => `${place}->${p.targetPort}/${p.protocol} (${p.publishMode})`,
+          ),
+        )
+        .join(', '),
+    ],
+    ['Created:', new Date(service.meta.createdAt).toISOString()],
+  ]);
+}
+
+/** `Log: json-file, local; Volume: local` */
+function pluginsText(plugins: NodeView['description']['plugins']): string {
+  return [...Map.groupBy(plugins, ({ type }) => type)]
+    .map(([type, group]) => `${type}: ${group.map(({ name }) => name).join(', ')}`)
+    .join('; ');
+}
+
+/** A node for people. */
+export function prettyNode(node: NodeView): string {
+  const warnings = (node.description.warnings ?? []).map((text) => ['Warning:', text] as const);
+  return render([...nodeLines(node), ...warnings]);
+}
+
+/** What there is to say of a node, by label. */
+export function nodeLines(node: NodeView): ToldLines {
+  const { description, status, spec, managerStatus } = node;
+  return told([
+    ['ID:', node.id],
+    ['Labels:', pairsText(spec.labels)],
+    ['Hostname:', description.hostname],
+    ['Joined:', new Date(node.meta.createdAt).toISOString()],
+    ['State:', `${status.state} ${status.message}`.trim()],
+    ['Availability:', spec.availability],
+    ['Address:', status.address],
+    ['Role:', spec.role],
+    [
+      'Manager:',
+      managerStatus === undefined
+        ? ''
+        : `${managerStatus.leader ? 'leader' : managerStatus.reachable ? 'reachable' : 'unreachable'} at ${managerStatus.address}`,
+    ],
+    ['Platform:', `${description.platform.os}/${description.platform.architecture}`],
+    ['CPUs:', description.resources.nanoCpus / 1e9],
+    ['Memory:', bytesText(description.resources.memoryBytes)],
+    ['Runtimes:', description.runtimes.join(', ')],
+    ['Engine:', description.engineVersion],
+    ['Engine labels:', pairsText(description.engineLabels)],
+    ['Plugins:', pluginsText(description.plugins)],
+    ['swarmd:', description.swarmdVersion],
+  ]);
+}

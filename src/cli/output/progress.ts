@@ -1,0 +1,235 @@
+/**
+ * How far a service is from what was asked: a pure view over the service, its tasks and the nodes.
+ *
+ * Invariant: a view is `converged` only when no update is under way and every wanted task runs the current spec.
+ */
+import type { ServiceView } from '../../model/api.ts';
+import type { ClusterNode, Task } from '../../model/objects.ts';
+import { isMadeFrom } from '../../model/task-currency.ts';
+import { publishedPortName } from '../../model/validation/names.ts';
+import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
+import { warningsOf } from '../../model/task-warnings.ts';
+import { waitingFor } from './rows.ts';
+
+/** Slots shown one by one at most; beyond, only the overall line. */
+export const SLOT_LINES_MAX = 20;
+
+export interface ProgressView {
+  readonly state: 'progressing' | 'converged' | 'paused' | 'rolled-back' | 'rollback-paused';
+  readonly done: number;
+  readonly wanted: number;
+  /** `overall progress: …`, then a line a slot. */
+  readonly lines: readonly string[];
+  /** Errors worth telling once, newest last. */
+  readonly errors: readonly string[];
+  /** What an ended update says. */
+  readonly message: string;
+}
+
+const BAR_STATES = [
+  'new',
+  'pending',
+  'assigned',
+  'accepted',
+  'preparing',
+  'ready',
+  'starting',
+  'running',
+] as const;
+
+/** `[=====>   ]`, further right the nearer the task is to running. */
+function bar(state: Task['status']['state']): string {
+  const reached = BAR_STATES.filter((step) => taskStateRank[step] <= taskStateRank[state]).length;
+  const width = BAR_STATES.length;
+  return `[${'='.repeat(reached)}>${' '.repeat(width - reached)}]`;
+}
+
+interface Slot {
+  readonly name: string;
+  /** The task that should run, newest first. */
+  readonly current: Task | undefined;
+  readonly lastFailed: Task | undefined;
+}
+
+/** The view of one service now. `nodes` are all nodes of the cluster. */
+export function progressView(
+  service: ServiceView,
+  tasks: readonly Task[],
+  nodes: readonly ClusterNode[],
+): ProgressView {
+  const { mode } = service.spec;
+  if (mode.kind === 'replicated-job' || mode.kind === 'global-job') return jobView(service, tasks);
+  const slots =
+    mode.kind === 'replicated' ? replicatedSlots(tasks, mode.replicas) : globalSlots(tasks, nodes);
+  const wanted =
+    mode.kind === 'replicated' ? mode.replicas : Math.max(slots.length, service.taskCounts.desired);
+  const done = slots.filter((slot) => slot.current !== undefined && isDone(service, slot.current)).length;
+  const surplus = tasks.filter(
+    (task) => task.desiredState === 'running' && !isTerminalState(task.status.state),
+  ).length;
+  const settled = done === wanted && surplus <= wanted;
+  const lines = [`overall progress: ${done} out of ${wanted} tasks`];
+  if (slots.length <= SLOT_LINES_MAX) {
+    for (const slot of slots)
+      lines.push(slotLine(slot, mode.kind === 'replicated' ? `${slot.name}/${wanted}` : slot.name));
+  }
+  const outcome = updateOutcome(service);
+  const state = outcome ?? (settled && !isUpdating(service) ? 'converged' : 'progressing');
+  const blocked = blockedPorts(service, nodes);
+  lines.push(...blocked);
+  const errors = [...slots.flatMap((slot) => slotErrors(service, slot)), ...blocked];
+  return { state, done, wanted, lines, errors, message: updateMessage(service, tasks) };
+}
+
+/** What the update says, with the error of the task it names; a rollback that ended names none, and is told by its cause. */
+function updateMessage(service: ServiceView, tasks: readonly Task[]): string {
+  const { state, message = '' } = service.updateStatus ?? {};
+  const isCause = (task: Task): boolean =>
+    state === 'rollback_completed'
+      ? endOf(task) !== '' && !isMadeFrom(service, task)
+      : message.includes(task.id);
+  const [cause] = tasks.filter(isCause).toSorted(newestFirst);
+  const end = cause === undefined ? '' : endOf(cause);
+  return end === '' ? message : `${message}: ${end}`;
+}
+
+/** How a task failed, or that it ended by itself; '' for one that did neither. */
+function endOf({ id, status: { state, error } }: Task): string {
+  return state === 'complete' ? `task ${id.slice(0, 12)} ended, with exit code 0` : error;
+}
+
+/** Nodes that cannot answer on a port of the service, in their own words. */
+function blockedPorts(service: ServiceView, nodes: readonly ClusterNode[]): string[] {
+  const published = service.endpoint.ports.map(
+    ({ protocol, publishedPort }) => `${publishedPortName(protocol, publishedPort, service.spec.name)} `,
+  );
+  return nodes.flatMap(({ description, status }) =>
+    status.state === 'down'
+      ? []
+      : (description.warnings ?? [])
+          .filter((warning) => published.some((port) => warning.startsWith(port)))
+          .map((warning) => `${description.hostname}: ${warning}`),
+  );
+}
+
+function isUpdating(service: ServiceView): boolean {
+  const state = service.updateStatus?.state;
+  return state === 'updating' || state === 'rollback_started';
+}
+
+function updateOutcome(service: ServiceView): ProgressView['state'] | null {
+  switch (service.updateStatus?.state) {
+    case 'paused':
+      return 'paused';
+    case 'rollback_paused':
+      return 'rollback-paused';
+    case 'rollback_completed':
+      return 'rolled-back';
+    default:
+      return null;
+  }
+}
+
+/**
+ * Running, wanted, and made from what the service asks now (where it may run does not matter). One that completed and
+ * is not to be started again has done its work, too: a migration that a stack runs once.
+ */
+function isDone(service: ServiceView, task: Task): boolean {
+  const isOver = task.status.state === 'complete' && task.finished === true;
+  if (!isOver && (task.status.state !== 'running' || task.desiredState !== 'running')) return false;
+  return isMadeFrom(service, task);
+}
+
+function newestFirst(a: Task, b: Task): number {
+  return b.meta.createdAt - a.meta.createdAt || b.meta.version - a.meta.version;
+}
+
+function isWanted(task: Task): boolean {
+  return task.desiredState === 'running' || task.desiredState === 'ready';
+}
+
+function slotOf(name: string, tasks: readonly Task[]): Slot {
+  const sorted = [...tasks].sort(newestFirst);
+  return {
+    name,
+    current:
+      sorted.find((task) => isWanted(task) && !isTerminalState(task.status.state)) ??
+      sorted.find((task) => task.status.state === 'complete' && task.finished === true),
+    lastFailed: sorted.find((task) => task.status.error !== '' && isTerminalState(task.status.state)),
+  };
+}
+
+function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
+  const bySlot = new Map<number, Task[]>();
+  for (const task of tasks) {
+    if (task.desiredState === 'remove') continue;
+    bySlot.set(task.slot, [...(bySlot.get(task.slot) ?? []), task]);
+  }
+  // Slots are usually 1..n, but the lowest may be gone for a moment while a removed one stops.
+  const used = [...bySlot.keys()].filter((slot) => bySlot.get(slot)?.some(isWanted)).sort((a, b) => a - b);
+  const slots = used.slice(0, replicas);
+  for (let next = 1; slots.length < replicas; next++) if (!slots.includes(next)) slots.push(next);
+  return slots.sort((a, b) => a - b).map((slot, i) => slotOf(String(i + 1), bySlot.get(slot) ?? []));
+}
+
+function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[]): Slot[] {
+  const byNode = new Map<string, Task[]>();
+  for (const task of tasks) {
+    if (task.nodeId !== '' && task.desiredState !== 'remove')
+      byNode.set(task.nodeId, [...(byNode.get(task.nodeId) ?? []), task]);
+  }
+  return [...byNode]
+    .filter(([, own]) => own.some(isWanted))
+    .map(([nodeId, own]) => {
+      const hostname = nodes.find((node) => node.id === nodeId)?.description.hostname;
+      return slotOf(hostname ?? nodeId.slice(0, 12), own);
+    })
+    .sort((a, b) => a.name.localeCompare(b.name));
+}
+
+function slotLine(slot: Slot, label: string): string {
+  const task = slot.current;
+  if (task === undefined) {
+    const failed = slot.lastFailed;
+    return failed === undefined
+      ? `${label}: waiting`
+      : `${label}: ${failed.status.state} (${failed.status.error})`;
+  }
+  const waiting = waitingFor(task) || warningsOf(task.status).join('; ');
+  return `${label}: ${task.status.state.padEnd(9)} ${bar(task.status.state)}${waiting === '' ? '' : ` ${waiting}`}`;
+}
+
+function slotErrors(service: ServiceView, slot: Slot): string[] {
+  const errors: string[] = [];
+  const failed = slot.lastFailed;
+  if (failed !== undefined && failed.specVersion === service.specVersion) {
+    errors.push(`task ${failed.id.slice(0, 12)} ${failed.status.state}: ${failed.status.error}`);
+  }
+  const waiting = slot.current;
+  if (waiting === undefined) return errors;
+  const { state, message, error } = waiting.status;
+  if (state === 'pending' && message.includes('no suitable node')) errors.push(message);
+  // It is tried again (an image that cannot be pulled now); until then this is why nothing happens.
+  if (!isTerminalState(state) && error !== '' && error !== message)
+    errors.push(`task ${waiting.id.slice(0, 12)} ${state}: ${error}`);
+  return [...errors, ...warningsOf(waiting.status).map((warning) => `warning: ${warning}`)];
+}
+
+function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {
+  const { mode } = service.spec;
+  const own = tasks.filter(
+    (task) => task.jobIteration === service.jobIteration && task.desiredState !== 'remove',
+  );
+  const done = own.filter((task) => task.status.state === 'complete').length;
+  const active = own.filter((task) => !isTerminalState(task.status.state)).length;
+  const wanted = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
+  const failed = own.filter((task) => task.status.error !== '');
+  return {
+    state: done >= wanted && wanted > 0 && active === 0 ? 'converged' : 'progressing',
+    done,
+    wanted,
+    lines: [`job progress: ${done} out of ${wanted} complete`, `active tasks: ${active}`],
+    errors: failed.map((task) => `task ${task.id.slice(0, 12)} ${task.status.state}: ${task.status.error}`),
+    message: '',
+  };
+}

@@ -1,0 +1,92 @@
+/** Schedules in words: the last run, the next one, and those that were left out. Pure. */
+import type { ServiceView } from '../../model/api.ts';
+import type { JobRun, ScheduleStatus, Service } from '../../model/objects.ts';
+import type { ScheduleConfig } from '../../model/spec.ts';
+import { durationText } from '../../model/quantities.ts';
+import { durationWords } from './format.ts';
+
+/** Time between the moment a run is due and its start that needs no explanation, milliseconds. */
+const PROMPT_MS = 10_000;
+
+type Scheduled = Pick<Service, 'spec' | 'scheduleStatus'>;
+type Counted = Scheduled & Pick<ServiceView, 'taskCounts'>;
+
+/** `complete 5 minutes ago`, `running for 3 hours`, `waiting for 2 minutes` (none of its tasks runs); '' before the first run. */
+export function lastRunText({ scheduleStatus, taskCounts }: Counted, nowMs: number): string {
+  const { lastRun } = scheduleStatus ?? {};
+  if (lastRun === undefined) return '';
+  const { startedAt, endedAt, outcome } = lastRun;
+  return endedAt === undefined
+    ? `${taskCounts.running === 0 ? 'waiting' : 'running'} for ${durationWords(nowMs - startedAt)}`
+    : `${outcome} ${durationWords(nowMs - endedAt)} ago`;
+}
+
+/** `in 3 hours`, `due for 2 minutes` (no manager that knows schedules leads), `suspended`; '' without a schedule. */
+export function nextRunText({ spec, scheduleStatus }: Scheduled, nowMs: number): string {
+  if (spec.schedule?.suspended === true) return 'suspended';
+  const { nextAt } = scheduleStatus ?? {};
+  if (nextAt === undefined) return '';
+  const lateMs = nowMs - nextAt;
+  return lateMs < PROMPT_MS ? `in ${durationWords(-lateMs)}` : `due for ${durationWords(lateMs)}`;
+}
+
+/** `0 3 * * * in Europe/Paris`, with what differs from the defaults. */
+export function scheduleText({ cron, timeZone, whenRunning, startDeadlineMs }: ScheduleConfig): string {
+  const deadline = startDeadlineMs === undefined ? '' : `, at most ${durationText(startDeadlineMs)} late`;
+  return `${cron} in ${timeZone}${whenRunning === 'replace' ? ', replacing a run that goes on' : ''}${deadline}`;
+}
+
+/** A time by the clocks of the schedule's zone: `2027-01-15 03:00 Europe/Paris`. */
+export function zonedTime(atMs: number, timeZone: string): string {
+  const clock = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'short' });
+  return `${clock.format(atMs)} ${timeZone}`;
+}
+
+/** When a job with a schedule, or one that just lost it, runs next; null: it runs as it is changed, as jobs do. */
+export function dueText({ spec, scheduleStatus }: Scheduled): string | null {
+  const { schedule } = spec;
+  if (schedule === undefined) return scheduleStatus === undefined ? null : 'runs at its next update';
+  const { nextAt } = scheduleStatus ?? {};
+  return nextAt === undefined ? 'is suspended' : `runs next at ${zonedTime(nextAt, schedule.timeZone)}`;
+}
+
+/** What there is to say of a schedule, by label: how the last and the next run stand, why runs were left out or late. */
+export function scheduleFacts(service: Counted, nowMs: number): readonly (readonly [string, string])[] {
+  const { spec, scheduleStatus } = service;
+  const { schedule } = spec;
+  if (schedule === undefined || scheduleStatus === undefined) return [];
+  const { lastRun, leftOut, nextAt } = scheduleStatus;
+  const at = (ms: number): string => zonedTime(ms, schedule.timeZone);
+  const last =
+    lastRun === undefined ? 'none yet' : `${lastRunText(service, nowMs)}, ${startText(lastRun, at)}`;
+  const next = nextAt === undefined ? '' : `, at ${at(nextAt)}`;
+  return [
+    ['Schedule:', scheduleText(schedule)],
+    ['Last run:', last],
+    ...(leftOut === undefined ? [] : [['Left out:', leftOutText(leftOut, at)] as const]),
+    ['Next run:', `${nextRunText(service, nowMs)}${next}`],
+  ];
+}
+
+/** What helps a job whose runs are left out because the last one does not end; null: nothing needs help. */
+export function scheduleHelp({ scheduleStatus }: Scheduled): string | null {
+  const { lastRun, leftOut } = scheduleStatus ?? {};
+  if (leftOut?.reason !== 'running' || lastRun?.endedAt !== undefined) return null;
+  return 'help: --when-running replace ends such a run when the next is due; --restart-max-attempts ends one that only fails';
+}
+
+function leftOutText(
+  { dueAt, reason }: NonNullable<ScheduleStatus['leftOut']>,
+  at: (ms: number) => string,
+): string {
+  const why =
+    reason === 'running' ? 'the one before it went on' : 'no manager led before its deadline was over';
+  return `the run due at ${at(dueAt)}, because ${why}`;
+}
+
+function startText({ dueAt, startedAt }: JobRun, at: (ms: number) => string): string {
+  if (dueAt === undefined) return `asked for at ${at(startedAt)}`;
+  const lateMs = startedAt - dueAt;
+  const late = lateMs < PROMPT_MS ? '' : `; it began ${durationWords(lateMs)} late, as no manager led before`;
+  return `due at ${at(dueAt)}${late}`;
+}

@@ -1,0 +1,183 @@
+/** The real outside world: terminal, environment, signals, processes. The only file of the CLI that reads `process`. */
+import { spawn } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
+import { homedir } from 'node:os';
+import { dirname } from 'node:path';
+import { createInterface } from 'node:readline';
+import { systemClock } from '../base/clock.ts';
+import { SwarmdError } from '../base/errors.ts';
+import { folderError } from '../daemon/data-dir/errors.ts';
+import { makeFolder } from '../daemon/data-dir/create.ts';
+import { type SshSettings, sshSettingsOf } from '../remote/ssh.ts';
+import { executable, selfCommand, version } from '../system/program.ts';
+import { Connections } from './connection/connections.ts';
+import type { BackgroundDaemon, Outside, Terminal, Typing } from './context.ts';
+import { BACKGROUND, RESTART_SIGNAL } from './daemon/run.ts';
+
+/** The process's own surroundings. `close` removes the signal handlers and ends ssh connections. */
+export function realOutside(): { readonly outside: Outside; close(): void } {
+  const interrupt = new AbortController();
+  const signals = ['SIGINT', 'SIGTERM', RESTART_SIGNAL] as const;
+  const sshSettings = (): SshSettings => sshSettingsOf(process.env, hasControllingTerminal());
+  const connections = new Connections(sshSettings);
+  const close = (): void => {
+    for (const signal of signals) process.off(signal, onSignal);
+    connections.close();
+  };
+  const onSignal = (signal: NodeJS.Signals): void => {
+    // A second signal is for the impatient: the default handler ends the process.
+    for (const one of signals) process.off(one, onSignal);
+    interrupt.abort(new SwarmdError('CANCELLED', 'interrupted', { details: { signal } }));
+  };
+  for (const signal of signals) process.on(signal, onSignal);
+  ignoreClosedPipe();
+  const outside: Outside = {
+    terminal: realTerminal(),
+    env: process.env,
+    cwd: process.cwd(),
+    home: homedir(),
+    isRoot: process.getuid?.() === 0,
+    clock: systemClock(),
+    version,
+    executable,
+    interrupt: interrupt.signal,
+    askEngine: connections.askEngine,
+    connect: connections.connect,
+    sshSettings,
+    openStdio: () => ({ input: process.stdin, output: process.stdout }),
+    startNode: async (options, mode) => {
+      // The daemon is most of the program: commands that only talk to one start faster without it.
+      const { startNode } = await import('../daemon/daemon.ts');
+      return startNode(options, mode);
+    },
+    startBackground,
+    readStdin,
+    openTyping,
+    readLine,
+    isPortFree,
+    isPortOpen,
+  };
+  return { outside, close };
+}
+
+/** `swarmd … | head` closes our output early; that is no failure. */
+function ignoreClosedPipe(): void {
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EPIPE') throw error;
+  });
+}
+
+/** Whether to print in colour: only on a terminal that has it, and not against the user's wish (no-color.org). */
+export function wantsColor(isTty: boolean, env: Readonly<Record<string, string | undefined>>): boolean {
+  return isTty && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb';
+}
+
+function realTerminal(): Terminal {
+  const isTty = process.stdout.isTTY;
+  return {
+    stdout: process.stdout,
+    stderr: process.stderr,
+    isTty,
+    columns: process.stdout.columns || 110,
+    color: wantsColor(isTty, process.env),
+  };
+}
+
+function openLog(path: string): number {
+  try {
+    makeFolder(dirname(path), 0o700);
+    return openSync(path, 'a', 0o600);
+  } catch (error) {
+    throw folderError(dirname(path), error);
+  }
+}
+
+function startBackground(args: readonly string[], logFile: string): BackgroundDaemon {
+  const log = openLog(logFile);
+  const [program, ...leading] = selfCommand();
+  const child = spawn(program, [...leading, ...args], {
+    detached: true,
+    stdio: ['ignore', log, log],
+    env: { ...process.env, [BACKGROUND]: '1' },
+  });
+  closeSync(log);
+  let exitCode: number | null = null;
+  child.on('exit', (code) => {
+    exitCode = code ?? 1;
+  });
+  child.on('error', () => {
+    exitCode = 127;
+  });
+  child.unref();
+  return { pid: child.pid ?? 0, exitCode: () => exitCode };
+}
+
+function openTyping(): Typing {
+  const { stdin, stdout } = process;
+  const listeners: (() => void)[] = [];
+  return {
+    input: stdin as AsyncIterable<Uint8Array>,
+    isTty: stdin.isTTY,
+    size: () => (stdout.isTTY ? { columns: stdout.columns, rows: stdout.rows } : null),
+    onResize: (listener) => {
+      stdout.on('resize', listener);
+      listeners.push(listener);
+    },
+    setRaw: (isRaw) => {
+      if (stdin.isTTY) stdin.setRawMode(isRaw);
+    },
+    close: () => {
+      if (stdin.isTTY) stdin.setRawMode(false);
+      for (const listener of listeners) stdout.off('resize', listener);
+      // Waiting for more keys would keep the program alive.
+      stdin.destroy();
+    },
+  };
+}
+
+async function readStdin(): Promise<Uint8Array> {
+  if (process.stdin.isTTY) process.stderr.write('Reading what is typed; Ctrl-D ends it.\n');
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of process.stdin) chunks.push(chunk as Uint8Array);
+  return Buffer.concat(chunks);
+}
+
+async function readLine(): Promise<string> {
+  const lines = createInterface({ input: process.stdin });
+  try {
+    for await (const line of lines) return line;
+    return '';
+  } finally {
+    lines.close();
+  }
+}
+
+function isPortFree(port: number): Promise<boolean> {
+  return new Promise((done) => {
+    const server = createServer();
+    server.once('error', () => done(false));
+    server.listen(port, '0.0.0.0', () => server.close(() => done(true)));
+  });
+}
+
+function isPortOpen(port: number): Promise<boolean> {
+  return new Promise((done) => {
+    const socket = connect({ host: '127.0.0.1', port });
+    socket.once('error', () => done(false));
+    socket.once('connect', () => {
+      socket.destroy();
+      done(true);
+    });
+  });
+}
+
+/** Whether ssh can prompt: it uses the controlling terminal, wherever the standard streams lead. */
+function hasControllingTerminal(): boolean {
+  try {
+    closeSync(openSync('/dev/tty', 'r'));
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,174 @@
+/** The `package` commands against the fake API. */
+import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { TestCli } from '../../../support/cli.ts';
+
+const PACKAGE = `x-package:
+  name: db
+  version: 1.10
+  options:
+    USER: {description: who owns it}
+    SIZE: {type: integer, min: 1, max: 20, default: 1}
+    PASSWORD: {type: secret, generate: true}
+  notes: Log in as $USER.
+services:
+  main:
+    image: db:1
+    environment: {OWNER: $USER}
+    secrets: [password]
+    deploy: {replicas: $SIZE}
+secrets:
+  password: {environment: PASSWORD}
+`;
+
+/** `package ...words` with the text on standard input. */
+function setUp(text = PACKAGE) {
+  const cli = new TestCli();
+  cli.stdin = text;
+  const ends =
+    (isDone: boolean) =>
+    async (words: string): Promise<string> => {
+      const { exitCode, stdout, stderr } = await cli.run('package', ...words.split(' '));
+      assert.equal(exitCode === 0, isDone, stdout + stderr);
+      return stdout + stderr;
+    };
+  const running = () => {
+    const { task, mode } = cli.api.services[0]?.spec ?? assert.fail();
+    const { image, env, secrets } = task.container;
+    const password = atob(cli.api.secrets.find(({ id }) => id === secrets[0]?.id)?.spec.data ?? '');
+    return { image, env: env.join(), replicas: mode.kind === 'replicated' && mode.replicas, password };
+  };
+  const objects = (): number => cli.api.services.length + cli.api.secrets.length + cli.api.configs.length;
+  return { cli, does: ends(true), refuses: ends(false), running, objects };
+}
+
+test('an upgrade keeps what was given and takes new defaults; a rollback goes back but for secrets', async () => {
+  const { cli, does, running, objects } = setUp();
+  assert.match(await does('describe -'), /^db 1.10\n.*SIZE +a whole number from 1 up to 20 +1\n/s);
+  await does('install - --set USER=ann --dry-run');
+  assert.equal(objects(), 0);
+  assert.match(await does('install - --set USER=ann'), /db 1.10 is deployed as stack db\nLog in as ann\.\n/);
+  const first = running();
+  assert.match(first.password, /^[0-9a-z]{32}$/);
+
+  cli.stdin = PACKAGE.replace('1.10', '2.0')
+    .replace('db:1', 'db:2')
+    .replace('default: 1', 'default: 3')
+    .replace('\nsecrets:', '\n  extra: {image: x}\nsecrets:');
+  await does('upgrade db -');
+  assert.deepEqual(running(), { ...first, image: 'db:2', replicas: 3 });
+  cli.env['PASSWORD'] = 'hunter2';
+  await does('upgrade db --set PASSWORD --set SIZE=5');
+  await does('upgrade db --unset SIZE');
+  assert.equal(running().replicas, 3);
+  assert.match(await does('rollback db 1'), /Removing service db_extra/);
+  assert.deepEqual(running(), { ...first, password: 'hunter2' });
+
+  assert.equal(
+    await does('history db --format {{.Version}}:{{.Options}}'),
+    '1.10:USER=ann\n2.0:USER=ann\n2.0:USER=ann,SIZE=5\n2.0:USER=ann\n1.10:USER=ann\n',
+  );
+  assert.match(await does('ls'), /\ndb +5 +db +1.10 /);
+  for (const { spec } of cli.api.configs) assert.doesNotMatch(atob(spec.data), /hunter2/);
+  await does('uninstall db');
+  assert.equal(objects(), 0);
+});
+
+test('a password is taken as written, and outlasts another key in the file but not another type', async () => {
+  const { cli, does, refuses, running } = setUp();
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'swarmd-options-'));
+  cli.cwd = folder.path;
+  await writeFile(join(folder.path, 'options'), '\uFEFFUSER=ann\r\nPASSWORD=a$b #c\r\n');
+  await does('install - --options options');
+  cli.stdin = PACKAGE.replaceAll('password', 'key');
+  await does('upgrade db -');
+  assert.equal(running().password, 'a$b #c');
+  await does('upgrade db --set PASSWORD=other');
+  assert.equal(await does('ls --format {{.Revision}}'), '3\n');
+  cli.stdin = PACKAGE.replace('type: secret, generate: true', 'default: changeme');
+  assert.match(await refuses('upgrade db -'), /PASSWORD is a secret in only one of the two versions/);
+});
+
+test('ten revisions are kept, and what changes nothing is none', async () => {
+  const { does, refuses } = setUp();
+  await does('install - --set USER=ann');
+  assert.match(await refuses('rollback db'), /no revision to go back to/);
+  for (let size = 2; size <= 12; size++) await does(`upgrade db --set SIZE=${size}`);
+  assert.match(await does('upgrade db'), /up to date/);
+  assert.match(await refuses('rollback db 2'), /it has 3, 4, 5, 6, 7, 8, 9, 10, 11, 12\n/);
+});
+
+test('wrong options are told together, and names that are taken or unknown', async () => {
+  const { cli, does, refuses, objects } = setUp();
+  assert.match(
+    await refuses('install - --set SIZE=21 --set USRE=a'),
+    /no option USRE.*USER must be given \(who owns it\).*SIZE must be .* up to 20, but is "21"/s,
+  );
+  assert.equal(objects(), 0);
+  await does('install - shop --set USER=a');
+  assert.match(await refuses('install - shop --set USER=a'), /shop is installed/);
+  assert.match(await refuses('upgrade shp'), /Did you mean "shop"/);
+  cli.stdin = PACKAGE.replace('name: db', 'name: web');
+  assert.match(await refuses('upgrade shop -'), /shop is the package db, not web/);
+  cli.stdin = 'services: {a: {image: a}}';
+  await cli.run('stack', 'deploy', '-c', '-', 'plain');
+  assert.match(await refuses('uninstall plain'), /no package is installed as "plain"/);
+  cli.stdin = PACKAGE;
+  assert.match(await refuses('install - plain --set USER=a'), /a stack plain exists/);
+  await cli.run('secret', 'create', '--label', 'com.docker.stack.namespace=left', 'left_key', '-');
+  assert.match(await refuses('install - left --set USER=a'), /a stack left exists/);
+  assert.match(await refuses(`install - ${'x'.repeat(41)}`), /40 characters or fewer/);
+});
+
+test('a package that is wrong, or reaches for what is not its own, leaves nothing', async () => {
+  const cases: [from: string, to: string, RegExp][] = [
+    ['x-package', 'x-other', /is no package/],
+    ['  version: 1.10\n', '', /needs a `version`/],
+    ['default: 1', 'default: 0', /:6: x-package.options.SIZE.default must be/],
+    ['generate: true', 'default: x', /unknown key "x-package.options.PASSWORD.default"/],
+    [', generate: true', '', /PASSWORD must be given/],
+    ['OWNER: $USER', 'OWNER: $PASSWORD', /PASSWORD must be the content of one secret/],
+    ['secrets: [password]', 'env_file: /etc/passwd', /reads no other file/],
+    ['secrets: [password]', 'volumes: ["./data:/data"]', /has no folder/],
+    ['OWNER: $USER', 'OWNER: "${TOKEN:?}"', /TOKEN/],
+    [
+      '\nsecrets:',
+      '\nsecrets:\n  other: {external: true}',
+      /secret not found: other is declared as external/,
+    ],
+  ];
+  for (const [from, to, reason] of cases) {
+    const { cli, refuses, objects } = setUp(PACKAGE.replace(from, to));
+    cli.env['TOKEN'] = 'private';
+    assert.match(await refuses('install - --set USER=a'), reason);
+    assert.equal(objects(), 0);
+  }
+});
+
+test('over plain HTTP a package is taken only with its digest', async (t) => {
+  const server = createServer(({ url }, response) => {
+    if (url === '/db') response.end(PACKAGE);
+    else if (url === '/large') response.end(Buffer.alloc(1 << 20));
+    else if (url === '/moved' || url === '/loop')
+      response.writeHead(302, { location: url === '/loop' ? url : '/db' }).end();
+    else response.writeHead(404).end();
+  }).listen(0, '127.0.0.1');
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const at = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const pinned = `describe --sha256 ${hash('sha256', PACKAGE)} ${at}`;
+  const { does, refuses } = setUp();
+  assert.match(await does(`${pinned}/moved`), /^db 1.10/);
+  assert.match(await refuses(`describe ${at}/db`), /use https, or give its digest/);
+  assert.match(await refuses(`describe --sha256 00 ${at}/db`), /is not the package/);
+  assert.match(await refuses(`${pinned}/none?token=x`), /\/none cannot be fetched: the server answers 404/);
+  assert.match(await refuses(`${pinned}/large`), /more than 262144 bytes/);
+  assert.match(await refuses(`${pinned}/loop`), /redirects again and again/);
+});

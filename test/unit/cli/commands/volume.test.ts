@@ -1,0 +1,39 @@
+/** What commands say about local volumes. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { warningNote, warningsOf } from '../../../../src/model/task-warnings.ts';
+import { TestCli } from '../../../support/cli.ts';
+
+const create = ['service', 'create', '-d', '--no-resolve-image', '--name', 'db'];
+
+test('a service is warned of once, when it gains a local volume', async () => {
+  const cli = new TestCli();
+  const update = async (...flags: string[]): Promise<string> =>
+    (await cli.run('service', 'update', '-d', ...flags, 'db')).stderr;
+  const { stderr } = await cli.run(...create, '--mount', 'src=data,dst=/data', 'pg');
+  assert.match(stderr, /^warning: .* db \(data\)\. .*5 minutes.* --volume-affinity required\n$/);
+  assert.equal(await update('--env-add', 'A=1'), '');
+  assert.match(await update('--mount-add', 'src=wal,dst=/wal'), /db \(wal\)/);
+  assert.equal(await update('--volume-affinity', 'required', '--mount-add', 'src=logs,dst=/logs'), '');
+  await update('--env-add', 'A=2');
+  assert.equal(cli.api.service('db').spec.task.placement.volumeAffinity, 'required');
+});
+
+test('there is no warning where no data can be left behind unasked', async () => {
+  for (const flags of [
+    ['--mount', 'dst=/data'],
+    ['--mount', 'src=data-{{.Task.Slot}},dst=/data'],
+    ['--mount', 'src=data,dst=/data,volume-opt=type=nfs'],
+    ['--mount', 'src=data,dst=/data', '--mode', 'global'],
+    ['--mount', 'src=data,dst=/data', '--constraint', 'node.hostname==db1'],
+    ['--mount', 'src=data,dst=/data', '--volume-affinity', 'preferred'],
+  ]) {
+    const { exitCode, stderr } = await new TestCli().run(...create, ...flags, 'pg');
+    assert.deepEqual([exitCode, stderr], [0, ''], flags.join(' '));
+  }
+});
+
+test('warnings are told apart from the other remarks of a status', () => {
+  const message = `started (no swap limit (kernel); ${warningNote('a; b')}; ${warningNote('c (d)')}) (${warningNote('e')})`;
+  assert.deepEqual(warningsOf({ message }), ['a; b', 'c d', 'e']);
+});

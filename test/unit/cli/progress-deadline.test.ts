@@ -1,0 +1,190 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  NO_PLACE_MS,
+  NOT_READY_MS,
+  Patience,
+  SLOT_FAILURES_MAX,
+} from '../../../src/cli/progress-deadline.ts';
+import type { ServiceView } from '../../../src/model/api.ts';
+import type { Task } from '../../../src/model/objects.ts';
+import type { TaskState } from '../../../src/model/task-state.ts';
+import { TestCli } from '../../support/cli.ts';
+
+function status(state: TaskState, error = '', message = ''): Task['status'] {
+  return { state, at: 0, message, error };
+}
+
+/** Runs `service create` (or another command on `web`) while `settle` says what becomes of the tasks. */
+async function waitWhile(
+  settle: (cli: TestCli, service: ServiceView) => void,
+  ...args: readonly string[]
+): Promise<{ exitCode: number; stderr: string; stdout: string }> {
+  const cli = new TestCli();
+  cli.api.settle = (service) => settle(cli, service);
+  return cli.run('service', 'create', '--name', 'web', ...args, 'busybox');
+}
+
+function fail(cli: TestCli, service: ServiceView, change: Partial<Task> = {}): void {
+  cli.api.addTask(service, { desiredState: 'shutdown', status: status('failed', 'exit 3'), ...change });
+}
+
+describe('waiting for a service that does not come up', () => {
+  it('ends with 1 and the error when the tasks of a slot keep failing', async () => {
+    const { exitCode, stderr } = await waitWhile((cli, service) => {
+      const again = (left: number): void => {
+        fail(cli, service);
+        if (left > 1) setImmediate(() => again(left - 1));
+      };
+      setTimeout(() => again(SLOT_FAILURES_MAX), 1);
+    });
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /^Error: service web does not come up: 5 tasks in a row ended, .* with: exit 3\n/);
+    assert.match(stderr, /stays as it is\. To look: swarmd service ps web\n$/);
+  });
+
+  it('tells where the output is when the tasks ended by themselves', async () => {
+    const exit = status('failed', 'task: non-zero exit (3)');
+    const { stderr } = await waitWhile((cli, service) =>
+      fail(cli, service, { finished: true, status: exit }),
+    );
+    assert.match(stderr, /\nWhat its tasks printed: swarmd service logs web\n$/);
+  });
+
+  it('says of a job that it does not succeed', async () => {
+    const { exitCode, stderr } = await waitWhile(
+      (cli, service) => fail(cli, service, { finished: true }),
+      ...['--mode', 'replicated-job'],
+    );
+    assert.equal(exitCode, 1);
+    assert.match(
+      stderr,
+      /^Error: service web does not succeed: .* failed and is not started again: exit 3\n/,
+    );
+  });
+
+  it('sees that a service of a stack keeps failing which the deployment did not change', async () => {
+    const cli = new TestCli();
+    cli.stdin = 'services: {web: {image: busybox}, db: {image: busybox}}';
+    // The registry's time limit would move the clock.
+    const deploy = ['stack', 'deploy', '--resolve-image', 'never', '-c', '-', 'shop'] as const;
+    await cli.run(...deploy);
+    const service = cli.api.service('shop_web');
+    // Each task runs for a second or two.
+    let looks = 0;
+    const look = (): void => {
+      cli.api.meddlers.set('node.list', look);
+      if (++looks % 6 !== 0) return;
+      cli.api.tasks = cli.api.tasks.map((task) =>
+        task.serviceId !== service.id || task.desiredState === 'shutdown'
+          ? task
+          : { ...task, desiredState: 'shutdown', status: status('failed', 'exit 3') },
+      );
+      cli.api.addTask(service);
+    };
+    look();
+    const { exitCode, stdout, stderr } = await cli.run(...deploy, '--detach=false');
+    assert.equal(exitCode, 1);
+    assert.match(stdout, /^shop_db: running$/m);
+    assert.match(stdout, /^shop_web: failing$/m);
+    assert.match(stderr, /shop_web does not come up: 5 tasks in a row ended/);
+  });
+
+  it('tells no old rollback of a service that is as the stack wants it', async () => {
+    const cli = new TestCli();
+    cli.stdin = 'services: {web: {image: busybox}}';
+    const deploy = ['stack', 'deploy', '--detach=false', '--strict', '-c', '-', 'shop'] as const;
+    await cli.run(...deploy);
+    const updateStatus = { state: 'rollback_completed', startedAt: 1, completedAt: 2, message: 'x' } as const;
+    cli.api.put({ ...cli.api.service('shop_web'), updateStatus });
+    const { exitCode, stderr } = await cli.run(...deploy);
+    assert.deepEqual([exitCode, stderr], [0, '']);
+  });
+
+  it('ends when a task failed that is not started again', async () => {
+    const { exitCode, stderr } = await waitWhile((cli, service) => fail(cli, service, { finished: true }));
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /task \w{12} failed and is not started again: exit 3/);
+  });
+
+  it('ends when there is no place, or a task does not get ready', async () => {
+    const noPlace = status('pending', '', 'no suitable node (x)');
+    const first = await waitWhile((cli, service) => void cli.api.addTask(service, { status: noPlace }));
+    assert.equal(first.exitCode, 1);
+    assert.match(first.stderr, /web does not come up: no suitable node \(x\)/);
+    assert.match(first.stderr, /swarmd service explain web\n$/);
+    const unready = status('starting', 'not ready: no answer');
+    const second = await waitWhile((cli, service) => void cli.api.addTask(service, { status: unready }));
+    assert.match(second.stderr, /web does not come up: not ready: no answer/);
+  });
+
+  it('ends after --timeout', async () => {
+    const starting = status('starting');
+    const settle = (cli: TestCli, service: ServiceView): void =>
+      void cli.api.addTask(service, { status: starting });
+    const { exitCode, stderr } = await waitWhile(settle, '--timeout', '3s');
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /web did not settle in 3 seconds/);
+  });
+
+  it('is over when a task did its work and is not started again', async () => {
+    const done = { status: status('complete'), desiredState: 'shutdown', finished: true } as const;
+    const { exitCode, stdout } = await waitWhile((cli, service) => void cli.api.addTask(service, done));
+    assert.equal(exitCode, 0);
+    assert.match(stdout, /1 out of 1 tasks/);
+  });
+});
+
+describe('patience', () => {
+  const cli = new TestCli();
+  cli.api.settle = () => {};
+
+  async function web(): Promise<ServiceView> {
+    cli.api.services.length = 0;
+    cli.api.tasks.length = 0;
+    await cli.run('service', 'create', '-d', '--name', 'web', 'busybox');
+    return cli.api.service('web');
+  }
+
+  it('does not count what failed before, nor what an update still judges', async () => {
+    const service = await web();
+    for (let i = 0; i < SLOT_FAILURES_MAX; i++) fail(cli, service);
+    const patience = new Patience(cli.api.tasks);
+    assert.equal(patience.lostBecause(service, cli.api.tasks, 0, 0), null);
+    const updating: ServiceView = {
+      ...service,
+      updateStatus: { state: 'updating', startedAt: 0, message: '' },
+    };
+    for (let i = 0; i < SLOT_FAILURES_MAX; i++) fail(cli, service);
+    assert.equal(patience.lostBecause(updating, cli.api.tasks, 0, 0), null);
+    assert.equal(patience.lostBecause(service, cli.api.tasks, 0, 0), null);
+    fail(cli, service);
+    assert.match(patience.lostBecause(service, cli.api.tasks, 0, 0) ?? '', /in a row/);
+  });
+
+  it('begins anew when another task came up, and is longer for one that was started', async () => {
+    const service = await web();
+    const task = cli.api.addTask(service, { status: status('pending', '', 'no suitable node') });
+    const patience = new Patience([task]);
+    assert.equal(patience.lostBecause(service, [task], 0, 0), null);
+    assert.equal(patience.lostBecause(service, [task], 1, NO_PLACE_MS), null);
+    assert.equal(patience.lostBecause(service, [task], 1, 2 * NO_PLACE_MS), 'no suitable node');
+    const started = { ...task, status: status('starting', 'not ready') };
+    const longer = new Patience([started]);
+    longer.lostBecause(service, [started], 0, 0);
+    assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS - 1), null);
+    assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS), 'not ready');
+  });
+
+  it('lasts while tasks of the job are at work', async () => {
+    const service = { ...(await web()), jobIteration: 0 };
+    const waiting = cli.api.addTask(service, {
+      jobIteration: 0,
+      status: status('pending', '', 'no suitable node'),
+    });
+    const atWork = cli.api.addTask(service, { jobIteration: 0 });
+    const patience = new Patience([]);
+    patience.lostBecause(service, [waiting, atWork], 0, 0);
+    assert.equal(patience.lostBecause(service, [waiting, atWork], 0, 10 * NO_PLACE_MS), null);
+  });
+});
