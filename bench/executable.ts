@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { execChecked } from '../test/e2e/lib/processes.ts';
-import { projectFolder } from '../test/support/imports.ts';
+import { projectFolder } from '../tools/imports/check.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { canRunEngine, type EngineBed, enginePid, openEngineBed } from './lib/bed.ts';
 import { memoryOf, msText, print, printHeading, printTable, spreadOf, spreadText } from './lib/figures.ts';

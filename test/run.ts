@@ -18,7 +18,7 @@ import { run } from 'node:test';
 import { spec as SpecReporter } from 'node:test/reporters';
 import { parseArgs } from 'node:util';
 import { isDataRequired, type TestResult, unexecutedDataTests } from './support/data-audit.ts';
-import { projectFolder } from './support/imports.ts';
+import { projectFolder } from '../tools/imports/check.ts';
 import { missingFor, type Need, needsOf, thisMachine } from './support/needs.ts';
 
 interface Suite {

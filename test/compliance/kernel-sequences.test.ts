@@ -12,7 +12,7 @@ import { after, before, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { callEngine } from '../../examples/voting/lib/engine-api.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { type KernelState, kernelStateOf } from '../support/kernel-state.ts';
 import type { RoutingLists } from '../support/network-agent.ts';
 import { routingStates } from '../support/routing-states.ts';

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 
 const program = join(projectFolder, 'test/support/kernel-events.ts');
 const lost = ['lost'];

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { builtBinary } from '../support/swarmd-command.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
 import { checkQuickstart, checkWholeProduct, type Installed } from './lib/main-job.ts';

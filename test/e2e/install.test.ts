@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { installLayout } from '../../src/install/paths.ts';
 import { version } from '../../src/system/program.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { otherVersion, type PrivateHost, privateHost } from '../support/install/private-host.ts';
 import { builtBinary } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';

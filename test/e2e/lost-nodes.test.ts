@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { waitFor } from '../support/wait.ts';
 import { createCluster } from '../unit/rpc/cluster.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';

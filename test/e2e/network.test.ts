@@ -11,7 +11,7 @@ import { callEngine, callEngineJson } from '../../examples/voting/lib/engine-api
 import { defaultTaskSpec } from '../../src/model/defaults.ts';
 import type { EndpointRecord } from '../../src/model/session/messages.ts';
 import type { TaskNetworking } from '../../src/worker/types.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { endpoint, network, service } from '../support/routing.ts';
 import { waitFor as waitBriefly } from '../support/wait.ts';
 import { Engine } from './lib/engine.ts';

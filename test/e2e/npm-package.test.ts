@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { programFiles } from '../../tools/dist/program-files.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
 import { checkQuickstart, checkWholeProduct, type Installed } from './lib/main-job.ts';
 import { execChecked } from './lib/processes.ts';

@@ -9,7 +9,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { buildVotingImages } from '../../examples/voting/build-images.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { builtBinary } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Engine } from './lib/engine.ts';

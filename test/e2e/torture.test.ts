@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { execCommand } from './lib/processes.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 
 test('every fault once: histories are linearizable, managers come back or are replaced', async () => {
   const argv = [

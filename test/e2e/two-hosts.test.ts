@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { buildVotingImages } from '../../examples/voting/build-images.ts';
 import type { Task } from '../../src/model/objects.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon, describeTask } from './lib/daemon.ts';
 import { Engine } from './lib/engine.ts';

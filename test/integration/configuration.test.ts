@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { runSwarmd } from '../e2e/lib/daemon.ts';
 import { execCommand } from '../e2e/lib/processes.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { LocalCluster } from './lib/cluster.ts';
 
 const cluster = new LocalCluster();

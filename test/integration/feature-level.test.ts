@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Daemon } from '../e2e/lib/daemon.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { commandOf, editedCopy, releaseTree } from '../support/release.ts';
 import { swarmdCommand as current } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';

@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { connectApi } from '../../src/http/client.ts';
 import type { ChannelPurpose, TaskChannel } from '../../src/model/task-io.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { waitFor } from '../support/wait.ts';
 import { LocalCluster } from './lib/cluster.ts';
 

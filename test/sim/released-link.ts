@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { ManagerLink } from '../../src/worker/connection/manager-link.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { RELEASE_COMMIT } from '../support/needs.ts';
 
 const FILES = ['manager-link.ts', 'session.ts', 'session-watch.ts'];

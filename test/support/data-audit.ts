@@ -5,7 +5,7 @@
  * selected, a name filter, a skipped test, a file that registered no test.
  */
 import { join } from 'node:path';
-import { importsOf, projectFolder, readSources } from './imports.ts';
+import { importsOf, projectFolder, readSources } from '../../tools/imports/check.ts';
 
 /** Whether the tests of the shared data must run. */
 export function isDataRequired(): boolean {

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { projectFolder } from './imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 
 /** The commit of the last release, which the compatibility tests run. */
 export const RELEASE_COMMIT = 'f07da4c';

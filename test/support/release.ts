@@ -16,7 +16,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { projectFolder } from './imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 import { RELEASE_COMMIT } from './needs.ts';
 
 interface Lockfile {

@@ -8,7 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { projectFolder } from './imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 
 const { positionals: parts, values } = parseArgs({
   allowPositionals: true,

@@ -1,6 +1,6 @@
 /** Which swarmd the tests of real daemons run: the executable that SWARMD_TEST_BINARY names, or else the checkout. */
 import { join } from 'node:path';
-import { projectFolder } from './imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 
 const binary = process.env['SWARMD_TEST_BINARY'] ?? '';
 

@@ -12,7 +12,7 @@ import { createInterface } from 'node:readline';
 import { Command } from 'commander';
 import { version } from '../../src/system/program.ts';
 import { buildDeb } from '../../tools/dist/deb.ts';
-import { projectFolder } from '../support/imports.ts';
+import { projectFolder } from '../../tools/imports/check.ts';
 
 const command = new Command('npm run test:vm --')
   .option(

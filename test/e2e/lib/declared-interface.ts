@@ -15,7 +15,7 @@ import { metricDefinitions } from '../../../src/model/metrics.ts';
 import type { KeyTable } from '../../../src/compose/yaml/reader.ts';
 import * as composeKeys from '../../../src/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { importFrom } from '../../support/release.ts';
 
 /** Facts by the part of the interface that they describe. */

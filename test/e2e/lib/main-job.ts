@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Host } from './hosts.ts';
 

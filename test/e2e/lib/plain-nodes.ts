@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { callEngine, callEngineJson } from '../../../examples/voting/lib/engine-api.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import { taskMac } from '../../../src/network/plan/family.ts';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { endpoint, network, service } from '../../support/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Host, TestBed } from './hosts.ts';

@@ -6,7 +6,7 @@
  */
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { builtBinary } from '../../support/swarmd-command.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Host, TestBed } from './hosts.ts';

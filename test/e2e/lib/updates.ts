@@ -1,6 +1,6 @@
 /** Rolling updates of a service of processes under load: published ports, names, and its virtual address from inside. */
 import { join } from 'node:path';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from './daemon.ts';
 import type { TestBed } from './hosts.ts';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Daemon, plainPlace, type Place } from '../../e2e/lib/daemon.ts';
 import { freePort } from '../../support/free-port.ts';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 
 /** The first port that process tasks may be given: published ports of tests stay below. */

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 
 for (const name of ['swarmd.cjs', 'swarmd.ts'])
   test(`bin/${name}: the file of --env-file is for containers, Node itself takes nothing from it`, (t) => {

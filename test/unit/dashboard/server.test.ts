@@ -5,7 +5,7 @@ import { after, before, describe, it } from 'node:test';
 import type { LogPiece, Overview, Page, Plan, ServicePage } from '../../../src/dashboard/views.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';
-import { readSources } from '../../support/imports.ts';
+import { readSources } from '../../../tools/imports/check.ts';
 import { aServiceSpec } from '../../support/builders.ts';
 import { type CliResult, TestCli } from '../../support/cli.ts';
 

@@ -21,7 +21,7 @@ import { NO_DNS_FACTS } from '../../../src/dns/settings.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { askTcp, askUdp } from '../../integration/lib/dns-query.ts';
 import { freePort } from '../../support/free-port.ts';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { endpoint, routing, service } from '../../support/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 

@@ -6,8 +6,8 @@ import fc from 'fast-check';
 import { Durations } from '../../../src/base/duration-stats.ts';
 import { metricsText } from '../../../src/model/metrics-text.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
-import { projectFolder } from '../../support/imports.ts';
-import { metricsPage } from '../../support/metrics-table.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
+import { metricsPage } from '../../../tools/docs/metrics-table.ts';
 import { readLabels, readMetrics } from '../../support/metrics-text.ts';
 
 describe('the table of metrics', () => {
@@ -24,7 +24,7 @@ describe('the table of metrics', () => {
 
   it('is what docs/METRICS.md shows', () => {
     const { now, wanted } = metricsPage();
-    assert.equal(now, wanted, 'run: node test/support/metrics-table.ts');
+    assert.equal(now, wanted, 'run: node tools/docs/metrics-table.ts');
   });
 });
 

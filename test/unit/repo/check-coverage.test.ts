@@ -5,7 +5,7 @@ import { cpSync, globSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFil
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder, readSources } from '../../support/imports.ts';
+import { projectFolder, readSources } from '../../../tools/imports/check.ts';
 
 const SOURCE = ['bin', 'src', 'tools'];
 const EVERYTHING = [...SOURCE, 'test', 'bench', 'examples'];

@@ -5,8 +5,8 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { importViolations, importsOf, projectFolder, readSources } from '../../support/imports.ts';
-import { lintConfig } from '../../support/lint-config.ts';
+import { importViolations, importsOf, projectFolder, readSources } from '../../../tools/imports/check.ts';
+import { lintConfig } from '../../../tools/imports/lint-config.ts';
 
 function judge(path: string, text: string): string[] {
   return importViolations({ path, text });
@@ -143,7 +143,7 @@ test('the configuration of the linter is the one made from the table', () => {
   assert.deepEqual(
     JSON.parse(file?.text ?? '{}'),
     JSON.parse(JSON.stringify(lintConfig())),
-    'run: node test/support/lint-config.ts',
+    'run: node tools/imports/lint-config.ts',
   );
 });
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { limitsPage, limitsTable } from '../../support/limits-table.ts';
+import { limitsPage, limitsTable } from '../../../tools/docs/limits-table.ts';
 
 it('docs/LIMITS.md has every bound of the code with its value', async () => {
   const { now, wanted } = await limitsPage();
-  assert.equal(now, wanted, 'run: node test/support/limits-table.ts');
+  assert.equal(now, wanted, 'run: node tools/docs/limits-table.ts');
 });
 
 it('the table sees the bounds', async () => {

@@ -1,7 +1,7 @@
 /** What tests need of a machine is found out and explained. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readSources } from '../../support/imports.ts';
+import { readSources } from '../../../tools/imports/check.ts';
 import { type Machine, missingFor, needNames, needsOf } from '../../support/needs.ts';
 
 const complete: Machine = {

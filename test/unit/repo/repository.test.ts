@@ -2,8 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { errorCodes } from '../../../src/base/errors.ts';
-import { readSources, type SourceFile } from '../../support/imports.ts';
-import { completeLockfile, type Lockfile, missingOptionalPackages } from '../../support/complete-lockfile.ts';
+import { readSources, type SourceFile } from '../../../tools/imports/check.ts';
+import {
+  completeLockfile,
+  type Lockfile,
+  missingOptionalPackages,
+} from '../../../tools/npm/complete-lockfile.ts';
 
 const LINES_MAX = 500;
 const text = readSources(
@@ -102,7 +106,7 @@ test('the searches find what they look for', () => {
 test('package-lock.json has an entry for every optional package, so that npm ci accepts it', () => {
   const [file] = readSources('package-lock.json');
   const lock = JSON.parse(file?.text ?? '') as Lockfile;
-  assert.deepEqual(missingOptionalPackages(lock), [], 'run: node test/support/complete-lockfile.ts');
+  assert.deepEqual(missingOptionalPackages(lock), [], 'run: node tools/npm/complete-lockfile.ts');
 });
 
 test('a completed lock file knows the platform of each package it adds', () => {

@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder, readSources } from '../../support/imports.ts';
+import { projectFolder, readSources } from '../../../tools/imports/check.ts';
 
 const RUNNER_FILES = [
   'package.json',

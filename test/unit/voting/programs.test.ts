@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
 import { encodeCommand, encodeValue, parseValue } from '../../../examples/voting/images/resp.ts';
-import { projectFolder } from '../../support/imports.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 
 interface Program {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder } from '../../../../support/imports.ts';
+import { projectFolder } from '../../../../../tools/imports/check.ts';
 
 test('the engine client is loaded without its parts for SSH and builds', () => {
   const library = JSON.stringify(join(projectFolder, 'src/worker/runtime/docker/dockerode.ts'));

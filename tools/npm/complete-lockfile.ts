@@ -1,5 +1,5 @@
 /**
- * Completes package-lock.json: `node test/support/complete-lockfile.ts` after each `npm install`.
+ * Completes package-lock.json: `node tools/npm/complete-lockfile.ts` after each `npm install`.
  *
  * A package with prebuilt binaries names one optional package a platform. Where the registry in use lacks some of
  * them, npm leaves them out of the lock file and then refuses `npm ci` because the lock file is incomplete. The

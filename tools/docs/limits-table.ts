@@ -1,7 +1,7 @@
 /**
  * The generated part of docs/LIMITS.md: every exported number of src that bounds or times something.
  *
- * `node test/support/limits-table.ts` rewrites it; a test compares.
+ * `node tools/docs/limits-table.ts` rewrites it; a test compares.
  */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

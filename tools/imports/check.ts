@@ -1,5 +1,5 @@
 /**
- * Reads the imports of the project's sources and judges them by the table of import-rules.ts.
+ * Reads the imports of the project's sources and judges them by the table of rules.ts.
  *
  * It does not parse TypeScript: it blanks comments and then looks for the forms of an import, which is exact for
  * code that the formatter has laid out.
@@ -7,7 +7,7 @@
 import { readFileSync, globSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { matchesGlob, posix } from 'node:path';
-import { type ImportRule, importRules, packageDoors, pureBuiltins } from './import-rules.ts';
+import { type ImportRule, importRules, packageDoors, pureBuiltins } from './rules.ts';
 
 /** The project's folder, without a trailing slash. */
 export const projectFolder = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');

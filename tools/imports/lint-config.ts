@@ -1,5 +1,5 @@
 /**
- * The linter's configuration, made from the table of import-rules.ts: `node test/support/lint-config.ts` writes
+ * The linter's configuration, made from the table of rules.ts: `node tools/imports/lint-config.ts` writes
  * .oxlintrc.json. A test compares the two.
  *
  * The linter's patterns see an import as it is written, not the file it leads to. So it holds the coarse rules, which
@@ -7,7 +7,7 @@
  */
 import { matchesGlob } from 'node:path';
 import { writeFileSync } from 'node:fs';
-import { type ImportRule, impureGlobals, importRules, packageDoors } from './import-rules.ts';
+import { type ImportRule, impureGlobals, importRules, packageDoors } from './rules.ts';
 
 const TOP_FOLDERS = [
   ...new Set(importRules.flatMap((rule) => rule.files.map((glob) => glob.split('/')[0] as string))),

@@ -1,7 +1,7 @@
 /**
  * The generated part of docs/METRICS.md: every metric with its type, labels and meaning.
  *
- * `node test/support/metrics-table.ts` rewrites it; a test compares.
+ * `node tools/docs/metrics-table.ts` rewrites it; a test compares.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
