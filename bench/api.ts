@@ -15,9 +15,9 @@ import { text } from 'node:stream/consumers';
 import { defaultContainerSpec } from '../src/model/defaults.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { startApiNode } from '../test/support/api-node.ts';
-import { aService, aServiceSpec, aTask } from '../test/support/builders.ts';
+import { aService, aServiceSpec, aTask } from '../test/support/fixtures/builders.ts';
 import { canRunEngine, enginePid, openEngineBed, openPlainBed } from './lib/bed.ts';
-import { print, printHeading, printTable, processorSeconds } from './lib/figures.ts';
+import { print, printHeading, printTable, processorSeconds } from './lib/results.ts';
 import { benchServiceSpec, storeIdleServices } from './lib/services.ts';
 import { createSwarmService, initSwarm } from './lib/swarm-mode.ts';
 
@@ -42,7 +42,7 @@ async function ask(
 ): Promise<Told> {
   const from = processorSeconds(server.pid);
   const args = [
-    join(import.meta.dirname, 'lib/ask.ts'),
+    join(import.meta.dirname, 'lib/request.ts'),
     server.socketPath,
     path,
     String(times),

@@ -15,7 +15,7 @@ import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Engine } from '../test/e2e/lib/engine.ts';
 import { BUSYBOX_IMAGE } from '../test/e2e/lib/images.ts';
 import { canRunEngine, type EngineBed, openEngineBed } from './lib/bed.ts';
-import { memoryOf, msText, print, printHeading, printTable, ratioText, spreadOf } from './lib/figures.ts';
+import { memoryOf, msText, print, printHeading, printTable, ratioText, spreadOf } from './lib/results.ts';
 import { createContainers, removeContainers } from './lib/raw-engine.ts';
 import { benchServiceSpec } from './lib/services.ts';
 import { initSwarm, leaveSwarm, removeSwarmService } from './lib/swarm-mode.ts';

@@ -21,8 +21,8 @@ import {
   makeStore,
   makeTaskSpec,
   NOW_MS,
-} from '../test/support/planner-fixtures.ts';
-import { msText, print, printHeading, printTable, spreadOf } from './lib/figures.ts';
+} from '../test/support/fixtures/planner.ts';
+import { msText, print, printHeading, printTable, spreadOf } from './lib/results.ts';
 
 interface Options {
   readonly runs: number;

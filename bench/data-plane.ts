@@ -20,9 +20,9 @@ import { deployWeb, restartTenTimes } from '../test/e2e/lib/daemon-restarts.ts';
 import { startOneHost } from '../test/e2e/lib/one-host.ts';
 import { execChecked } from '../test/e2e/lib/processes.ts';
 import { freePort } from '../test/support/free-port.ts';
-import { endpoint, network, routing, service } from '../test/support/routing.ts';
+import { endpoint, network, routing, service } from '../test/support/fixtures/routing.ts';
 import { swarmdCommand } from '../test/support/swarmd-command.ts';
-import { mebibytes, memoryOf, print, printHeading, printTable } from './lib/figures.ts';
+import { mebibytes, memoryOf, print, printHeading, printTable } from './lib/results.ts';
 import { measure, serveTask } from './lib/load.ts';
 
 const { values } = parseArgs({

@@ -20,7 +20,7 @@ import { systemRandom } from '../src/base/random.ts';
 import { DnsServer } from '../src/dns/server.ts';
 import { freePort } from '../test/support/free-port.ts';
 import { thisMachine } from '../test/support/needs.ts';
-import { endpoint, network, routing, service } from '../test/support/routing.ts';
+import { endpoint, network, routing, service } from '../test/support/fixtures/routing.ts';
 import { waitFor } from '../test/support/wait.ts';
 import {
   print,
@@ -30,7 +30,7 @@ import {
   ratioText,
   spreadOf,
   spreadText,
-} from './lib/figures.ts';
+} from './lib/results.ts';
 
 const nameOf = (index: number): string => `service-${index}`;
 const addressOf = (index: number): string => `10.16.${Math.floor(index / 250)}.${(index % 250) + 1}`;

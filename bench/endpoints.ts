@@ -9,7 +9,7 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { aServiceSpec } from '../test/support/builders.ts';
+import { aServiceSpec } from '../test/support/fixtures/builders.ts';
 import { waitFor } from '../test/support/wait.ts';
 import {
   mebibytes,
@@ -19,7 +19,7 @@ import {
   processorSeconds,
   spreadOf,
   spreadText,
-} from './lib/figures.ts';
+} from './lib/results.ts';
 import { setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 
 const { values } = parseArgs({

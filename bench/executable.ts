@@ -14,7 +14,7 @@ import { execChecked } from '../test/e2e/lib/processes.ts';
 import { projectFolder } from '../tools/imports/check.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { canRunEngine, type EngineBed, enginePid, openEngineBed } from './lib/bed.ts';
-import { memoryOf, msText, print, printHeading, printTable, spreadOf, spreadText } from './lib/figures.ts';
+import { memoryOf, msText, print, printHeading, printTable, spreadOf, spreadText } from './lib/results.ts';
 import { initSwarm, leaveSwarm } from './lib/swarm-mode.ts';
 
 interface Options {

@@ -7,7 +7,7 @@
 import { parseArgs } from 'node:util';
 import { LocalCluster } from '../test/integration/lib/cluster.ts';
 import { waitFor } from '../test/support/wait.ts';
-import { msText, print, printHeading, spreadOf } from './lib/figures.ts';
+import { msText, print, printHeading, spreadOf } from './lib/results.ts';
 
 const { values } = parseArgs({ options: { trials: { type: 'string', default: '10' } } });
 /** Until the managers are connected to one another, milliseconds. */

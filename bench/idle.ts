@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { mebibytes, memoryOf, print, printHeading, processorSeconds } from './lib/figures.ts';
+import { mebibytes, memoryOf, print, printHeading, processorSeconds } from './lib/results.ts';
 import { startManagers, startWorkers } from './lib/fleet.ts';
 
 const { values } = parseArgs({

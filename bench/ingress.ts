@@ -17,10 +17,10 @@ import { silentLogger } from '../src/base/log.ts';
 import { IngressProxy } from '../src/ingress/proxy.ts';
 import { freePort } from '../test/support/free-port.ts';
 import { thisMachine } from '../test/support/needs.ts';
-import { endpoint, routing, service } from '../test/support/routing.ts';
+import { endpoint, routing, service } from '../test/support/fixtures/routing.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { type Figures, measure, serveTask, throughput } from './lib/load.ts';
-import { print, printHeading, printTable, processorSeconds, spreadOf, spreadText } from './lib/figures.ts';
+import { print, printHeading, printTable, processorSeconds, spreadOf, spreadText } from './lib/results.ts';
 
 /** The proxy in front of the task on `port`. */
 async function serveProxy(port: number): Promise<void> {

@@ -7,9 +7,9 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { aNetwork, aServiceSpec, aTaskSpec } from '../test/support/builders.ts';
+import { aNetwork, aServiceSpec, aTaskSpec } from '../test/support/fixtures/builders.ts';
 import { waitFor } from '../test/support/wait.ts';
-import { print, printHeading, processorSeconds, spreadOf, spreadText } from './lib/figures.ts';
+import { print, printHeading, processorSeconds, spreadOf, spreadText } from './lib/results.ts';
 import { Deliveries, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 
 const { values } = parseArgs({

@@ -11,7 +11,7 @@ import { FailoverBed } from '../test/e2e/lib/failover-bed.ts';
 import type { FailoverOptions } from '../test/sim/failover-cluster.ts';
 import { idOrders, runScript, type ScriptName, scripts } from '../test/sim/failover-scripts.ts';
 import { releasedLink } from '../test/sim/released-link.ts';
-import { msText, print, printHeading, spreadOf } from './lib/figures.ts';
+import { msText, print, printHeading, spreadOf } from './lib/results.ts';
 
 const { values } = parseArgs({
   options: {

@@ -13,7 +13,7 @@ import { defaultContainerSpec, defaultServiceSpec, defaultTaskSpec } from '../sr
 import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { openPlainBed } from './lib/bed.ts';
-import { print, printHeading, printTable, processorSeconds } from './lib/figures.ts';
+import { print, printHeading, printTable, processorSeconds } from './lib/results.ts';
 
 interface Options {
   readonly tasks: number;

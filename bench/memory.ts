@@ -17,7 +17,7 @@ import {
   processorSeconds,
   spreadOf,
   spreadText,
-} from './lib/figures.ts';
+} from './lib/results.ts';
 import { storeIdleServices } from './lib/services.ts';
 import { createSwarmService, initSwarm, leaveSwarm } from './lib/swarm-mode.ts';
 

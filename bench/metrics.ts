@@ -7,8 +7,8 @@
 import { parseArgs } from 'node:util';
 import { clusterFigures, stateFigures } from '../src/manager/cluster-metrics.ts';
 import { metricsText } from '../src/model/metrics-text.ts';
-import { makeNode, makeService, makeStore, makeTask } from '../test/support/planner-fixtures.ts';
-import { print, printHeading, printTable } from './lib/figures.ts';
+import { makeNode, makeService, makeStore, makeTask } from '../test/support/fixtures/planner.ts';
+import { print, printHeading, printTable } from './lib/results.ts';
 
 const REASON = 'no suitable node (insufficient resources on 999 nodes; 1 node not available for new tasks)';
 

@@ -18,9 +18,9 @@ import {
   VIRTUAL_IP,
 } from '../test/e2e/lib/plain-nodes.ts';
 import { missingFor, thisMachine } from '../test/support/needs.ts';
-import { endpoint, service } from '../test/support/routing.ts';
+import { endpoint, service } from '../test/support/fixtures/routing.ts';
 import { waitFor } from '../test/support/wait.ts';
-import { print, printHeading, printTable, ratioText, spreadOf, spreadText } from './lib/figures.ts';
+import { print, printHeading, printTable, ratioText, spreadOf, spreadText } from './lib/results.ts';
 import { type Figures, measure, serveTask, type Target } from './lib/load.ts';
 
 async function loadFrom(host: Host, enter: readonly string[], target: Target): Promise<Figures> {

@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { connectApi } from '../src/http/client.ts';
 import type { ServiceSpec } from '../src/model/spec.ts';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
-import { aServiceSpec } from '../test/support/builders.ts';
+import { aServiceSpec } from '../test/support/fixtures/builders.ts';
 import { Deliveries, type Managers, setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 import {
   mebibytes,
@@ -23,7 +23,7 @@ import {
   processorSeconds,
   spreadOf,
   spreadText,
-} from './lib/figures.ts';
+} from './lib/results.ts';
 
 const { values } = parseArgs({
   options: {

@@ -24,7 +24,7 @@ import {
   type Spread,
   spreadOf,
   spreadText,
-} from './lib/figures.ts';
+} from './lib/results.ts';
 import { type ContainerNetwork, createContainers, removeContainers } from './lib/raw-engine.ts';
 import { benchServiceSpec } from './lib/services.ts';
 import {

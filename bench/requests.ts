@@ -12,7 +12,7 @@ import { Engine } from '../test/e2e/lib/engine.ts';
 import { makeTestBed } from '../test/e2e/lib/hosts.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { canRunEngine } from './lib/bed.ts';
-import { print, printHeading, spreadOf, spreadText } from './lib/figures.ts';
+import { print, printHeading, spreadOf, spreadText } from './lib/results.ts';
 import { setHeartbeat, startManagers, startWorkers } from './lib/fleet.ts';
 import { EngineCalls, forEachAtOnce } from './lib/raw-engine.ts';
 import { initSwarm } from './lib/swarm-mode.ts';

@@ -24,8 +24,8 @@ import {
   makeTask,
   makeTaskSpec,
   planContext,
-} from '../test/support/planner-fixtures.ts';
-import { print, printHeading, printTable, spreadOf, spreadText } from './lib/figures.ts';
+} from '../test/support/fixtures/planner.ts';
+import { print, printHeading, printTable, spreadOf, spreadText } from './lib/results.ts';
 
 const full = {
   constraints: ['node.labels.zone!=z3', 'node.platform.os==linux'],

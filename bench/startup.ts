@@ -11,7 +11,7 @@ import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import type { Engine } from '../test/e2e/lib/engine.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { type BenchBed, canRunEngine, forgetCompiledCode, openEngineBed, openPlainBed } from './lib/bed.ts';
-import { msText, print, printHeading, printTable, spreadOf } from './lib/figures.ts';
+import { msText, print, printHeading, printTable, spreadOf } from './lib/results.ts';
 import { storeIdleServices } from './lib/services.ts';
 import { createSwarmService, initSwarm, leaveSwarm, waitForReadyNode } from './lib/swarm-mode.ts';
 

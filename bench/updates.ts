@@ -9,7 +9,7 @@ import { spawn } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { makeTestBed } from '../test/e2e/lib/hosts.ts';
 import { updateUnderLoad } from '../test/e2e/lib/updates.ts';
-import { msText, print, printHeading, printTable, spreadOf } from './lib/figures.ts';
+import { msText, print, printHeading, printTable, spreadOf } from './lib/results.ts';
 
 const { values } = parseArgs({
   options: {

@@ -11,7 +11,7 @@ import { Engine } from '../test/e2e/lib/engine.ts';
 import { type Host, makeTestBed } from '../test/e2e/lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from '../test/e2e/lib/images.ts';
 import { canRunEngine } from './lib/bed.ts';
-import { mebibytes, memoryOf, print, printHeading, printTable, processorSeconds } from './lib/figures.ts';
+import { mebibytes, memoryOf, print, printHeading, printTable, processorSeconds } from './lib/results.ts';
 import { benchServiceSpec } from './lib/services.ts';
 
 const { values } = parseArgs({

@@ -11,7 +11,7 @@ import { Engine } from '../../test/e2e/lib/engine.ts';
 import { makeTestBed } from '../../test/e2e/lib/hosts.ts';
 import { makeBusyboxImage } from '../../test/e2e/lib/images.ts';
 import { missingFor, thisMachine } from '../../test/support/needs.ts';
-import { print } from './figures.ts';
+import { print } from './results.ts';
 
 /** A place to measure in. */
 export interface BenchBed {

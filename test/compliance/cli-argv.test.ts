@@ -11,7 +11,7 @@ import { defaultClusterSpec } from '../../src/model/defaults.ts';
 import type { ConfigId, NetworkId, NodeId, SecretId } from '../../src/model/ids.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { TestCli } from '../support/cli.ts';
-import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker-requests.ts';
+import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker/requests.ts';
 import { readVectorFile } from '../support/shared-data.ts';
 
 interface ArgvCase {

@@ -8,9 +8,9 @@ import test from 'node:test';
 import { isErrorCode, SwarmdError } from '../../src/base/errors.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import type { StackPlan } from '../../src/compose/load-stack.ts';
-import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker-requests.ts';
+import { completeImage, networkOfRequest, serviceOfRequest, type Json } from '../support/docker/requests.ts';
 import { dataPath, readVectorFile, readVectors } from '../support/shared-data.ts';
-import { FOLDER, load, loadPublicFile } from '../support/stack-files.ts';
+import { FOLDER, load, loadPublicFile } from '../support/fixtures/stack-files.ts';
 
 interface DeployResult {
   readonly exit: number;

@@ -9,7 +9,7 @@ import { parseBytes, parseDurationMs, parseNanoCpus } from '../../src/model/quan
 import { splitShellWords } from '../../src/compose/service/shell-words.ts';
 import { substitute } from '../../src/compose/substitute.ts';
 import { parseVolumeShort } from '../../src/compose/service/volume-syntax.ts';
-import type { Json } from '../support/docker-requests.ts';
+import type { Json } from '../support/docker/requests.ts';
 import { readVectorFile } from '../support/shared-data.ts';
 
 interface VectorCase {

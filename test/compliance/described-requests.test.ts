@@ -7,9 +7,13 @@ import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { openApi } from '../../src/http/openapi.ts';
 import { type ApiNode, type HttpAnswer, startApiNode } from '../support/api-node.ts';
-import { type Description, DescribedRequests, type Vocabulary } from '../support/described-requests.ts';
+import {
+  type Description,
+  DescribedRequests,
+  type Vocabulary,
+} from '../support/docker/described-requests.ts';
 import { readData } from '../support/shared-data.ts';
-import { readSwagger } from '../support/swagger.ts';
+import { readSwagger } from '../support/docker/swagger.ts';
 
 const REQUESTS = Number(process.env['FUZZ_REQUESTS'] ?? 400);
 const SEED = Number(process.env['FUZZ_SEED'] ?? 1);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type ApiNode, startApiNode } from '../support/api-node.ts';
 import { readData } from '../support/shared-data.ts';
-import { Swagger } from '../support/swagger.ts';
+import { Swagger } from '../support/docker/swagger.ts';
 
 const descriptions = [
   { file: 'v1.41-moby-v20.10.24.yaml', baseline: 'baseline-d20-v1.41.txt', version: '/v1.41' },

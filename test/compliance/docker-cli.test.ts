@@ -1,7 +1,7 @@
 /**
  * Docker's own command against swarmd: the same answers as Docker's Swarm mode gave.
  *
- * The recorded answers are of the commands in test/support/docker-steps.ts; test/support/record-docker.ts writes them
+ * The recorded answers are of the commands in test/support/docker/steps.ts; test/support/docker/record.ts writes them
  * anew. A difference is either listed here, as docs/DOCKER-COMPATIBILITY.md explains it, or a defect.
  *
  * @needs docker
@@ -17,9 +17,9 @@ import {
   clientVersion,
   meantDifferences,
   unexpectedDifferences,
-} from '../support/docker-answers.ts';
-import { type Answer, answersOf, DockerSide } from '../support/docker-side.ts';
-import { steps } from '../support/docker-steps.ts';
+} from '../support/docker/responses.ts';
+import { type Answer, answersOf, DockerSide } from '../support/docker/side.ts';
+import { steps } from '../support/docker/steps.ts';
 import { runTasks } from '../support/task-runner.ts';
 
 const ENGINE = '20.10.24-test';
@@ -35,7 +35,7 @@ describe('docker’s command', { concurrency: true }, () => {
       const file = answersFile(version);
       if (!existsSync(file)) {
         console.log(
-          `notice: there is no recording of docker ${version}; test/support/record-docker.ts makes one`,
+          `notice: there is no recording of docker ${version}; test/support/docker/record.ts makes one`,
         );
         return;
       }

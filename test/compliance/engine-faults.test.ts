@@ -13,11 +13,11 @@ import { Agent } from '../../src/worker/agent.ts';
 import { type LocalTask, stuckWarning } from '../../src/worker/core/local-task.ts';
 import { operationsAtOnceMax } from '../../src/worker/operations.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
-import { FakeEngine, type SlowPull } from '../support/fake-engine.ts';
-import { FakeManager } from '../support/fake-manager.ts';
-import { noTaskNetworks } from '../support/fake-runtime.ts';
+import { FakeEngine, type SlowPull } from '../support/fakes/engine.ts';
+import { FakeManager } from '../support/fakes/manager.ts';
+import { noTaskNetworks } from '../support/fakes/runtime.ts';
 import { waitFor } from '../support/wait.ts';
-import { makeTask, nodeId, plainDescription } from '../support/worker-fixtures.ts';
+import { makeTask, nodeId, plainDescription } from '../support/fixtures/worker.ts';
 
 const patient = { timeoutMs: 60_000 };
 

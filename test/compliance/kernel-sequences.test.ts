@@ -13,9 +13,9 @@ import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { callEngine } from '../../examples/voting/lib/engine-api.ts';
 import { projectFolder } from '../../tools/imports/check.ts';
-import { type KernelState, kernelStateOf } from '../support/kernel-state.ts';
+import { type KernelState, kernelStateOf } from '../support/kernel/state.ts';
 import type { RoutingLists } from '../support/network-agent.ts';
-import { routingStates } from '../support/routing-states.ts';
+import { routingStates } from '../support/fixtures/routing-states.ts';
 import { waitFor } from '../support/wait.ts';
 
 const [RUNS = '2', SEED = '1'] = process.argv.slice(2);

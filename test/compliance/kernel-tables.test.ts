@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { projectFolder } from '../../tools/imports/check.ts';
 
-const program = join(projectFolder, 'test/support/kernel-tables.ts');
+const program = join(projectFolder, 'test/support/kernel/tables.ts');
 
 function load(...flags: string[]) {
   const argv = ['--net', process.execPath, ...flags, program];

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { projectFolder } from '../../tools/imports/check.ts';
 
-const program = join(projectFolder, 'test/support/kernel-events.ts');
+const program = join(projectFolder, 'test/support/kernel/events.ts');
 const lost = ['lost'];
 const byNetlink = [
   ...[['task0 on sw9'], [], [], [], lost, [], [], lost, lost, []],

@@ -18,9 +18,9 @@ import type { TaskSetup } from '../../src/worker/types.ts';
 import { Engine } from '../e2e/lib/engine.ts';
 import { makeLocalBed, type TestBed } from '../e2e/lib/hosts.ts';
 import { BUSYBOX_IMAGE, makeBusyboxImage } from '../e2e/lib/images.ts';
-import { Registry } from '../support/registry.ts';
+import { Registry } from '../support/docker/registry.ts';
 import { waitFor } from '../support/wait.ts';
-import { eachRecord, makeTask, nodeId, plainSetup } from '../support/worker-fixtures.ts';
+import { eachRecord, makeTask, nodeId, plainSetup } from '../support/fixtures/worker.ts';
 import { runtimeSuite, shellCommand } from './runtime-suite.ts';
 
 let bed: TestBed;

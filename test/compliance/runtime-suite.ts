@@ -8,7 +8,7 @@ import type { LogRecord } from '../../src/model/task-io.ts';
 import type { Runtime, RuntimeTaskState } from '../../src/worker/types.ts';
 import { waitFor } from '../support/wait.ts';
 import { registerChannels } from './runtime-channels.ts';
-import { eachRecord, freshTaskId, makeTask, plainSetup } from '../support/worker-fixtures.ts';
+import { eachRecord, freshTaskId, makeTask, plainSetup } from '../support/fixtures/worker.ts';
 
 /** One runtime under test. */
 export interface RuntimeHarness {

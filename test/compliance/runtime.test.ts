@@ -6,7 +6,7 @@ import { systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
 import { ProcessRuntime } from '../../src/worker/runtime/process/runtime.ts';
-import { FakeRuntime } from '../support/fake-runtime.ts';
+import { FakeRuntime } from '../support/fakes/runtime.ts';
 import { type Program, type RuntimeHarness, runtimeSuite, shellCommand } from './runtime-suite.ts';
 
 function fakeCommand(program: Program): string[] {

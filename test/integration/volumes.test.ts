@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { Daemon } from '../e2e/lib/daemon.ts';
 import type { Task } from '../../src/model/objects.ts';
-import { FakeEngine } from '../support/fake-engine.ts';
+import { FakeEngine } from '../support/fakes/engine.ts';
 import { waitFor } from '../support/wait.ts';
 import { addressOf, LocalCluster, NODE_FLAGS, waitUntilReady } from './lib/cluster.ts';
 

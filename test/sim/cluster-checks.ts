@@ -6,7 +6,7 @@
  * update keeps no more than `parallelism` slots on their way; an endpoint is only ever told of a task that ran.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { slotsInChange } from '../support/fake-cluster.ts';
+import { slotsInChange } from '../support/fakes/cluster.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { Service, Task, UpdateState } from '../../src/model/objects.ts';
 import {

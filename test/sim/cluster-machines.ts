@@ -8,12 +8,12 @@ import { newId, type NodeId, type TaskId } from '../../src/model/ids.ts';
 import { encodeBatch } from '../../src/manager/state/codec.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import { forcedStart } from '../../src/raft/force-new-cluster.ts';
-import { lastIndexOf } from './disk.ts';
+import { lastIndexOf } from './world/disk.ts';
 import { ballast, clusterActions, createNode } from './first-objects.ts';
-import type { Machines } from './group-trouble.ts';
-import { ManagerHost, type World } from './manager-host.ts';
-import { EPOCH_MS } from './virtual-time.ts';
-import { WorkerHost } from './worker-host.ts';
+import type { Machines } from './faults/membership-checks.ts';
+import { ManagerHost, type World } from './world/manager-host.ts';
+import { EPOCH_MS } from './world/virtual-time.ts';
+import { WorkerHost } from './world/worker-host.ts';
 
 /** Who hears of what happens to machines. */
 export interface MachineEvents {

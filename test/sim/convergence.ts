@@ -4,8 +4,8 @@ import { isActive, isUp } from '../../src/manager/orchestrator/slots.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 import type { Service, Task } from '../../src/model/objects.ts';
 import { isTerminalState } from '../../src/model/task-state.ts';
-import type { ManagerHost } from './manager-host.ts';
-import type { WorkerHost } from './worker-host.ts';
+import type { ManagerHost } from './world/manager-host.ts';
+import type { WorkerHost } from './world/worker-host.ts';
 
 /** Jobs run every minute; a time found by a clock that was a little ahead stands. */
 const SCHEDULE_AHEAD_MS = 120_000;

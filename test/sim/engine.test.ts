@@ -1,11 +1,11 @@
 /** The simulated engine says what it did, whatever its callers went through. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { aTask } from '../support/builders.ts';
-import { plainSetup } from '../support/worker-fixtures.ts';
+import { aTask } from '../support/fixtures/builders.ts';
+import { plainSetup } from '../support/fixtures/worker.ts';
 import { Dice } from './draws.ts';
-import { Engine } from './runtime.ts';
-import { Process, VirtualTime } from './virtual-time.ts';
+import { Engine } from './world/runtime.ts';
+import { Process, VirtualTime } from './world/virtual-time.ts';
 
 test('two calls that hung and go on together start a task once', async () => {
   const time = new VirtualTime();

@@ -14,11 +14,11 @@ import { coreDefaults } from '../../src/raft/core/config.ts';
 import { raftLimits } from '../../src/raft/options.ts';
 import { ClusterMachines } from './cluster-machines.ts';
 import { Dice, type Draws, drawWith, healthyNetwork } from './draws.ts';
-import type { ManagerHost, World } from './manager-host.ts';
-import { Network } from './network.ts';
-import type { Served } from './rpc.ts';
-import { VirtualTime } from './virtual-time.ts';
-import type { WorkerHost } from './worker-host.ts';
+import type { ManagerHost, World } from './world/manager-host.ts';
+import { Network } from './world/network.ts';
+import type { Served } from './world/rpc.ts';
+import { VirtualTime } from './world/virtual-time.ts';
+import type { WorkerHost } from './world/worker-host.ts';
 
 export interface FailoverOptions extends Pick<World, 'Link' | 'skipsProbes'> {
   readonly seed: number;

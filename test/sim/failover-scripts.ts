@@ -2,7 +2,7 @@
 import type { NodeView } from '../../src/model/api.ts';
 import { reconnectBoundMs } from '../../src/model/session/reconnect.ts';
 import { FailoverCluster, type FailoverOptions } from './failover-cluster.ts';
-import type { ManagerHost } from './manager-host.ts';
+import type { ManagerHost } from './world/manager-host.ts';
 
 interface Script {
   readonly managers: number;

@@ -7,7 +7,7 @@ import { unknownDescription } from '../../src/manager/membership/join.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import type { RaftMember } from '../../src/raft/types.ts';
 import type { Draws } from './draws.ts';
-import { CLUSTER_ID, type ManagerHost } from './manager-host.ts';
+import { CLUSTER_ID, type ManagerHost } from './world/manager-host.ts';
 
 const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 /** Configs the ballast is cut into: one object must fit into one entry. */

@@ -18,8 +18,8 @@ import type { Entry, HardState, Message, Snapshot } from '../../src/raft/core/ty
 import { proposalLimits } from '../../src/raft/proposals.ts';
 import type { RaftStatus } from '../../src/raft/types.ts';
 import type { MemoryDisk } from '../../src/raft/storage/memory-storage.ts';
-import { lastIndexOf } from './disk.ts';
-import type { ManagerHost } from './manager-host.ts';
+import { lastIndexOf } from './world/disk.ts';
+import type { ManagerHost } from './world/manager-host.ts';
 
 function fingerprint(entry: Entry): number {
   let value = Math.imul(entry.term ^ 0x9e3779b9, 0x85ebca6b) ^ (entry.kind === 'config' ? 7 : 3);

@@ -12,12 +12,12 @@ import { ClusterChecks } from './cluster-checks.ts';
 import { ClusterMachines } from './cluster-machines.ts';
 import { convergenceProblems } from './convergence.ts';
 import { Dice, type Draws, drawWith } from './draws.ts';
-import { Faults } from './faults.ts';
-import type { World } from './manager-host.ts';
-import { Network } from './network.ts';
+import { Faults } from './faults/faults.ts';
+import type { World } from './world/manager-host.ts';
+import { Network } from './world/network.ts';
 import { RaftChecks } from './raft-checks.ts';
-import type { Served } from './rpc.ts';
-import { type Process, VirtualTime } from './virtual-time.ts';
+import type { Served } from './world/rpc.ts';
+import { type Process, VirtualTime } from './world/virtual-time.ts';
 import { Workload } from './workload.ts';
 
 /** What to run. */

@@ -26,7 +26,7 @@ import {
   type RegisterOutput,
 } from '../support/linearizability.ts';
 import { type Client, createAgain, createOnce } from './keyed-changes.ts';
-import type { ManagerHost, World } from './manager-host.ts';
+import type { ManagerHost, World } from './world/manager-host.ts';
 
 type RegisterOperation = {
   -readonly [K in keyof Operation<RegisterInput, RegisterOutput>]: Operation<

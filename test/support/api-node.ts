@@ -19,8 +19,8 @@ import type { InfoView, ServiceLogBatch } from '../../src/model/api.ts';
 import { type ClusterId, newId, type NodeId } from '../../src/model/ids.ts';
 import { createCertificateAuthority } from '../../src/pki/certificate-authority.ts';
 import { SwarmdError } from '../../src/base/errors.ts';
-import { aNode } from './builders.ts';
-import { apiContext, MemoryLog } from './manager-fixtures.ts';
+import { aNode } from './fixtures/builders.ts';
+import { apiContext, MemoryLog } from './fixtures/manager.ts';
 
 export interface HttpAnswer {
   readonly status: number;

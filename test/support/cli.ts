@@ -3,7 +3,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { ManualClock } from '../../src/base/clock.ts';
 import { main } from '../../src/cli/main.ts';
 import type { Outside, Typing } from '../../src/cli/context.ts';
-import { FakeApi } from './fake-api.ts';
+import { FakeApi } from './fakes/api.ts';
 
 export interface CliResult {
   readonly exitCode: number;

@@ -25,7 +25,7 @@ import { kernelView } from '../../src/network/kernel/netlink/view.ts';
 import { detectRung } from '../../src/network/capabilities.ts';
 import { dockerEngineNetworks } from '../../src/worker/runtime/docker/networks.ts';
 import { Wireguard } from '../../src/network/wireguard.ts';
-import { routing } from './routing.ts';
+import { routing } from './fixtures/routing.ts';
 
 /** A routing state as JSON. */
 export interface RoutingLists {

@@ -8,7 +8,7 @@ import { callEngine, callEngineJson } from '../../../examples/voting/lib/engine-
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import { taskMac } from '../../../src/network/plan/family.ts';
 import { projectFolder } from '../../../tools/imports/check.ts';
-import { endpoint, network, service } from '../../support/routing.ts';
+import { endpoint, network, service } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Host, TestBed } from './hosts.ts';
 import type { TestProcess } from './processes.ts';

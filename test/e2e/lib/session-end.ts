@@ -16,9 +16,9 @@ import type { RpcHandlers, ServerCredentials } from '../../../src/rpc/types.ts';
 import { kernelKeptLimits } from '../../../src/rpc/tcp-keepalive.ts';
 import { openWatch } from '../../../src/rpc/keepalive-connection.ts';
 import { ManagerLink } from '../../../src/worker/connection/manager-link.ts';
-import { aCluster, aNode } from '../../support/builders.ts';
-import { MemoryLog } from '../../support/manager-fixtures.ts';
-import { plainDescription } from '../../support/worker-fixtures.ts';
+import { aCluster, aNode } from '../../support/fixtures/builders.ts';
+import { MemoryLog } from '../../support/fixtures/manager.ts';
+import { plainDescription } from '../../support/fixtures/worker.ts';
 
 const PORT = 2377;
 const [, , end, host = '', file = ''] = process.argv;

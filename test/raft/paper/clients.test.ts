@@ -11,7 +11,7 @@ import { OUTCOME_ENTRIES_MIN, OUTCOME_LIFE_MS } from '../../../src/manager/state
 import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
 import { checkConfig, coreDefaults } from '../../../src/raft/core/config.ts';
 import type { ReadState } from '../../../src/raft/core/types.ts';
-import { aNode } from '../../support/builders.ts';
+import { aNode } from '../../support/fixtures/builders.ts';
 import { SimCluster } from '../cluster.ts';
 import { bytes, from, group, type Network, voters } from '../network.ts';
 import { lapse, pending, sentOf } from './scenes.ts';

@@ -7,7 +7,7 @@ import type { Task, UpdateStatus } from '../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../src/model/spec.ts';
 import type { TaskState } from '../../../src/model/task-state.ts';
 import { TestCli } from '../../support/cli.ts';
-import { FakeApi } from '../../support/fake-api.ts';
+import { FakeApi } from '../../support/fakes/api.ts';
 
 function service(api: FakeApi, mode: ServiceMode, change: Partial<ServiceView> = {}): ServiceView {
   api.settle = () => {};

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { MISTAKES_MAX, READ_AGAIN_MAX } from '../../../src/compose/collect-errors.ts';
-import { load, type LoadOptions } from '../../support/stack-files.ts';
+import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
 /** Lines of a file, each right and, where there is a second, wrong. */
 const LINES: readonly (readonly [right: string, wrong?: string])[] = [

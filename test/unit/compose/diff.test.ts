@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import { planPrerequisites, planServices, sameValue, servicesToPrune } from '../../../src/compose/diff.ts';
 import { resolveSpec, type IdsByName } from '../../../src/compose/resolve.ts';
 import { idsOf } from '../../../src/cli/connection/lookup.ts';
-import { FakeApi } from '../../support/fake-api.ts';
-import { load } from '../../support/stack-files.ts';
+import { FakeApi } from '../../support/fakes/api.ts';
+import { load } from '../../support/fixtures/stack-files.ts';
 
 const TEXT =
   'services: {web: {image: nginx}, db: {image: redis, configs: [c]}}\nconfigs: {c: {content: one}}';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import { load, type LoadOptions } from '../../support/stack-files.ts';
+import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
 function web(keys: string, options: LoadOptions = {}, top = ''): ServiceSpec {
   const [service] = load(`services: {web: {image: x, ${keys}}}\n${top}`, options).services;

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { defaultRestartPolicy, defaultUpdateConfig } from '../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
-import { FOLDER, load, type LoadOptions } from '../../support/stack-files.ts';
+import { FOLDER, load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
 /** The only service of a stack that has just `body` under `services.web`. */
 function web(body: string, options: LoadOptions & { readonly top?: string } = {}): ServiceSpec {

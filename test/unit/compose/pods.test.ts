@@ -12,8 +12,8 @@ import {
   makeStore,
   makeTask,
   planContext,
-} from '../../support/planner-fixtures.ts';
-import { load } from '../../support/stack-files.ts';
+} from '../../support/fixtures/planner.ts';
+import { load } from '../../support/fixtures/stack-files.ts';
 
 const file = (...lines: string[]): string => ['services:\n  web:\n    image: app', ...lines].join('\n    ');
 const taskOf = (...texts: string[]): TaskSpec => load(texts).services[0]?.task ?? assert.fail();

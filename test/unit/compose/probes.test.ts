@@ -5,7 +5,7 @@ import { parseProbe } from '../../../src/cli/flags/probe.ts';
 import type { Probe, Probes } from '../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
 import { TestCli } from '../../support/cli.ts';
-import { load } from '../../support/stack-files.ts';
+import { load } from '../../support/fixtures/stack-files.ts';
 
 const compose = (probes: string): Probes | undefined =>
   load(`services: {web: {image: nginx, x-probes: ${probes}}}`).services[0]?.task.container.probes;

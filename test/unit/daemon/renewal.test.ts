@@ -15,14 +15,14 @@ import {
 import { generatePrivateKey } from '../../../src/pki/key-pair.ts';
 import { createSigningRequest } from '../../../src/pki/signing-request.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
-import { aCluster, aNode } from '../../support/builders.ts';
+import { aCluster, aNode } from '../../support/fixtures/builders.ts';
 import {
   aConnection,
   type LogLine,
   MemoryLog,
   peerOf,
   recordingLogger,
-} from '../../support/manager-fixtures.ts';
+} from '../../support/fixtures/manager.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const START_MS = Date.UTC(2030, 0, 1);

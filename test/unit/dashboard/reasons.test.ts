@@ -6,8 +6,8 @@ import { overviewOf } from '../../../src/dashboard/server/pages.ts';
 import { Reasons } from '../../../src/dashboard/server/reasons.ts';
 import type { ApiClient } from '../../../src/model/api.ts';
 import type { Task } from '../../../src/model/objects.ts';
-import { aServiceSpec } from '../../support/builders.ts';
-import { FakeApi } from '../../support/fake-api.ts';
+import { aServiceSpec } from '../../support/fixtures/builders.ts';
+import { FakeApi } from '../../support/fakes/api.ts';
 
 /** The findings for services whose only task is in `state`; `causes` has what the cluster knows of each, by name. */
 async function findingsFor(

@@ -6,7 +6,7 @@ import type { LogPiece, Overview, Page, Plan, ServicePage } from '../../../src/d
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';
 import { readSources } from '../../../tools/imports/check.ts';
-import { aServiceSpec } from '../../support/builders.ts';
+import { aServiceSpec } from '../../support/fixtures/builders.ts';
 import { type CliResult, TestCli } from '../../support/cli.ts';
 
 const anExplanation: NodeExplanation = {

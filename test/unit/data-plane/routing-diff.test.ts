@@ -6,7 +6,7 @@ import {
   type RoutingDiff,
   splitDiff,
 } from '../../../src/data-plane/routing-diff.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const tasks = Array.from({ length: 50 }, (_, index) => endpoint('web', index + 1));
 const before = routing({ networks: [network('app', 1)], services: [service('web')], endpoints: tasks });

@@ -22,7 +22,7 @@ import type { RoutingState } from '../../../src/worker/types.ts';
 import { askTcp, askUdp } from '../../integration/lib/dns-query.ts';
 import { freePort } from '../../support/free-port.ts';
 import { projectFolder } from '../../../tools/imports/check.ts';
-import { endpoint, routing, service } from '../../support/routing.ts';
+import { endpoint, routing, service } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const WITH_DNS = { nodeId: 'node-a', overlay: false, dnsHost: { host: '127.0.0.1', port: 0 } };

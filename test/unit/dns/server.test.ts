@@ -16,7 +16,7 @@ import { type DnsDependencies, type DnsOptions, DnsServer } from '../../../src/d
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { dnsGateways } from '../../../src/network/plan/resolvers.ts';
 import { freePort } from '../../support/free-port.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const TYPE_A = 1;

@@ -5,7 +5,7 @@ import { type Names, type NameScope, NameTable, type NameTarget } from '../../..
 import type { EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { buildNames } from '../../support/name-table-model.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const front = network('front', 4097);
 const back = network('back', 4098, { subnet6: 'fd00:2::/64' });

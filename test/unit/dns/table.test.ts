@@ -5,7 +5,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { type Asker, recordTypes, resolveName, type Resolution } from '../../../src/dns/resolve.ts';
 import { canonicalAddress, NameTable } from '../../../src/dns/table.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const front = network('front', 4097);
 const back = network('back', 4098);

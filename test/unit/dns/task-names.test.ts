@@ -6,7 +6,7 @@ import { recordTypes, resolveName } from '../../../src/dns/resolve.ts';
 import { NameTable } from '../../../src/dns/table.ts';
 import type { NetworkId, NodeId } from '../../../src/model/ids.ts';
 import { withPeers } from '../../../src/model/network/peers.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const own = network('My.App', 4097, {
   id: 'abcdefgh1234' as NetworkId,

@@ -4,8 +4,8 @@ import type { Finding } from '../../../src/doctor/core/findings.ts';
 import { judgeCluster } from '../../../src/doctor/core/check-cluster.ts';
 import type { NodeView } from '../../../src/model/api.ts';
 import type { ConnectionProbe, NodeExamination, NodeResult } from '../../../src/model/doctor.ts';
-import { aNode } from '../../support/builders.ts';
-import { anExamination } from '../../support/doctor-fixtures.ts';
+import { aNode } from '../../support/fixtures/builders.ts';
+import { anExamination } from '../../support/fixtures/doctor.ts';
 
 type Examined = Extract<NodeResult, { kind: 'examined' }>;
 

@@ -6,7 +6,7 @@ import { readIptables } from '../../../src/doctor/core/iptables-rules.ts';
 import { allowCommand, judgeFirewall, suspectFirewalls } from '../../../src/doctor/core/check-firewall.ts';
 import { readNftables } from '../../../src/doctor/core/nftables-rules.ts';
 import { drops, type Packet, type RuleSet } from '../../../src/doctor/core/rule-set.ts';
-import { healthyHost, healthyMember } from '../../support/doctor-fixtures.ts';
+import { healthyHost, healthyMember } from '../../support/fixtures/doctor.ts';
 
 const VXLAN: Packet = { hook: 'input', device: { kind: 'named', name: 'eth0' }, protocol: 'udp', port: 4790 };
 

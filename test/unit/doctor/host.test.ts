@@ -8,7 +8,7 @@ import { ok, refuse } from '../../../src/base/result.ts';
 import type { CertificateFacts, DiskFacts, HostFacts } from '../../../src/doctor/core/host-facts.ts';
 import { judgeHost } from '../../../src/doctor/core/check-host.ts';
 import { examineHost } from '../../../src/doctor/observe-host.ts';
-import { DAY_MS, healthyHost, healthyMember } from '../../support/doctor-fixtures.ts';
+import { DAY_MS, healthyHost, healthyMember } from '../../support/fixtures/doctor.ts';
 
 const host = 'unix:///engine.sock';
 const engine = (version: string): Partial<HostFacts> => ({

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, describe, it } from 'node:test';
 import type { ClusterEvent, ServiceLogBatch } from '../../../src/model/api.ts';
 import { type ApiNode, startApiNode } from '../../support/api-node.ts';
-import { aService, aTask } from '../../support/builders.ts';
+import { aService, aTask } from '../../support/fixtures/builders.ts';
 import { waitFor } from '../../support/wait.ts';
 
 let node: ApiNode;

@@ -12,7 +12,7 @@ import { type IngressDependencies, type IngressOptions, IngressProxy } from '../
 import { nodeSockets, type TcpSockets } from '../../../src/ingress/tcp-sockets.ts';
 import type { EndpointRecord } from '../../../src/model/session/messages.ts';
 import { freePort } from '../../support/free-port.ts';
-import { endpoint, routing, service } from '../../support/routing.ts';
+import { endpoint, routing, service } from '../../support/fixtures/routing.ts';
 import { socketWays } from '../../support/socket-ways.ts';
 import { waitFor } from '../../support/wait.ts';
 

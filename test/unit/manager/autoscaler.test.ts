@@ -11,8 +11,8 @@ import type { ServiceId } from '../../../src/model/ids.ts';
 import type { Service } from '../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../src/model/spec.ts';
 import { startUpdate } from '../../../src/manager/update/start.ts';
-import { aService, aServiceSpec, aTask } from '../../support/builders.ts';
-import { aConnection, MemoryLog, peerOf } from '../../support/manager-fixtures.ts';
+import { aService, aServiceSpec, aTask } from '../../support/fixtures/builders.ts';
+import { aConnection, MemoryLog, peerOf } from '../../support/fixtures/manager.ts';
 
 const autoscale = { ...defaultAutoscaleConfig, max: 10, cpu: { amount: 5e8 } };
 const replicated = (replicas: number) => ({ mode: { kind: 'replicated', replicas } as const });

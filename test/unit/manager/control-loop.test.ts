@@ -7,8 +7,8 @@ import type { ServiceId } from '../../../src/model/ids.ts';
 import type { NamedPlanner } from '../../../src/manager/forecast/planner-chain.ts';
 import { type Action, BATCH_ACTIONS_MAX } from '../../../src/manager/state/actions.ts';
 import { emptyPlan, type Plan, type Planner } from '../../../src/manager/state/planner.ts';
-import { aNode, aTask } from '../../support/builders.ts';
-import { type LogLine, MemoryLog, recordingLogger } from '../../support/manager-fixtures.ts';
+import { aNode, aTask } from '../../support/fixtures/builders.ts';
+import { type LogLine, MemoryLog, recordingLogger } from '../../support/fixtures/manager.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const DAY_MS = 86_400_000;

@@ -21,7 +21,7 @@ import { createSigningRequest } from '../../../src/pki/signing-request.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { RaftMember } from '../../../src/raft/types.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
-import { aCluster, aNode, aServiceSpec } from '../../support/builders.ts';
+import { aCluster, aNode, aServiceSpec } from '../../support/fixtures/builders.ts';
 import {
   aConnection,
   apiContext,
@@ -30,7 +30,7 @@ import {
   MemoryLog,
   peerOf,
   recordingLogger,
-} from '../../support/manager-fixtures.ts';
+} from '../../support/fixtures/manager.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const quick = { timeoutMs: 2_000, everyMs: 1 };

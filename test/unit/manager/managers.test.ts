@@ -22,7 +22,7 @@ import { connect } from '../../../src/rpc/client.ts';
 import { ConnectionPool } from '../../../src/rpc/connection-pool.ts';
 import { RpcServer } from '../../../src/rpc/server.ts';
 import type { RpcConnection, RpcHandlers, ServerCredentials } from '../../../src/rpc/types.ts';
-import { aServiceSpec } from '../../support/builders.ts';
+import { aServiceSpec } from '../../support/fixtures/builders.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const clock = systemClock();

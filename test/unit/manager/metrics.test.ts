@@ -17,7 +17,7 @@ import type { Figures } from '../../../src/model/metrics.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { RaftStatus } from '../../../src/raft/types.ts';
 import { readMetrics } from '../../support/metrics-text.ts';
-import { makeNode, makeService, makeStore, makeTask } from '../../support/planner-fixtures.ts';
+import { makeNode, makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
 
 /** Reads figures as a scraper does, which proves their form, too. */
 function told(figures: Figures): (key: string) => number | undefined {

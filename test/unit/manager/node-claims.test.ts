@@ -12,7 +12,7 @@ import type { StateView } from '../../../src/manager/state/view.ts';
 import type { ClusterNode } from '../../../src/model/objects.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
 import { formerNodes } from '../../../src/worker/core/former-nodes.ts';
-import { aCluster, aNode } from '../../support/builders.ts';
+import { aCluster, aNode } from '../../support/fixtures/builders.ts';
 
 function viewOf(nodes: readonly ClusterNode[], blocked: readonly string[] = []): StateView {
   const cluster = { ...aCluster(), blockedNodes: blocked.map((id) => ({ id })) };

@@ -13,8 +13,8 @@ import {
 import { retireExpelled } from '../../../src/manager/membership/force-removed.ts';
 import type { RaftMember, RaftStatus } from '../../../src/raft/types.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
-import { aNode } from '../../support/builders.ts';
-import { apiContext, aRaftStatus, MemoryLog } from '../../support/manager-fixtures.ts';
+import { aNode } from '../../support/fixtures/builders.ts';
+import { apiContext, aRaftStatus, MemoryLog } from '../../support/fixtures/manager.ts';
 
 const soon = AbortSignal.timeout(30_000);
 const member = (nodeId: string, id: number): RaftMember => ({

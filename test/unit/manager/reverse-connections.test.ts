@@ -8,7 +8,7 @@ import type { TaskId } from '../../../src/model/ids.ts';
 import type { ChannelRequest } from '../../../src/model/task-io.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../src/rpc/types.ts';
 import { ManagerVisits } from '../../../src/worker/connection/reverse-dialer.ts';
-import { aContext } from '../../support/manager-fixtures.ts';
+import { aContext } from '../../support/fixtures/manager.ts';
 
 const request: ChannelRequest = { taskId: 'task' as TaskId, purpose: { kind: 'dial', port: 80 } };
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

@@ -4,8 +4,8 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { CHECK_INTERVAL_MS, StateChecks } from '../../../src/manager/state-checks.ts';
 import { ContentDigests, SLICES } from '../../../src/manager/state/digest.ts';
-import { aNode } from '../../support/builders.ts';
-import { MemoryLog } from '../../support/manager-fixtures.ts';
+import { aNode } from '../../support/fixtures/builders.ts';
+import { MemoryLog } from '../../support/fixtures/manager.ts';
 
 it('every part of a state that changed is compared, and then nothing more', async () => {
   const log = new MemoryLog();

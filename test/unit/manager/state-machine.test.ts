@@ -11,8 +11,8 @@ import { Store } from '../../../src/manager/state/store.ts';
 import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
 import type { NodeId, TaskId } from '../../../src/model/ids.ts';
 import type { ProposeOutcome } from '../../../src/raft/types.ts';
-import { aNode, aService, aTask } from '../../support/builders.ts';
-import { type LogLine, recordingLogger } from '../../support/manager-fixtures.ts';
+import { aNode, aService, aTask } from '../../support/fixtures/builders.ts';
+import { type LogLine, recordingLogger } from '../../support/fixtures/manager.ts';
 
 const soon = AbortSignal.timeout(10_000);
 const createNode = (id: string): Action => ({ kind: 'create', table: 'node', object: aNode(id) });

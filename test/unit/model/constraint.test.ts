@@ -3,7 +3,7 @@ import test from 'node:test';
 import fc from 'fast-check';
 import { constraintKeys, parseConstraint, spreadValue } from '../../../src/model/placement/constraint.ts';
 import type { ClusterNode } from '../../../src/model/objects.ts';
-import { makeNode, type NodeOptions } from '../../support/planner-fixtures.ts';
+import { makeNode, type NodeOptions } from '../../support/fixtures/planner.ts';
 
 function holds(text: string, node: ClusterNode): boolean {
   const parsed = parseConstraint(text);

@@ -10,9 +10,9 @@ import { taskEndpoint } from '../../../src/model/task-currency.ts';
 import { recordPorts } from '../../../src/model/network/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../../../src/model/spec.ts';
 import { validateServiceSpec } from '../../../src/model/validation/service.ts';
-import { aNode, aService, aTask } from '../../support/builders.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
-import { load } from '../../support/stack-files.ts';
+import { aNode, aService, aTask } from '../../support/fixtures/builders.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
+import { load } from '../../support/fixtures/stack-files.ts';
 
 function specOf(ports: string): ServiceSpec {
   return load(`services: {web: {image: x, ports: [${ports}]}}`).services[0] as ServiceSpec;

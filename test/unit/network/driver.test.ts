@@ -17,8 +17,8 @@ import type {
 import { ENGINE_WAIT_POLL_MS } from '../../../src/network/observe.ts';
 import { detectRung, type NetworkRung } from '../../../src/network/capabilities.ts';
 import { toolView } from '../../../src/network/kernel/iproute/view.ts';
-import { aTask } from '../../support/builders.ts';
-import { endpoint, network, routing } from '../../support/routing.ts';
+import { aTask } from '../../support/fixtures/builders.ts';
+import { endpoint, network, routing } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const signal = new AbortController().signal;

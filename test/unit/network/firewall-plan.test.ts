@@ -7,7 +7,7 @@ import { type FirewallNeeds, firewallNeeds, planIptables } from '../../../src/ne
 import type { NftTable } from '../../../src/network/plan/nft.ts';
 import { planRules } from '../../../src/network/plan/services.ts';
 import type { RuleSettings } from '../../../src/network/plan/types.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const ingress = network('ingress', 4096, { ingress: true, peerList: [['192.0.2.2', '10.16.0.3/24']] });
 const app = network('app', 4097);

@@ -8,7 +8,7 @@ import { parseKernelEvent } from '../../../src/network/kernel/monitor.ts';
 import { kernelNetworks, parseBridgeNetworks } from '../../../src/network/kernel/bridges.ts';
 import { ServiceRules } from '../../../src/network/service-rules.ts';
 import { toolView } from '../../../src/network/kernel/iproute/view.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const signal = new AbortController().signal;
 const noPorts = {};

@@ -13,8 +13,8 @@ import {
   SILENT_PATHS_MAX,
   SILENT_ROUNDS_MIN,
 } from '../../../src/network/plan/probes.ts';
-import { type LogLine, recordingLogger } from '../../support/manager-fixtures.ts';
-import { network } from '../../support/routing.ts';
+import { type LogLine, recordingLogger } from '../../support/fixtures/manager.ts';
+import { network } from '../../support/fixtures/routing.ts';
 
 type Peer = AssignedNetwork['peers'][number];
 

@@ -5,7 +5,7 @@ import type { EndpointRecord } from '../../../src/model/session/messages.ts';
 import { desiredNetworks, planForwarding } from '../../../src/network/plan/networks.ts';
 import { lostTargets, planRules, type RulePlan } from '../../../src/network/plan/services.ts';
 import { groupTasks, type TaskGroups } from '../../../src/network/plan/endpoints.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const peerList = [['192.0.2.2', '10.16.0.3/24']] as const;
 const dual = { subnet6: 'fd00:1::/64', gateway6: 'fd00:1::2/64' };

@@ -15,7 +15,7 @@ import type {
   ObservedNetworks,
   OverlaySettings,
 } from '../../../src/network/plan/types.ts';
-import { endpoint, network } from '../../support/routing.ts';
+import { endpoint, network } from '../../support/fixtures/routing.ts';
 
 const settings: OverlaySettings = {
   nodeId: 'node-a',

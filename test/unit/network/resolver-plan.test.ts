@@ -14,8 +14,8 @@ import { taskNetworking } from '../../../src/network/task-networking.ts';
 import { resolvConfFiles } from '../../../src/worker/runtime/docker/resolv-conf.ts';
 import { withoutResolveModule } from '../../../src/worker/runtime/process/sandbox/etc.ts';
 import type { TaskNetworking } from '../../../src/worker/types.ts';
-import { network, routing } from '../../support/routing.ts';
-import { makeTask, plainDescription } from '../../support/worker-fixtures.ts';
+import { network, routing } from '../../support/fixtures/routing.ts';
+import { makeTask, plainDescription } from '../../support/fixtures/worker.ts';
 
 const NONE: ResolverConfig = { nameservers: [], search: [], options: [] };
 const open = network('open', 4097);

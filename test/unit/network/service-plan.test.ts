@@ -5,7 +5,7 @@ import type { RoutingState } from '../../../src/worker/types.ts';
 import { diffTable, loadTable, type NftTable } from '../../../src/network/plan/nft.ts';
 import { planRules, type RulePlan } from '../../../src/network/plan/services.ts';
 import type { KernelFeatures, RuleSettings } from '../../../src/network/plan/types.ts';
-import { endpoint, network, routing, service } from '../../support/routing.ts';
+import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const app = network('app', 4097, { peerList: [['192.0.2.2', '10.16.1.3/24']] });
 const ingress = network('ingress', 4096, { ingress: true, peerList: [['192.0.2.2', '10.16.0.3/24']] });

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { taskNetworking } from '../../../src/network/task-networking.ts';
 import { namespaceCommands } from '../../../src/worker/runtime/process/sandbox/network.ts';
-import { network } from '../../support/routing.ts';
-import { makeTask } from '../../support/worker-fixtures.ts';
+import { network } from '../../support/fixtures/routing.ts';
+import { makeTask } from '../../support/fixtures/worker.ts';
 
 const app = network('app', 4097);
 const ingress = network('ingress', 4096, { ingress: true });

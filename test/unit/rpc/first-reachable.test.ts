@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { useFirstReachable } from '../../../src/rpc/first-reachable.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
-import { aConnection, peerOf } from '../../support/manager-fixtures.ts';
+import { aConnection, peerOf } from '../../support/fixtures/manager.ts';
 
 const { signal } = new AbortController();
 

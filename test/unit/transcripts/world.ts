@@ -17,7 +17,7 @@ import {
   makeStore,
   makeTaskSpec,
   NOW_MS,
-} from '../../support/planner-fixtures.ts';
+} from '../../support/fixtures/planner.ts';
 import type { ScriptArgument, ScriptCase } from '../../raft/datadriven.ts';
 
 type Arguments = ReadonlyMap<string, readonly string[]>;

@@ -13,11 +13,11 @@ import type { ManagerPeer, ServiceRecord } from '../../../src/model/session/mess
 import type { LogRecord } from '../../../src/model/task-io.ts';
 import { Agent } from '../../../src/worker/agent.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
-import { FakeManager } from '../../support/fake-manager.ts';
-import { FakeRuntime, noTaskNetworks } from '../../support/fake-runtime.ts';
-import { aConnection, aContext, FakeStream, peerOf } from '../../support/manager-fixtures.ts';
+import { FakeManager } from '../../support/fakes/manager.ts';
+import { FakeRuntime, noTaskNetworks } from '../../support/fakes/runtime.ts';
+import { aConnection, aContext, FakeStream, peerOf } from '../../support/fixtures/manager.ts';
 import { waitFor } from '../../support/wait.ts';
-import { makeTask, nodeId, plainDescription } from '../../support/worker-fixtures.ts';
+import { makeTask, nodeId, plainDescription } from '../../support/fixtures/worker.ts';
 
 interface World {
   readonly dataDir: string;

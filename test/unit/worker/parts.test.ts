@@ -23,7 +23,7 @@ import { resolveUser } from '../../../src/worker/runtime/process/sandbox/user.ts
 import { readLogSelection } from '../../../src/model/validation/task-io-schema.ts';
 import { parseSessionMessage } from '../../../src/worker/connection/session-message.ts';
 import { WorkerStore } from '../../../src/worker/store.ts';
-import { freshTaskId, makeTask } from '../../support/worker-fixtures.ts';
+import { freshTaskId, makeTask } from '../../support/fixtures/worker.ts';
 
 describe('assignments', () => {
   const set = (parts: Partial<AssignmentMessage>): AssignmentMessage => ({

@@ -6,7 +6,7 @@ import type { Task, TaskStatus } from '../../../src/model/objects.ts';
 import type { Observation, Operation, WorkerEvent } from '../../../src/worker/core/local-task.ts';
 import { failureCode, REBUILDS_MAX } from '../../../src/worker/core/rebuild.ts';
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
-import { makeTask } from '../../support/worker-fixtures.ts';
+import { makeTask } from '../../support/fixtures/worker.ts';
 
 /** One task in the reconcile machine; waits pass at once. */
 class Worker {

@@ -15,7 +15,7 @@ import {
   UNROUTED_WAIT_MS,
 } from '../../../src/worker/core/local-task.ts';
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
-import { makeTask } from '../../support/worker-fixtures.ts';
+import { makeTask } from '../../support/fixtures/worker.ts';
 
 type Run = Extract<WorkerEffect, { kind: 'run' }>;
 

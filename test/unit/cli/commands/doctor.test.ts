@@ -5,9 +5,9 @@ import { diagnose, type LocalHost } from '../../../../src/doctor/diagnose.ts';
 import { leaderRefusal } from '../../../../src/manager/membership/errors.ts';
 import type { ApiClient } from '../../../../src/model/api.ts';
 import type { Check } from '../../../../src/model/doctor.ts';
-import { aNode } from '../../../support/builders.ts';
+import { aNode } from '../../../support/fixtures/builders.ts';
 import { TestCli } from '../../../support/cli.ts';
-import { anExamination } from '../../../support/doctor-fixtures.ts';
+import { anExamination } from '../../../support/fixtures/doctor.ts';
 
 const DISK: Check = { id: 'host.disk', status: 'ok', message: 'roomy', remedy: '' };
 const info = (role: string): object => ({

@@ -16,7 +16,7 @@ import type { TaskChannelParams } from '../../../../src/model/api.ts';
 import { ProcessRuntime } from '../../../../src/worker/runtime/process/runtime.ts';
 import { dial } from '../../../../src/worker/tasks/streams.ts';
 import { TestCli } from '../../../support/cli.ts';
-import { makeTask, plainSetup } from '../../../support/worker-fixtures.ts';
+import { makeTask, plainSetup } from '../../../support/fixtures/worker.ts';
 
 const soon = (): AbortSignal => AbortSignal.timeout(60_000);
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { aServiceSpec } from '../../../support/builders.ts';
+import { aServiceSpec } from '../../../support/fixtures/builders.ts';
 import { TestCli } from '../../../support/cli.ts';
 
 function withForecast(): TestCli {

@@ -7,7 +7,7 @@ import { serviceSpecToDocker } from '../../../../src/http/docker/convert/service
 import type { InfoView } from '../../../../src/model/api.ts';
 import type { Service } from '../../../../src/model/objects.ts';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
-import { aServiceSpec } from '../../../support/builders.ts';
+import { aServiceSpec } from '../../../support/fixtures/builders.ts';
 
 interface Read {
   readonly Version: { readonly Index: number };

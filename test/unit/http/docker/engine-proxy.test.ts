@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
-import { aNetwork } from '../../../support/builders.ts';
+import { aNetwork } from '../../../support/fixtures/builders.ts';
 import { waitFor } from '../../../support/wait.ts';
 
 /** What the engine was asked. */

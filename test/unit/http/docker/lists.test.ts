@@ -8,7 +8,7 @@ import { jsonList, jsonStream } from '../../../../src/http/docker/json-list.ts';
 import { networkTexts, taskText } from '../../../../src/http/docker/convert/task-json.ts';
 import { timestamp } from '../../../../src/http/docker/convert/values.ts';
 import type { NetworkId, NodeId } from '../../../../src/model/ids.ts';
-import { aNetwork, aTask } from '../../../support/builders.ts';
+import { aNetwork, aTask } from '../../../support/fixtures/builders.ts';
 
 const text = fc.string({
   unit: fc.constantFrom('a', '"', '\\', '\n', '\u0000', '\u2028', '\ud800', 'é', '🐳'),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { afterEach, it } from 'node:test';
 import type { ServiceLogBatch } from '../../../../src/model/api.ts';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
-import { aService } from '../../../support/builders.ts';
+import { aService } from '../../../support/fixtures/builders.ts';
 
 let node: ApiNode | null = null;
 afterEach(() => node?.close());

@@ -26,7 +26,7 @@ import {
   makeTask,
   makeTaskSpec,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const networkIds = ['app', 'db', 'tiny', 'ingress'] as const;
 

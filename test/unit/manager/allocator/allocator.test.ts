@@ -21,7 +21,7 @@ import {
   makeTaskSpec,
   NOW_MS,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const tcp = (targetPort: number, publishedPort: number, rest: Partial<PortConfig> = {}): PortConfig => ({
   protocol: 'tcp',

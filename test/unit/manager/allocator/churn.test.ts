@@ -18,7 +18,7 @@ import {
   makeStore,
   makeTaskSpec,
   NOW_MS,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const REPLACEMENTS = 10_000;
 const REPLICAS = 8;

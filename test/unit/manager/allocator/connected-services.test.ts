@@ -3,8 +3,8 @@ import test from 'node:test';
 import { connectedServices } from '../../../../src/manager/allocator/connected-services.ts';
 import type { Service } from '../../../../src/model/objects.ts';
 import type { PortConfig } from '../../../../src/model/spec.ts';
-import { aService, aServiceSpec, aTaskSpec } from '../../../support/builders.ts';
-import { applyAll, makeStore } from '../../../support/planner-fixtures.ts';
+import { aService, aServiceSpec, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import { applyAll, makeStore } from '../../../support/fixtures/planner.ts';
 
 const port: PortConfig = { protocol: 'tcp', publishedPort: 80, targetPort: 80, publishMode: 'ingress' };
 

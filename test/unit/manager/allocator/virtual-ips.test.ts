@@ -15,7 +15,7 @@ import {
   makeTask,
   makeTaskSpec,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const on = (...networks: readonly (string | Partial<NetworkAttachmentConfig>)[]) =>
   makeTaskSpec({

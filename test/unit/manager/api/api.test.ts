@@ -25,8 +25,8 @@ import {
 } from '../../../../src/pki/certificate-authority.ts';
 import { parseJoinToken } from '../../../../src/pki/join-token.ts';
 import type { RaftMember } from '../../../../src/raft/types.ts';
-import { aCluster, aNode, aServiceSpec, aTask, aTaskSpec } from '../../../support/builders.ts';
-import { apiContext, MemoryLog } from '../../../support/manager-fixtures.ts';
+import { aCluster, aNode, aServiceSpec, aTask, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import { apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 
 const soon = AbortSignal.timeout(30_000);
 

@@ -21,7 +21,7 @@ import {
   makeTask,
   makeTaskSpec,
   NOW_MS,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const random = seededRandom(3);
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runMethod } from '../../../../src/manager/api/methods.ts';
-import { aNetwork, aNode } from '../../../support/builders.ts';
-import { apiContext, MemoryLog } from '../../../support/manager-fixtures.ts';
+import { aNetwork, aNode } from '../../../support/fixtures/builders.ts';
+import { apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 
 test('concurrent connects and disconnects on one node all succeed', async () => {
   const signal = AbortSignal.timeout(30_000);

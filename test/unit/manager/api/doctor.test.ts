@@ -5,9 +5,9 @@ import { runMethod } from '../../../../src/manager/api/methods.ts';
 import { type ClusterExamination, DOCTOR_NODES_MAX } from '../../../../src/model/doctor.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
 import type { RpcConnection } from '../../../../src/rpc/types.ts';
-import { aNode } from '../../../support/builders.ts';
-import { anExamination } from '../../../support/doctor-fixtures.ts';
-import { aConnection, apiContext, MemoryLog } from '../../../support/manager-fixtures.ts';
+import { aNode } from '../../../support/fixtures/builders.ts';
+import { anExamination } from '../../../support/fixtures/doctor.ts';
+import { aConnection, apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 
 const signal = AbortSignal.timeout(30_000);
 

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type LeaderMethod, runMethod } from '../../../../src/manager/api/methods.ts';
 import type { ApiParams, ApiResult } from '../../../../src/model/api.ts';
-import { aNode, aServiceSpec } from '../../../support/builders.ts';
-import { apiContext, MemoryLog } from '../../../support/manager-fixtures.ts';
+import { aNode, aServiceSpec } from '../../../support/fixtures/builders.ts';
+import { apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 
 const soon = AbortSignal.timeout(30_000);
 

@@ -20,8 +20,8 @@ import { Store } from '../../../../src/manager/state/store.ts';
 import type { ApiParams, ApiResult } from '../../../../src/model/api.ts';
 import type { NetworkId } from '../../../../src/model/ids.ts';
 import type { Network } from '../../../../src/model/objects.ts';
-import { aServiceSpec } from '../../../support/builders.ts';
-import { apiContext, MemoryLog } from '../../../support/manager-fixtures.ts';
+import { aServiceSpec } from '../../../support/fixtures/builders.ts';
+import { apiContext, MemoryLog } from '../../../support/fixtures/manager.ts';
 
 const META = { version: 0, createdAt: 0, updatedAt: 0 };
 

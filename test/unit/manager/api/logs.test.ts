@@ -7,8 +7,8 @@ import type { ChangeListener } from '../../../../src/manager/state-machine.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../../../src/model/api.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { LogSelection, LogWish } from '../../../../src/model/task-io.ts';
-import { aNode, aService, aServiceSpec, aTask } from '../../../support/builders.ts';
-import { aConnection, FakeStream, MemoryLog, peerOf } from '../../../support/manager-fixtures.ts';
+import { aNode, aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
+import { aConnection, FakeStream, MemoryLog, peerOf } from '../../../support/fixtures/manager.ts';
 import { waitFor } from '../../../support/wait.ts';
 
 const quick = { timeoutMs: 30_000, everyMs: 1 };

@@ -13,8 +13,8 @@ import type { NodeId } from '../../../../src/model/ids.ts';
 import type { Service } from '../../../../src/model/objects.ts';
 import { defaultLimits } from '../../../../src/rpc/limits.ts';
 import { encodeValue } from '../../../../src/rpc/message-pack.ts';
-import { aService, aTask } from '../../../support/builders.ts';
-import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../../support/dispatcher-fixtures.ts';
+import { aService, aTask } from '../../../support/fixtures/builders.ts';
+import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../../support/fixtures/dispatcher.ts';
 
 describe('dispatcher: while news for all gathers', () => {
   const ids = ['n1', 'n2', 'n3'] as NodeId[];

@@ -9,8 +9,8 @@ import type { NetworkId, NodeId, SecretId, TaskId } from '../../../../src/model/
 import type { ClusterNode, Task } from '../../../../src/model/objects.ts';
 import type { AssignmentItem } from '../../../../src/model/session/messages.ts';
 import type { AssignmentMessage } from '../../../../src/worker/core/assignments.ts';
-import { aNetwork, aService, aTask, aTaskSpec } from '../../../support/builders.ts';
-import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../../support/dispatcher-fixtures.ts';
+import { aNetwork, aService, aTask, aTaskSpec } from '../../../support/fixtures/builders.ts';
+import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../../support/fixtures/dispatcher.ts';
 
 describe('dispatcher: sessions', () => {
   it('keeps to the time between heartbeats that a node was told', () => {

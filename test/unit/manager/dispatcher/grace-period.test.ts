@@ -4,8 +4,8 @@ import { describe, it } from 'node:test';
 import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
-import { aNode } from '../../../support/builders.ts';
-import { makeStore } from '../../../support/planner-fixtures.ts';
+import { aNode } from '../../../support/fixtures/builders.ts';
+import { makeStore } from '../../../support/fixtures/planner.ts';
 
 const n1 = 'n1' as NodeId;
 const description = { ...aNode(n1).description, dialsConcurrently: true } as const;

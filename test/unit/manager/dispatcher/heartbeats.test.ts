@@ -14,7 +14,7 @@ import { Store } from '../../../../src/manager/state/store.ts';
 import { type Contact, heardUntil, withoutWatch } from '../../../../src/model/session/liveness.ts';
 import { CUT_OFF_HEARTBEATS } from '../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
-import { aNode } from '../../../support/builders.ts';
+import { aNode } from '../../../support/fixtures/builders.ts';
 
 const HEARTBEAT_MS = 1_000;
 

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { ShortBeats } from '../../../../src/manager/dispatcher/keepalives.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
-import { aWatch } from '../../../support/manager-fixtures.ts';
+import { aWatch } from '../../../support/fixtures/manager.ts';
 
 const PERIOD_MS = 1_000;
 const n1 = 'n1' as NodeId;

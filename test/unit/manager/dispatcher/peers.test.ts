@@ -11,8 +11,8 @@ import {
   noAssignments,
   receive,
 } from '../../../../src/worker/core/assignments.ts';
-import { aNetwork, aNode } from '../../../support/builders.ts';
-import { makeStore } from '../../../support/planner-fixtures.ts';
+import { aNetwork, aNode } from '../../../support/fixtures/builders.ts';
+import { makeStore } from '../../../support/fixtures/planner.ts';
 
 const on = (id: string, ...networks: string[]): Pick<ClusterNode, 'attachments'> => ({
   attachments: networks.map((name) => ({ networkId: name as NetworkId, address: `${name}-${id}` })),

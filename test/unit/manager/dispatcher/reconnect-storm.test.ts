@@ -4,8 +4,8 @@ import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { ClusterNode } from '../../../../src/model/objects.ts';
-import { aNode, aService } from '../../../support/builders.ts';
-import { makeStore } from '../../../support/planner-fixtures.ts';
+import { aNode, aService } from '../../../support/fixtures/builders.ts';
+import { makeStore } from '../../../support/fixtures/planner.ts';
 
 describe('dispatcher: a crowd at a new leader', () => {
   const crowd = (length: number) => {

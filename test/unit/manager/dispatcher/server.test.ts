@@ -8,7 +8,7 @@ import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import type { SessionMessage } from '../../../../src/model/session/messages.ts';
 import { encodeValue } from '../../../../src/rpc/message-pack.ts';
-import { aCluster, aNode, aTask, aService } from '../../../support/builders.ts';
+import { aCluster, aNode, aTask, aService } from '../../../support/fixtures/builders.ts';
 import {
   aConnection,
   aContext,
@@ -18,7 +18,7 @@ import {
   MemoryLog,
   peerOf,
   recordingLogger,
-} from '../../../support/manager-fixtures.ts';
+} from '../../../support/fixtures/manager.ts';
 import { waitFor } from '../../../support/wait.ts';
 
 const quick = { timeoutMs: 2_000, everyMs: 1 };

@@ -13,7 +13,7 @@ import {
   makeTask,
   makeTaskSpec,
   NOW_MS,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const withDb = (...services: Service[]) =>
   makeStore({

@@ -15,7 +15,7 @@ import {
   makeTaskSpec,
   NOW_MS,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const GIB = 1024 ** 3;
 

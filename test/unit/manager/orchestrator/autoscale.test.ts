@@ -18,7 +18,7 @@ import {
   usesOf,
   withJudgement,
 } from '../../../../src/manager/orchestrator/autoscale.ts';
-import { makeService, makeTask, makeTaskSpec, NOW_MS } from '../../../support/planner-fixtures.ts';
+import { makeService, makeTask, makeTaskSpec, NOW_MS } from '../../../support/fixtures/planner.ts';
 
 const MINUTE_MS = 60_000;
 

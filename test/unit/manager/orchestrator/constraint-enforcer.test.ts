@@ -15,7 +15,7 @@ import {
   NOW_MS,
   planContext,
   type NodeOptions,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const onSsd = makeTaskSpec({ placement: { constraints: ['node.labels.disk==ssd'] } });
 const reserving = (memoryBytes: number) => makeTaskSpec({ resources: { reservations: { memoryBytes } } });

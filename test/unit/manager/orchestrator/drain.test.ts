@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultUpdateConfig, UPDATE_START_DEADLINE_MS } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
-import { FakeCluster, type TaskFate } from '../../../support/fake-cluster.ts';
-import { makeTaskSpec } from '../../../support/planner-fixtures.ts';
+import { FakeCluster, type TaskFate } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 
 const startFirst = { ...defaultUpdateConfig, order: 'start-first' } as const;
 

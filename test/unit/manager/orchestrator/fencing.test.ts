@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { CUT_OFF_HEARTBEATS, FENCE_MARGIN_MS } from '../../../../src/model/defaults.ts';
 import type { TaskSpec } from '../../../../src/model/spec.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
-import { makeTaskSpec } from '../../../support/planner-fixtures.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 
 const FENCE_MS = CUT_OFF_HEARTBEATS * 1_000 + 10_000 + FENCE_MARGIN_MS;
 

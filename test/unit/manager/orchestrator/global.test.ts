@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeVerdict } from '../../../../src/manager/orchestrator/global.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
-import { makeNode, makeService, makeTaskSpec, type NodeOptions } from '../../../support/planner-fixtures.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
+import { makeNode, makeService, makeTaskSpec, type NodeOptions } from '../../../support/fixtures/planner.ts';
 
 const constraints = ['node.labels.zone==a'];
 const platforms = [{ os: 'linux', architecture: 'amd64' }];

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
 import type { RestartPolicy, ServiceMode } from '../../../../src/model/spec.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
-import { makeTaskSpec } from '../../../support/planner-fixtures.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 
 function jobCluster(mode: ServiceMode, restart: Partial<RestartPolicy> = {}, nodes = 3): FakeCluster {
   const cluster = new FakeCluster({ nodes });

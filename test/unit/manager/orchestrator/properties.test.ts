@@ -13,7 +13,7 @@ import {
   orchestratorPlanners,
   slotsInChange,
   withImage,
-} from '../../../support/fake-cluster.ts';
+} from '../../../support/fakes/cluster.ts';
 import {
   applyAll,
   makeNode,
@@ -22,7 +22,7 @@ import {
   makeTask,
   NOW_MS,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const nodeIds = ['n1', 'n2', 'n3'] as const;
 const states: readonly TaskState[] = [

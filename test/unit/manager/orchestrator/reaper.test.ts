@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { planReaping } from '../../../../src/manager/orchestrator/reaper.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import type { DesiredState, TaskState } from '../../../../src/model/task-state.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import {
   applyAll,
   makeCluster,
@@ -14,7 +14,7 @@ import {
   makeTask,
   NOW_MS,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const DAY_MS = 24 * 3_600_000;
 

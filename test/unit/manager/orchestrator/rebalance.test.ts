@@ -16,7 +16,7 @@ import {
   makeTask,
   makeTaskSpec,
   NOW_MS,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const config: RebalanceConfig = { maxMoves: 1, margin: 2, cooldownMs: 60_000 };
 

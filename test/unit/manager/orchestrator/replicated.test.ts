@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { planReplicated } from '../../../../src/manager/orchestrator/replicated.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { Service, Task } from '../../../../src/model/objects.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import {
   applyAll,
   makeNode,
@@ -12,7 +12,7 @@ import {
   makeStore,
   makeTask,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const running = { state: 'running' } as const;
 

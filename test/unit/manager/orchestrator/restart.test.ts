@@ -7,7 +7,7 @@ import type { Task } from '../../../../src/model/objects.ts';
 import { defaultRestartPolicy } from '../../../../src/model/defaults.ts';
 import type { RestartPolicy } from '../../../../src/model/spec.ts';
 import type { TaskState } from '../../../../src/model/task-state.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
 import {
   applyAll,
   makeNode,
@@ -17,7 +17,7 @@ import {
   makeTaskSpec,
   NOW_MS,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 function policy(overrides: Partial<RestartPolicy>): RestartPolicy {
   return { ...defaultRestartPolicy, ...overrides };

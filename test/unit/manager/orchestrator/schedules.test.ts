@@ -5,8 +5,8 @@ import fc from 'fast-check';
 import { defaultRestartPolicy, defaultScheduleConfig } from '../../../../src/model/defaults.ts';
 import type { JobRun, ScheduleStatus } from '../../../../src/model/objects.ts';
 import type { ScheduleConfig, ServiceMode, ServiceSpec } from '../../../../src/model/spec.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
-import { makeTaskSpec } from '../../../support/planner-fixtures.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;

@@ -3,7 +3,7 @@ import test from 'node:test';
 import fc from 'fast-check';
 import { newNodeInfo } from '../../../../src/manager/scheduler/node-info.ts';
 import { NodeOrder } from '../../../../src/manager/scheduler/node-order.ts';
-import { makeNode } from '../../../support/planner-fixtures.ts';
+import { makeNode } from '../../../support/fixtures/planner.ts';
 
 const NODES = 500;
 

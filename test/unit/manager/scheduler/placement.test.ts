@@ -15,7 +15,7 @@ import {
   makeTask,
   makeTaskSpec,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 /** Two racks of two nodes. */
 const racks = (): ClusterNode[] =>

@@ -12,7 +12,7 @@ import {
   makeTask,
   makeTaskSpec,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const nodes = fc
   .array(

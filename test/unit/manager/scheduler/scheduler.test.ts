@@ -15,7 +15,7 @@ import {
   makeTaskSpec,
   NOW_MS,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 function schedule(store: Store, nowMs = NOW_MS): number {
   const { actions } = planScheduling(store, planContext(nowMs));

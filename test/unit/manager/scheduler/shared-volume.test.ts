@@ -9,7 +9,7 @@ import {
   makeTask,
   makeTaskSpec,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 test('two new services with the same volume of a slot come onto the same node', () => {
   const plain = makeTaskSpec();

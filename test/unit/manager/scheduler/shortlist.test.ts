@@ -18,7 +18,7 @@ import {
   makeTask,
   makeTaskSpec,
   NOW_MS,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const ZONE = 'node.labels.zone';
 const services = ['svc', 'db', 'other'].map((name) => makeService(name));

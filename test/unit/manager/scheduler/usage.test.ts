@@ -13,7 +13,7 @@ import {
   makeTask,
   makeTaskSpec,
   NOW_MS,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 /** What can be compared of a node. */
 function contentOf({ nodes }: ClusterUsage): unknown {

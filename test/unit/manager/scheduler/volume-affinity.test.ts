@@ -12,8 +12,8 @@ import { defaultServiceSpec } from '../../../../src/model/defaults.ts';
 import { VOLUME_WAIT_MS } from '../../../../src/model/placement/local-volumes.ts';
 import type { NodeVolumes, Task } from '../../../../src/model/objects.ts';
 import type { Mount, Placement, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
-import { FakeCluster } from '../../../support/fake-cluster.ts';
-import { makeTaskSpec, planContext } from '../../../support/planner-fixtures.ts';
+import { FakeCluster } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec, planContext } from '../../../support/fixtures/planner.ts';
 
 const DAY_MS = 24 * 3_600_000;
 

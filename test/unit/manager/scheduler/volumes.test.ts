@@ -17,7 +17,7 @@ import {
   makeTaskSpec,
   NOW_MS,
   planContext,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 const mount = { type: 'volume', source: 'data-{{.Task.Slot}}', target: '/data', readOnly: false } as const;
 const spec = makeTaskSpec({ container: { mounts: [mount] } });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import { byNode } from '../../../../src/manager/state/action-order.ts';
-import { makeService, makeTask } from '../../../support/planner-fixtures.ts';
+import { makeService, makeTask } from '../../../support/fixtures/planner.ts';
 
 const task = (id: string, node: string): Action => ({
   kind: 'create',

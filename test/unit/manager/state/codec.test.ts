@@ -14,7 +14,7 @@ import {
   encodeCheckpoint,
 } from '../../../../src/manager/state/codec.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
-import { makeNode, makeService, makeTask } from '../../../support/planner-fixtures.ts';
+import { makeNode, makeService, makeTask } from '../../../support/fixtures/planner.ts';
 
 const create = (labels: Record<string, string>): Action => ({
   kind: 'create',

@@ -19,7 +19,7 @@ import {
 import { StoreStateMachine } from '../../../../src/manager/state-machine.ts';
 import type { ConfigId } from '../../../../src/model/ids.ts';
 import { type ClusterNode, tableNames } from '../../../../src/model/objects.ts';
-import { aCluster, aNode } from '../../../support/builders.ts';
+import { aCluster, aNode } from '../../../support/fixtures/builders.ts';
 import { waitFor } from '../../../support/wait.ts';
 
 const signal = new AbortController().signal;

@@ -11,7 +11,7 @@ import {
   makeStore,
   makeTask,
   makeTaskSpec,
-} from '../../../support/planner-fixtures.ts';
+} from '../../../support/fixtures/planner.ts';
 
 it('tasks of a service hold one spec, also when they came in different entries', () => {
   const spec = () => makeTaskSpec({ container: { image: 'one' } });

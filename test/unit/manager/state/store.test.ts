@@ -11,7 +11,7 @@ import {
   encodeCheckpoint,
 } from '../../../../src/manager/state/codec.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
-import { aNode, aService, aServiceSpec, aTask } from '../../../support/builders.ts';
+import { aNode, aService, aServiceSpec, aTask } from '../../../support/fixtures/builders.ts';
 
 function storeWith(...actions: Action[]): Store {
   const store = new Store();

@@ -7,8 +7,8 @@ import {
   UPDATE_START_DEADLINE_MS,
 } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
-import { FakeCluster, type TaskFate, withImage } from '../../../support/fake-cluster.ts';
-import { makeTaskSpec } from '../../../support/planner-fixtures.ts';
+import { FakeCluster, type TaskFate, withImage } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 
 function clusterWith(
   update: Partial<UpdateConfig>,

@@ -6,8 +6,8 @@ import { explainService } from '../../../../src/manager/forecast/explain.ts';
 import { AWAITS_PLACE_MESSAGE } from '../../../../src/manager/scheduler/scheduler.ts';
 import { defaultUpdateConfig, STOP_WAIT_MS } from '../../../../src/model/defaults.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
-import { FakeCluster, withImage } from '../../../support/fake-cluster.ts';
-import { makeTaskSpec } from '../../../support/planner-fixtures.ts';
+import { FakeCluster, withImage } from '../../../support/fakes/cluster.ts';
+import { makeTaskSpec } from '../../../support/fixtures/planner.ts';
 
 const ZONE = 'node.labels.zone';
 const apart = { kind: 'anti-affinity', service: 'svc' } as const;

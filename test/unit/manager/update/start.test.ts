@@ -7,8 +7,8 @@ import { automaticRollback, startRollback, startUpdate } from '../../../../src/m
 import type { Service, UpdateState } from '../../../../src/model/objects.ts';
 import { isMadeFrom } from '../../../../src/model/task-currency.ts';
 import type { PortConfig, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
-import { withImage } from '../../../support/fake-cluster.ts';
-import { makeNode, makeService, makeStore, makeTask, NOW_MS } from '../../../support/planner-fixtures.ts';
+import { withImage } from '../../../support/fakes/cluster.ts';
+import { makeNode, makeService, makeStore, makeTask, NOW_MS } from '../../../support/fixtures/planner.ts';
 
 const service = makeService('svc');
 const next: ServiceSpec = withImage(service.spec, 'next');

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec.ts';
 import { defaultUpdateConfig } from '../../../../src/model/defaults.ts';
-import { FakeCluster, slotsInChange, withImage } from '../../../support/fake-cluster.ts';
+import { FakeCluster, slotsInChange, withImage } from '../../../support/fakes/cluster.ts';
 
 function clusterWith(
   update: Partial<UpdateConfig>,

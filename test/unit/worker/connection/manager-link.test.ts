@@ -11,8 +11,8 @@ import {
   type RelayRequest,
 } from '../../../../src/model/session/reconnect.ts';
 import { ManagerLink, type ManagerLinkDependencies } from '../../../../src/worker/connection/manager-link.ts';
-import { FakeManager } from '../../../support/fake-manager.ts';
-import { plainDescription } from '../../../support/worker-fixtures.ts';
+import { FakeManager } from '../../../support/fakes/manager.ts';
+import { plainDescription } from '../../../support/fixtures/worker.ts';
 
 async function settle(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));

@@ -6,9 +6,9 @@ import { seededRandom } from '../../../../src/base/random.ts';
 import type { Watch } from '../../../../src/rpc/types.ts';
 import { ManagerLink } from '../../../../src/worker/connection/manager-link.ts';
 import { WATCH_RETRY_MS } from '../../../../src/worker/connection/session-keepalive.ts';
-import { FakeManager } from '../../../support/fake-manager.ts';
-import { aWatch } from '../../../support/manager-fixtures.ts';
-import { plainDescription } from '../../../support/worker-fixtures.ts';
+import { FakeManager } from '../../../support/fakes/manager.ts';
+import { aWatch } from '../../../support/fixtures/manager.ts';
+import { plainDescription } from '../../../support/fixtures/worker.ts';
 
 const HEARTBEAT_MS = 1_000;
 const NEXT_MS = 8_000;

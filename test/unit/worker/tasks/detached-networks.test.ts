@@ -6,7 +6,7 @@ import { silentLogger } from '../../../../src/base/log.ts';
 import type { NetworkId } from '../../../../src/model/ids.ts';
 import { backOnNetworks } from '../../../../src/worker/tasks/detached-networks.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworkProvider } from '../../../../src/worker/types.ts';
-import { makeTask } from '../../../support/worker-fixtures.ts';
+import { makeTask } from '../../../support/fixtures/worker.ts';
 
 const task = {
   ...makeTask(),

@@ -12,7 +12,7 @@ import {
 } from '../../../../src/worker/tasks/listening-sockets.ts';
 import type { RuntimeTaskState } from '../../../../src/worker/types.ts';
 import { waitFor } from '../../../support/wait.ts';
-import { makeTask } from '../../../support/worker-fixtures.ts';
+import { makeTask } from '../../../support/fixtures/worker.ts';
 
 const HEAD = '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid';
 

@@ -19,9 +19,9 @@ import {
 } from '../../../../src/worker/core/probes.ts';
 import { runProbe } from '../../../../src/worker/tasks/probe-actions.ts';
 import { TaskProbes } from '../../../../src/worker/tasks/probes.ts';
-import { FakeRuntime } from '../../../support/fake-runtime.ts';
+import { FakeRuntime } from '../../../support/fakes/runtime.ts';
 import { waitFor } from '../../../support/wait.ts';
-import { makeTask, plainSetup } from '../../../support/worker-fixtures.ts';
+import { makeTask, plainSetup } from '../../../support/fixtures/worker.ts';
 
 const tcp: Probe = { action: { kind: 'tcp', port: 80 } };
 const after = (state: ProbesState, kind: ProbeKind, passed: boolean, nowMs = 0): ProbesState =>

@@ -8,7 +8,7 @@ import type { LocalTask } from '../../../../src/worker/core/local-task.ts';
 import { MEASURED_TASKS_MAX, taskFigures } from '../../../../src/worker/tasks/stats.ts';
 import type { Runtime } from '../../../../src/worker/types.ts';
 import { readMetrics } from '../../../support/metrics-text.ts';
-import { makeTask } from '../../../support/worker-fixtures.ts';
+import { makeTask } from '../../../support/fixtures/worker.ts';
 
 const open = new AbortController().signal;
 

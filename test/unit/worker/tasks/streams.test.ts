@@ -16,8 +16,8 @@ import type { TaskChannelParams } from '../../../../src/model/api.ts';
 import type { ChannelFrame, ChannelPurpose, TaskChannel } from '../../../../src/model/task-io.ts';
 import type { RpcConnection, RpcStream } from '../../../../src/rpc/types.ts';
 import { taskStreamHandlers } from '../../../../src/worker/tasks/streams.ts';
-import { FakeRuntime } from '../../../support/fake-runtime.ts';
-import { makeTask, plainSetup } from '../../../support/worker-fixtures.ts';
+import { FakeRuntime } from '../../../support/fakes/runtime.ts';
+import { makeTask, plainSetup } from '../../../support/fixtures/worker.ts';
 import { asNode, createCluster, soon, TestNet } from '../../rpc/cluster.ts';
 
 const echo: ChannelPurpose = {

@@ -5,7 +5,7 @@ import { silentLogger } from '../../../../src/base/log.ts';
 import { systemRandom } from '../../../../src/base/random.ts';
 import type { Task } from '../../../../src/model/objects.ts';
 import { ProcessRuntime } from '../../../../src/worker/runtime/process/runtime.ts';
-import { plainSetup } from '../../../support/worker-fixtures.ts';
+import { plainSetup } from '../../../support/fixtures/worker.ts';
 
 const dataDir = process.argv[2] as string;
 const tasks = JSON.parse(readFileSync(process.argv[3] as string, 'utf8')) as Task[];

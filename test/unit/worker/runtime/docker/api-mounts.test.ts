@@ -10,7 +10,7 @@ import { defaultContainerSpec } from '../../../../../src/model/defaults.ts';
 import type { Labels, Mount } from '../../../../../src/model/spec.ts';
 import { type Remount, remount } from '../../../../../src/system/remount.ts';
 import { ApiMounts, SOCKET_LABEL } from '../../../../../src/worker/runtime/docker/api-mounts.ts';
-import { aTask, aTaskSpec } from '../../../../support/builders.ts';
+import { aTask, aTaskSpec } from '../../../../support/fixtures/builders.ts';
 
 const TASK_SOCKET = '/data/tasks-api.sock';
 const NOW_MS = 5_000;

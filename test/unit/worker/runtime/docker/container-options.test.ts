@@ -6,7 +6,7 @@ import type { ContainerSpec } from '../../../../../src/model/spec.ts';
 import { taskName } from '../../../../../src/model/task-template.ts';
 import { containerCreateOptions } from '../../../../../src/worker/runtime/docker/container-options.ts';
 import type { TaskNetworking } from '../../../../../src/worker/types.ts';
-import { makeTask, plainSetup } from '../../../../support/worker-fixtures.ts';
+import { makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
 
 const identity = { nodeId: 'node1', clusterId: 'cluster1' };
 

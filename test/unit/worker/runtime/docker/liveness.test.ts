@@ -12,7 +12,7 @@ import {
   LIVENESS_POLL_MS,
   seesProcessesOf,
 } from '../../../../../src/worker/runtime/docker/liveness.ts';
-import { makeTask } from '../../../../support/worker-fixtures.ts';
+import { makeTask } from '../../../../support/fixtures/worker.ts';
 
 const [A, B] = ['a', 'b'] as [TaskId, TaskId];
 

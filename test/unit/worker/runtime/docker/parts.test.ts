@@ -28,7 +28,7 @@ import {
 } from '../../../../../src/worker/runtime/docker/image.ts';
 import { engineClient } from '../../../../../src/worker/runtime/docker/dockerode.ts';
 import { logBatches, parsePosition, sinceOf } from '../../../../../src/worker/runtime/docker/logs.ts';
-import { FakeEngine } from '../../../../support/fake-engine.ts';
+import { FakeEngine } from '../../../../support/fakes/engine.ts';
 import { waitFor } from '../../../../support/wait.ts';
 
 test('engine addresses', () => {

@@ -16,7 +16,7 @@ import {
 } from '../../../../../src/worker/runtime/process/runtime.ts';
 import { isAlive, parseStat, readBootId, readStat } from '../../../../../src/worker/runtime/process/shim.ts';
 import { waitFor } from '../../../../support/wait.ts';
-import { eachRecord, makeTask, plainSetup } from '../../../../support/worker-fixtures.ts';
+import { eachRecord, makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
 
 /** Living and dead children that were not waited for. */
 function childrenOf(parent: number): number[] {

@@ -11,7 +11,7 @@ import {
   secretsRoot,
   writeSecrets,
 } from '../../../../../src/worker/runtime/process/files.ts';
-import { makeTask } from '../../../../support/worker-fixtures.ts';
+import { makeTask } from '../../../../support/fixtures/worker.ts';
 
 test('the folder for secrets is there only while a task has some', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'swarmd-files-'));

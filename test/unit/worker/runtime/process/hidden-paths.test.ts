@@ -16,7 +16,7 @@ import {
   type ProcessRuntimeOptions,
 } from '../../../../../src/worker/runtime/process/runtime.ts';
 import { waitFor } from '../../../../support/wait.ts';
-import { eachRecord, makeTask, plainSetup } from '../../../../support/worker-fixtures.ts';
+import { eachRecord, makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
 
 const signal = (): AbortSignal => AbortSignal.timeout(60_000);
 const secretId = 's'.repeat(25) as SecretId;

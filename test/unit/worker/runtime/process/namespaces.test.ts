@@ -15,7 +15,7 @@ import type { ConfigId, SecretId } from '../../../../../src/model/ids.ts';
 import type { Artifact, ContainerSpec, TaskSpec } from '../../../../../src/model/spec.ts';
 import { parseServiceSpec } from '../../../../../src/model/validation/service.ts';
 import { ProcessRuntime } from '../../../../../src/worker/runtime/process/runtime.ts';
-import { eachRecord, makeTask, plainSetup } from '../../../../support/worker-fixtures.ts';
+import { eachRecord, makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
 
 const signal = (): AbortSignal => AbortSignal.timeout(60_000);
 const isRoot = process.getuid?.() === 0;

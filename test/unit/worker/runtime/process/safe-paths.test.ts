@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import type { ConfigId, SecretId } from '../../../../../src/model/ids.ts';
 import { unpackArtifacts } from '../../../../../src/worker/runtime/process/artifacts.ts';
 import { writeConfigs, writeSecrets } from '../../../../../src/worker/runtime/process/files.ts';
-import { makeTask, plainSetup } from '../../../../support/worker-fixtures.ts';
+import { makeTask, plainSetup } from '../../../../support/fixtures/worker.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'swarmd-links-'));
 after(() => rmSync(root, { recursive: true, force: true }));

@@ -1,0 +1,34 @@
+/**
+ * A client of the HTTP API in a process of its own, so that what it costs is not the server's: asks over kept connections
+ * and prints the milliseconds of the middle request and how many a second were answered.
+ *
+ * `node bench/lib/request.ts SOCKET PATH TIMES LANES`
+ */
+import { once } from 'node:events';
+import { Agent, get } from 'node:http';
+import { spreadOf } from './results.ts';
+
+const [, , socketPath = '', path = '', times = '1', lanes = '1'] = process.argv;
+const agent = new Agent({ keepAlive: true });
+const took: number[] = [];
+let asked = 0;
+
+async function lane(): Promise<void> {
+  while (asked < Number(times)) {
+    asked += 1;
+    const from = performance.now();
+    const [answer] = (await once(get({ socketPath, path, agent }), 'response')) as [
+      NodeJS.ReadableStream & { readonly statusCode: number },
+    ];
+    if (answer.statusCode !== 200) throw new Error(`${path} was answered with ${answer.statusCode}`);
+    answer.resume();
+    await once(answer, 'end');
+    took.push(performance.now() - from);
+  }
+}
+
+const began = performance.now();
+await Promise.all(Array.from({ length: Number(lanes) }, lane));
+const perSecond = took.length / ((performance.now() - began) / 1_000);
+process.stdout.write(JSON.stringify({ middleMs: spreadOf(took).median, perSecond }));
+agent.destroy();

@@ -1,0 +1,90 @@
+/**
+ * The npm package, installed in the three ways that people use, runs the main job whichever Node the machine has.
+ * @needs hosts registry
+ */
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { programFiles } from '../../../tools/dist/program-files.ts';
+import { projectFolder } from '../../../tools/imports/check.ts';
+import { type Host, makeTestBed, type TestBed } from '../lib/hosts.ts';
+import { checkQuickstart, checkWholeProduct, type Installed } from '../lib/main-job.ts';
+import { execChecked } from '../lib/processes.ts';
+
+/** The machine's own PATH, without the Node that the checkout brings. */
+const PATH = (process.env['PATH'] ?? '')
+  .split(delimiter)
+  .filter((directory) => !directory.endsWith('node_modules/.bin'))
+  .join(delimiter);
+
+let bed: TestBed;
+let host: Host;
+let tarball: string;
+
+/** Runs npm as from a user's shell: without the settings that `npm test` passes down. */
+async function npm(cwd: string, ...args: string[]): Promise<string> {
+  const inherited = Object.keys(process.env).filter((name) => /^npm_(?!config_registry)/.test(name));
+  const quiet = ['--no-audit', '--no-fund', '--prefer-offline'];
+  const argv = ['env', ...inherited.flatMap((name) => ['-u', name]), 'npm', ...args, ...quiet];
+  return await execChecked(argv, { cwd, env: { PATH }, timeoutMs: 300_000 });
+}
+
+function newProject(name: string): string {
+  const directory = join(bed.folder, name);
+  mkdirSync(directory);
+  writeFileSync(join(directory, 'package.json'), '{}');
+  return directory;
+}
+
+const installedAt = (path: string): Installed => ({ host, command: [path], env: { PATH } });
+
+before(async () => {
+  bed = await makeTestBed({ hosts: 1 });
+  host = bed.hosts[0] as Host;
+  await npm(projectFolder, 'pack', '--pack-destination', bed.folder);
+  tarball = join(bed.folder, readdirSync(bed.folder).find((name) => name.endsWith('.tgz')) ?? '');
+});
+after(() => bed.remove());
+
+test('it ships every file that the program reads, and neither source nor tests', async () => {
+  const listed = (await execChecked(['tar', '-tzf', tarball])).split('\n');
+  const paths = listed.map((path) => path.replace(/^package\//, ''));
+  assert.deepEqual(
+    programFiles().filter((path) => !paths.includes(path)),
+    [],
+  );
+  assert.deepEqual(
+    paths.filter((path) => /^(test|bench|tools)\/|^src\/(?!cli\/dashboard\/browser\/)/.test(path)),
+    [],
+  );
+});
+
+test('npm i -g, with no install script run', async () => {
+  const prefix = join(bed.folder, 'global');
+  await npm(bed.folder, 'install', '--global', '--ignore-scripts', '--prefix', prefix, tarball);
+  const installed = installedAt(join(prefix, 'bin/swarmd'));
+  await checkWholeProduct(installed, join(host.folder, 'global'));
+  await checkQuickstart(installed, join(host.folder, 'quickstart'));
+});
+
+test('npm i into a project, whose lock file npm ci then accepts', async () => {
+  const project = newProject('local');
+  await npm(project, 'install', tarball);
+  await npm(project, 'ci', '--dry-run');
+  await checkWholeProduct(installedAt(join(project, 'node_modules/.bin/swarmd')), join(host.folder, 'local'));
+});
+
+test('npm i from a git URL', async () => {
+  // A repository of the working tree, so that uncommitted changes are tested too.
+  const repository = join(bed.folder, 'swarmd.git');
+  const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
+  const git = ['git', ...identity, '--git-dir', repository, '--work-tree', projectFolder];
+  await execChecked(['git', 'init', '--quiet', '--bare', repository]);
+  await execChecked([...git, 'add', '--all'], { cwd: projectFolder });
+  await execChecked([...git, 'commit', '--quiet', '--message', 'Working tree']);
+  const project = newProject('from-git');
+  await npm(project, 'install', `git+file://${repository}`);
+  assert.ok(!existsSync(join(project, 'node_modules/swarmd/src/cli/main.ts')));
+  await checkWholeProduct(installedAt(join(project, 'node_modules/.bin/swarmd')), join(host.folder, 'git'));
+});

@@ -1,0 +1,88 @@
+/**
+ * Each rung of the data plane on two hosts without an engine: what a kernel lacks costs callers their address, or the
+ * kernel's way, and nothing else.
+ *
+ * @needs hosts
+ */
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { callEngineJson } from '../../../examples/voting/lib/engine-api.ts';
+import { makeTestBed, type TestBed } from '../lib/hosts.ts';
+import {
+  makePlace,
+  type Place,
+  type PlainNode,
+  PORT,
+  route,
+  startPlainNode,
+  VIRTUAL_IP,
+} from '../lib/plain-nodes.ts';
+
+let bed: TestBed;
+
+before(async () => {
+  bed = await makeTestBed({ hosts: 2 });
+  const folder = join(bed.folder, 'www/cgi-bin');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'who'), '#!/bin/sh\necho\necho $REMOTE_ADDR\n', { mode: 0o755 });
+});
+
+after(() => bed.remove());
+
+/** The address under which the task sees a caller. */
+async function seen(
+  caller: { run(argv: readonly string[]): Promise<string> },
+  enter: readonly string[],
+  host: string,
+): Promise<string> {
+  const argv = [
+    ...enter,
+    'curl',
+    '-sS',
+    '-m',
+    '5',
+    '--retry',
+    '3',
+    '--retry-all-errors',
+    `http://${host}:${PORT}/cgi-bin/who`,
+  ];
+  return (await caller.run(argv)).trim().replace(/^\[?(::ffff:)?([^\]]*)\]?$/, '$2');
+}
+
+test('virtual addresses and published ports on every rung', async (t) => {
+  const rungs = [
+    { lacks: '', virtualIp: '10.16.1.13', client: '10.78.0.5' },
+    { lacks: 'bridge-nf-call', virtualIp: '10.16.1.2', client: '10.78.0.5' },
+    { lacks: '^ip -batch', virtualIp: '10.16.1.13', client: '10.16.0.2' },
+    { lacks: '^nft -c', virtualIp: null, client: '10.16.0.2' },
+  ] as const;
+  let places: readonly Place[] | null = null;
+  for (const { lacks, virtualIp, client } of rungs) {
+    await t.test(lacks === '' ? 'nothing is missing' : `without what "${lacks}" asks for`, async () => {
+      // What the rung before left would go on working.
+      for (const host of bed.hosts) await host.run(['nft', 'flush', 'ruleset']);
+      const nodes: PlainNode[] = [];
+      for (const host of bed.hosts) nodes.push(await startPlainNode(bed, host, lacks));
+      const [one, two] = nodes as [PlainNode, PlainNode];
+      await route(nodes, []);
+      const serve = ['busybox', 'httpd', '-f', '-p', String(PORT), '-h', join(bed.folder, 'www')];
+      places ??= [await makePlace(two, 2, serve), await makePlace(one, 3, ['sleep', 'infinity'])];
+      const [task, caller] = places as [Place, Place];
+      if (lacks === 'bridge-nf-call') {
+        for (const { host } of nodes)
+          await host.run(['sysctl', '-qw', 'net.bridge.bridge-nf-call-iptables=0']);
+      }
+      await route(nodes, [task]);
+      const { virtualIps } = await callEngineJson<{ virtualIps: boolean }>(one.agent, {
+        method: 'GET',
+        path: '/status',
+      });
+      assert.equal(virtualIps, virtualIp !== null);
+      if (virtualIp !== null) assert.equal(await seen(one.host, caller.enter, VIRTUAL_IP), virtualIp);
+      assert.equal(await seen(bed.client, [], one.host.address), client);
+      for (const node of nodes) await node.process.stop();
+    });
+  }
+});

@@ -1,0 +1,145 @@
+/**
+ * Watches between simulated nodes: what the kernels at both ends do for them (src/rpc/keepalive-connection.ts).
+ *
+ * Invariants: a kernel runs while its process is paused; it asks once a second whether the other machine is there, but not
+ * while it waits for something it sent to be acknowledged; one question that is lost ends the watch at that end.
+ */
+import { SwarmdError } from '../../../src/base/errors.ts';
+import type { Watch } from '../../../src/rpc/types.ts';
+import { WATCH_SILENCE_MS } from '../../../src/rpc/keepalive-connection.ts';
+import type { Network } from './network.ts';
+import { keepOpen, type Served } from './rpc.ts';
+import type { Process } from './virtual-time.ts';
+
+const ASK_EVERY_MS = WATCH_SILENCE_MS / 2;
+const RESEND_MS = 200;
+
+class End {
+  readonly host: string;
+  readonly process: Process;
+  readonly lost: Promise<number>;
+  other!: End;
+  isOpen = true;
+  /** The last question that arrived here and is not answered. */
+  asked: number | null = null;
+  readonly #network: Network<Served>;
+  #resolveLost: (silentMs: number) => void = () => {};
+  #onWay = 0;
+
+  constructor(network: Network<Served>, { host, process }: { host: string; process: Process }) {
+    this.#network = network;
+    this.host = host;
+    this.process = process;
+    this.lost = new Promise((resolve) => (this.#resolveLost = resolve));
+    this.#askLater();
+  }
+
+  lose(silentMs = 0): void {
+    this.isOpen = false;
+    this.#resolveLost(silentMs);
+  }
+
+  readonly close = (): void => {
+    if (!this.isOpen) return;
+    this.lose();
+    this.carry('watch closed', () => this.other.lose());
+  };
+
+  /** Carries a byte to the other machine, again and again until it is there. */
+  carry(label: string, deliver: () => void): void {
+    const { time } = this.#network;
+    const { host, other } = this;
+    this.#onWay++;
+    const attempt = (): void => {
+      if (!other.isOpen) return;
+      if (this.#network.passes(host, other.host)) {
+        this.#onWay--;
+        deliver();
+      } else time.after(RESEND_MS, null, `${label} ${host}>${other.host}`, attempt);
+    };
+    time.after(this.#network.delayMs(host, other.host), null, `${label} ${host}>${other.host}`, attempt);
+  }
+
+  #askLater(): void {
+    const { time, dice, faults } = this.#network;
+    time.after(ASK_EVERY_MS, null, `watch ${this.host}`, () => {
+      const { host, other, process } = this;
+      if (!this.isOpen || !process.alive) return;
+      const isAnswered =
+        this.#onWay > 0 ||
+        (this.#network.passes(host, other.host) &&
+          this.#network.passes(other.host, host) &&
+          !(faults.loss > 0 && dice.chance(faults.loss)));
+      if (isAnswered) this.#askLater();
+      else
+        time.after(ASK_EVERY_MS, process, `watch lost ${host}`, () => {
+          this.#network.watches.watchesLost++;
+          this.lose(WATCH_SILENCE_MS);
+        });
+    });
+  }
+}
+
+function askingWatch(end: End, network: Network<Served>): Watch {
+  let number = 0;
+  let onAnswer = (): void => {};
+  const ask = (): Promise<void> => {
+    const question = ++number;
+    end.carry('short heartbeat', () => (end.other.asked = question));
+    return new Promise((resolve) => (onAnswer = resolve));
+  };
+  answers.set(end, (answered) =>
+    network.time.after(0, end.process, 'short answer', () => {
+      if (answered !== number) return;
+      network.watches.shortHeartbeats++;
+      onAnswer();
+    }),
+  );
+  return { lost: end.lost, close: end.close, ask };
+}
+
+/** By the end that asks. */
+const answers = new WeakMap<End, (answered: number) => void>();
+
+function answeringWatch(end: End): Watch {
+  const answer = (): boolean => {
+    const { asked, other } = end;
+    if (asked === null || !end.isOpen) return false;
+    end.asked = null;
+    end.carry('short answer', () => answers.get(other)?.(asked));
+    return true;
+  };
+  return { lost: end.lost, close: end.close, answer };
+}
+
+/** Opens a watch from a process to whoever gave out `token` at `address`. Rejects with UNAVAILABLE. */
+export function openWatch(
+  network: Network<Served>,
+  from: { readonly host: string; readonly process: Process },
+  address: string,
+  token: string,
+  signal: AbortSignal,
+): Promise<Watch> {
+  const { time } = network;
+  return new Promise((resolve, reject) => {
+    const to = network.at(address)?.host ?? address;
+    time.after(network.delayMs(from.host, to) * 2, from.process, `watch ${from.host}>${to}`, () => {
+      const listener = network.at(address);
+      const isReached = network.passes(from.host, to) && network.passes(to, from.host);
+      if (!isReached || listener === null || signal.aborted)
+        return reject(new SwarmdError('UNAVAILABLE', `no watch to ${address}`));
+      const near = new End(network, from);
+      const far = new End(network, listener);
+      near.other = far;
+      far.other = near;
+      keepOpen(near);
+      keepOpen(far);
+      resolve(askingWatch(near, network));
+      // Its first bytes are the token.
+      near.carry('watch token', () => {
+        if (listener.served.onWatch(token, answeringWatch(far))) network.watches.watches++;
+        else far.close();
+      });
+    });
+  });
+}
