@@ -80,6 +80,7 @@ async function fillLog(): Promise<void> {
     await manager.call('config.update', {
       ref: 'large',
       version: meta.version,
+      data: null,
       labels: { round: `${round}` },
     });
   }
@@ -130,7 +131,12 @@ test('the data directory of the release opens whole, and its tasks are adopted',
 
 test('a change of one label fails the comparison', async () => {
   const { id, meta } = await manager.call('secret.inspect', { ref: 'late' });
-  await manager.call('secret.update', { ref: id, version: meta.version, labels: { other: 'label' } });
+  await manager.call('secret.update', {
+    ref: id,
+    version: meta.version,
+    labels: { other: 'label' },
+    data: null,
+  });
   assert.notDeepEqual((await objectsOf(manager))[`secret ${id}`], written[`secret ${id}`]);
 });
 

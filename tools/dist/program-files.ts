@@ -8,7 +8,7 @@ const PATTERNS = [
   'examples/hello/compose.yml',
   'examples/swarmd.service',
   'packaging/**',
-  'src/cli/dashboard/browser/*.{ts,html,css,svg}',
+  'src/dashboard/browser/*.{ts,html,css,svg}',
 ];
 
 /** Dependencies that the dashboard serves to browsers. */

@@ -111,7 +111,8 @@ function fileViolation(path: string, rule: ImportRule, imported: Import): string
   const isOwn = inside.startsWith(own) && !(rule.mayNotImport ?? []).includes(inside);
   const ownerRule = ruleFor(inside);
   const inPart =
-    ownerRule === rule && rule.files.some((glob) => matchesGlob(path, glob) && matchesGlob(inside, glob));
+    (ownerRule === rule || (ownerRule?.pure === true && !rule.pure)) &&
+    rule.files.some((glob) => matchesGlob(path, glob) && matchesGlob(inside, glob));
   const allowed = isOwn || inPart || matchesAny(inside, rule.mayImport);
   const asTypes = imported.typesOnly && matchesAny(inside, rule.mayImportTypes ?? []);
   if ((!allowed && !asTypes) || (rule.mayNotImport ?? []).includes(inside))

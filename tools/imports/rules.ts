@@ -29,14 +29,14 @@ const PURE_MANAGER = [
   'manager/allocator/**',
   'manager/forecast/**',
 ];
-/** The parts of a node know one another by their interfaces alone; src/node puts them together. */
+/** The parts of a node know one another by their interfaces alone; src/daemon puts them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
 
 /** Every part of src, general before specific. */
 export const importRules: readonly ImportRule[] = [
   { files: ['base/**'], mayImport: [], pure: true },
   // The ports themselves, and the queues and channels whose purpose is to make somebody wait.
-  { files: ['base/{clock,random,log,bounded-queue,channel,handover}.ts'], mayImport: [] },
+  { files: ['base/{clock,random,log,bounded-queue,channel,fan-in}.ts'], mayImport: [] },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['pki/**'], mayImport: ['base/**'] },
@@ -57,7 +57,7 @@ export const importRules: readonly ImportRule[] = [
       'manager/update/**',
       'manager/scheduler/**',
       'manager/allocator/**',
-      'manager/dispatcher/{core*,default-user,items}.ts',
+      'manager/dispatcher/core/**',
     ],
     mayImport: [...LEAVES, 'manager/state/**'],
     pure: true,
@@ -87,10 +87,9 @@ export const importRules: readonly ImportRule[] = [
   {
     files: [
       'worker/core/**',
-      'network/plan*',
       'network/plan/**',
-      'dns/{table,record-index,resolve,answer-cache}.ts',
-      'ingress/{table,balance,proxy-protocol}.ts',
+      'dns/{table,record-index,resolve,upstream-cache}.ts',
+      'ingress/{table,balancer,proxy-protocol}.ts',
     ],
     mayImport: LEAVES,
     mayImportTypes: NODE_PARTS,
@@ -102,25 +101,25 @@ export const importRules: readonly ImportRule[] = [
     mayImportTypes: NODE_PARTS,
   },
   {
-    files: ['data-plane/{lifetime,routing-diff,work}.ts'],
+    files: ['data-plane/{lifetime,routing-diff,demand}.ts'],
     mayImport: LEAVES,
     mayImportTypes: [...NODE_PARTS, 'data-plane/protocol.ts'],
     pure: true,
   },
-  { files: ['stack/**'], mayImport: LEAVES, pure: true },
+  { files: ['compose/**'], mayImport: LEAVES, pure: true },
   { files: ['http/**'], mayImport: LEAVES, mayImportTypes: ['manager/api/**'] },
   { files: ['install/**'], mayImport: [...LEAVES, 'system/**', 'data-plane/stop.ts'] },
   { files: ['remote/**'], mayImport: [...LEAVES, 'system/**', 'rpc/address.ts', 'install/**'] },
   { files: ['doctor/**'], mayImport: [...LEAVES, 'system/**', 'rpc/**', 'pki/**', 'network/**'] },
-  { files: ['doctor/core/**'], mayImport: [...LEAVES, 'network/plan*'], pure: true },
-  { files: ['node/**'], mayImport: ['!(cli)/**'] },
+  { files: ['doctor/core/**'], mayImport: [...LEAVES, 'network/plan/**'], pure: true },
+  { files: ['daemon/**'], mayImport: ['!(cli|dashboard)/**'] },
   {
     files: ['cli/**'],
     mayImport: [
       ...LEAVES,
       'rpc/**',
-      'stack/**',
-      'node/**',
+      'compose/**',
+      'daemon/**',
       'install/**',
       'remote/**',
       'doctor/**',
@@ -129,24 +128,33 @@ export const importRules: readonly ImportRule[] = [
       'dashboard/server/server.ts',
     ],
   },
-  { files: ['cli/dashboard/**'], mayImport: [...LEAVES, 'cli/*.ts', 'http/wire.ts', 'system/program.ts'] },
+  {
+    files: ['dashboard/**'],
+    mayImport: [
+      ...LEAVES,
+      'cli/output/**',
+      'cli/connection/conflict-retry.ts',
+      'http/wire.ts',
+      'system/program.ts',
+    ],
+  },
   // It runs in a browser, which gets these files alone.
-  { files: ['cli/dashboard/browser/**'], mayImport: [], mayImportTypes: ['dashboard/views.ts'] },
+  { files: ['dashboard/browser/**'], mayImport: [], mayImportTypes: ['dashboard/views.ts'] },
 ];
 
 /** The only files of src that may import a package (an import of its subpaths counts). */
 export const packageDoors: Readonly<Record<string, readonly string[]>> = {
   level: ['raft/storage/level-database.ts'],
-  dockerode: ['worker/docker-*.ts'],
+  dockerode: ['worker/runtime/docker/**'],
   dns2: ['dns/codec.ts'],
   ws: ['rpc/**'],
   '@peculiar/x509': ['pki/**'],
   fastify: ['http/**'],
   commander: ['cli/**'],
-  preact: ['cli/dashboard/browser/**'],
+  preact: ['dashboard/browser/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
-  'js-yaml': ['stack/**'],
+  'js-yaml': ['compose/**'],
   msgpackr: ['model/**', 'rpc/**', 'raft/**', 'manager/**'],
 };
 

@@ -48,7 +48,7 @@ export class ConsensusThread {
 
   private constructor(settings: ConsensusSettings, events: RaftNodeEvents, log: Logger) {
     this.#log = log;
-    this.#worker = startThread('node/consensus-worker', {
+    this.#worker = startThread('daemon/consensus/worker', {
       workerData: settings,
       name: 'consensus',
       resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX },

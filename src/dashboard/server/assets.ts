@@ -39,7 +39,7 @@ export function readAsset(path: string): Asset | null {
 }
 
 function readFile(name: string): string {
-  return readProgramFile(`src/cli/dashboard/browser/${name}`);
+  return readProgramFile(`src/dashboard/browser/${name}`);
 }
 
 /** Node warns that the function may change: that is for us to know, not for users. */

@@ -32,7 +32,7 @@ export class FailoverBed {
 
   static async create(): Promise<FailoverBed> {
     const bed = new FailoverBed(await makeTestBed({ hosts: 4 }));
-    const [first, ...others] = [...bed.managers, bed.worker] as [Machine, ...Machine[]];
+    const [first, ...others] = [bed.managers, bed.worker].flat() as [Machine, ...Machine[]];
     const flags = ({ host }: Machine): string[] => [
       '--advertise-addr',
       host.address,

@@ -264,7 +264,7 @@ export const mutations: readonly Mutation[] = [
   ),
   inSnapshots(
     'etcd-18055',
-    'log-writer.ts',
+    'storage/log-writer.ts',
     'if (index <= snapshot.index) this.#states.delete(index);',
     'this.#states.delete(index);',
   ),
@@ -297,10 +297,10 @@ export const mutations: readonly Mutation[] = [
   ),
   inDisks(
     'redisraft-43',
-    'level-storage.ts',
+    'storage/level-storage.ts',
     'if (index !== expected) throw damaged(this.#folder, `entry ${expected} is missing`);',
     '',
   ),
   // A new snapshot is written over the old one.
-  inDisks('redisraft-654', 'level-storage.ts', 'const id = this.#nextSnapshotId++;', 'const id = 1;'),
+  inDisks('redisraft-654', 'storage/level-storage.ts', 'const id = this.#nextSnapshotId++;', 'const id = 1;'),
 ];

@@ -4,7 +4,7 @@ import { execChecked } from '../../e2e/lib/processes.ts';
 import { type Answer, differences } from './side.ts';
 
 export function answersFile(version: string): string {
-  return fileURLToPath(new URL(`../compliance/docker-answers/cli-${version}.json`, import.meta.url));
+  return fileURLToPath(new URL(`../../compliance/docker-answers/cli-${version}.json`, import.meta.url));
 }
 
 /** Version of a docker command, `20.10`. */

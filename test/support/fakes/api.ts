@@ -33,6 +33,11 @@ import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import type { TaskChannel } from '../../../src/model/task-io.ts';
 
 type Handlers = { [M in ApiMethod]: (params: ApiParams<M>) => ApiResult<M> };
+
+function notFaked(): never {
+  throw new SwarmdError('INTERNAL', 'the fake API does not implement this method');
+}
+
 interface Named {
   readonly id: string;
   readonly spec: { readonly name: string; readonly labels: Readonly<Record<string, string>> };
@@ -246,6 +251,8 @@ export class FakeApi implements ApiClient {
   #answersAsMember = Number.POSITIVE_INFINITY;
 
   readonly #handlers: Handlers = {
+    'cluster.doctor': notFaked,
+    'node.doctor': notFaked,
     'cluster.snapshot': () => ({
       clusterId: 'c'.repeat(25),
       index: 9,

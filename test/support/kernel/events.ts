@@ -87,7 +87,7 @@ for (const line of CHANGES) {
   else await settle();
   const events = heard.map((event) => {
     if (event.kind === 'gone') return event.removal;
-    return event.kind === 'lost' ? 'lost' : `${event.device} on ${event.bridge}`;
+    return event.kind === 'port' ? `${event.device} on ${event.bridge}` : event.kind;
   });
   // The kernel itself forgets whom it told of its groups, at any time.
   told.push([...new Set(events.filter((event) => !/^mark|^neigh del (224|ff02)/.test(event)))]);

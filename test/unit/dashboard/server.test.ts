@@ -243,9 +243,7 @@ describe('swarmd dashboard', () => {
   });
 
   it('gives browsers every module they are told to import, without types', async () => {
-    const modules = readSources('src/cli/dashboard/browser/*.ts').map(
-      ({ path }) => `/${path.split('/').at(-1)}`,
-    );
+    const modules = readSources('src/dashboard/browser/*.ts').map(({ path }) => `/${path.split('/').at(-1)}`);
     assert.ok(modules.includes('/main.ts'));
     for (const path of modules) {
       const { status, headers, body } = await ask(path);

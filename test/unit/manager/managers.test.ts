@@ -30,7 +30,7 @@ const random = systemRandom();
 const soon = (): AbortSignal => AbortSignal.timeout(20_000);
 const none: RpcHandlers = { calls: {}, streams: {}, notifications: {} };
 
-/** One manager with its port, as src/node puts it together. */
+/** One manager with its port, as src/daemon puts it together. */
 class Host {
   readonly dataDir: string;
   readonly credentials: ServerCredentials;

@@ -20,7 +20,7 @@ function typeCheckedFiles(project: string): string[] {
 }
 
 test('the type checker reads every source file, and no test, benchmark or example', () => {
-  const checked = ['.', 'src/cli/dashboard/browser'].flatMap(typeCheckedFiles);
+  const checked = ['.', 'src/dashboard/browser'].flatMap(typeCheckedFiles);
   assert.deepEqual(
     [...new Set(checked.filter((path) => path.endsWith('.ts')))].toSorted(),
     readSources(`{${SOURCE.join(',')}}/**/*.ts`).map(({ path }) => path),

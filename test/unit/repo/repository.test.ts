@@ -11,13 +11,15 @@ import {
 
 const LINES_MAX = 500;
 const text = readSources(
-  '{bin,src,test,bench,examples,docs}/**/*.{ts,js,json,yml,md}',
+  '{bin,src,test,bench,tools,examples,docs}/**/*.{ts,js,json,yml,md}',
   '*.{md,json}',
   '.ci/*',
 );
 
+/** Comments and imports do not count, so that neither a longer explanation nor a longer path forces a split. */
 function linesOf(file: SourceFile): number {
-  return file.text.split('\n').length - (file.text.endsWith('\n') ? 1 : 0);
+  const code = file.text.replaceAll(/^import [^;]*;\n|^ *(\/\/|\/?\*).*\n/gm, '');
+  return code.trimEnd().split('\n').length;
 }
 
 /** `path:line: text` of each line of `files` that `pattern` finds. */
@@ -53,7 +55,7 @@ test('a row that lacks a column does not count as documentation', () => {
   assert.deepEqual(documentedCodes('| `NOT_FOUND` | It is not there. | Look again. | 1 |'), ['NOT_FOUND']);
 });
 
-test(`no source file has more than ${LINES_MAX} lines`, () => {
+test(`no source file has more than ${LINES_MAX} lines of code`, () => {
   const long = readSources('{bin,src}/**/*.ts').filter((file) => linesOf(file) > LINES_MAX);
   assert.deepEqual(
     long.map((file) => `${file.path}: ${linesOf(file)} lines`),

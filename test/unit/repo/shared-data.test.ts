@@ -10,9 +10,9 @@ import { projectFolder, readSources } from '../../../tools/imports/check.ts';
 const RUNNER_FILES = [
   'package.json',
   'test/run.ts',
-  ...['shared-data', 'data-audit', 'needs', 'imports', 'import-rules'].map(
-    (name) => `test/support/${name}.ts`,
-  ),
+  ...['shared-data', 'data-audit', 'needs'].map((name) => `test/support/${name}.ts`),
+  'tools/imports/check.ts',
+  'tools/imports/rules.ts',
 ];
 const SAMPLE = 'project/test/unit/sample.test.ts';
 const VECTORS = 'shared/data/vectors/sums.json';

@@ -73,7 +73,7 @@ describe('completion', () => {
 
   it('prints a script for each shell', async () => {
     const cli = new TestCli();
-    const root = fileURLToPath(new URL('../../..', import.meta.url));
+    const root = fileURLToPath(new URL('../../../..', import.meta.url));
     for (const shell of ['bash', 'zsh', 'fish']) {
       const { stdout } = await cli.run('completion', shell);
       assert.equal(stdout, readFileSync(`${root}/completions/swarmd.${shell}`, 'utf8'));
