@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { seededRandom } from '../src/base/random.ts';
 import { planners } from '../src/manager/forecast/planner-chain.ts';
 import type { Action } from '../src/manager/state/actions.ts';
-import { attentionOf } from '../src/manager/state/dirty-set.ts';
+import { dirtySetOf } from '../src/manager/state/dirty-set.ts';
 import type { Store } from '../src/manager/state/store.ts';
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../src/model/ids.ts';
 import type { ClusterNode, Service, Task } from '../src/model/objects.ts';
@@ -51,7 +51,7 @@ const random = seededRandom(1);
 /** One turn as src/manager/control-loop.ts takes it. */
 function turn(store: Store, nowMs: number, byPlanner: Map<string, number>): Action[] {
   return store.tentatively(nowMs, (apply, conclude) => {
-    const attention = store.derived(attentionOf);
+    const attention = store.derived(dirtySetOf);
     const scope = attention.begin(nowMs);
     for (const planner of planners) {
       const startedMs = performance.now();
@@ -76,7 +76,7 @@ function settle(store: Store): Settling {
     planMs += plannedMs - startedMs;
     applyMs += performance.now() - plannedMs;
     actions += planned.length;
-    if (planned.length === 0 && !store.derived(attentionOf).isOpen)
+    if (planned.length === 0 && !store.derived(dirtySetOf).isOpen)
       return { turns, actions, planMs, applyMs, longestTurnMs, byPlanner };
   }
   throw new Error(`the planners did not come to rest in ${TURNS_MAX} turns`);

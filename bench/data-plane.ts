@@ -14,7 +14,7 @@ import { systemClock } from '../src/base/clock.ts';
 import { silentLogger } from '../src/base/log.ts';
 import { recordedPid } from '../src/data-plane/files.ts';
 import { DataPlane } from '../src/data-plane/supervisor.ts';
-import { NO_DNS_FACTS } from '../src/dns/settings.ts';
+import { NO_DNS_SETTINGS } from '../src/dns/settings.ts';
 import type { RoutingState } from '../src/worker/types.ts';
 import { deployWeb, restartTenTimes } from '../test/e2e/lib/daemon-restarts.ts';
 import { startOneHost } from '../test/e2e/lib/one-host.ts';
@@ -94,7 +94,7 @@ async function measureMemory(tasks: number, taskPort: number): Promise<string[]>
   try {
     const state = stateOf(tasks, port, taskPort);
     await plane.start();
-    await plane.configureDns(NO_DNS_FACTS);
+    await plane.configureDns(NO_DNS_SETTINGS);
     await plane.update(state, true);
     const pid = recordedPid(dataDir) ?? 0;
     await sleep(SETTLE_MS);

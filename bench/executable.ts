@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
 import { execChecked } from '../test/e2e/lib/processes.ts';
-import { projectFolder } from '../tools/imports/check.ts';
+import { projectRoot } from '../tools/imports/check.ts';
 import { waitFor } from '../test/support/wait.ts';
 import { canRunEngine, type EngineBed, enginePid, openEngineBed } from './lib/bed.ts';
 import { memoryOf, msText, print, printHeading, printTable, spreadOf, spreadText } from './lib/results.ts';
@@ -105,7 +105,7 @@ async function main(options: Options): Promise<void> {
   if (!canRunEngine('nothing is measured')) return;
   const bed = await openEngineBed();
   try {
-    const build = [join(projectFolder, 'tools/dist/main.ts'), '--arch', process.arch, '--only', 'binary'];
+    const build = [join(projectRoot, 'tools/dist/main.ts'), '--arch', process.arch, '--only', 'binary'];
     const binary = (
       await execChecked([process.execPath, ...build, '--out', bed.place.folder], { timeoutMs: 300_000 })
     ).trim();
@@ -114,7 +114,7 @@ async function main(options: Options): Promise<void> {
     );
     const forms: Programs = new Map([
       ['executable', [binary]],
-      ['checkout', [process.execPath, '--', join(projectFolder, 'bin/swarmd.cjs')]],
+      ['checkout', [process.execPath, '--', join(projectRoot, 'bin/swarmd.cjs')]],
     ]);
     await measureStarts(bed, forms, options);
     print();

@@ -5,7 +5,7 @@
  * the tasks waits for a node. What the runtimes of the leader's own tasks cost comes on top.
  */
 import { parseArgs } from 'node:util';
-import { clusterFigures, stateFigures } from '../src/manager/cluster-metrics.ts';
+import { clusterMetrics, stateMetrics } from '../src/manager/cluster-metrics.ts';
 import { metricsText } from '../src/model/metrics-text.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../test/support/fixtures/planner.ts';
 import { print, printHeading, printTable } from './lib/results.ts';
@@ -48,7 +48,7 @@ function busyMs(run: () => void): number {
 
 let text = '';
 const scrape = (): void => {
-  text = metricsText({ ...stateFigures(store), ...clusterFigures(store, new Map()) });
+  text = metricsText({ ...stateMetrics(store), ...clusterMetrics(store, new Map()) });
 };
 const firstMs = busyMs(scrape);
 // Such times are counted in steps of milliseconds: the mean of many is exact enough.

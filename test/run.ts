@@ -18,7 +18,7 @@ import { run } from 'node:test';
 import { spec as SpecReporter } from 'node:test/reporters';
 import { parseArgs } from 'node:util';
 import { isDataRequired, type TestResult, unexecutedDataTests } from './support/data-audit.ts';
-import { projectFolder } from '../tools/imports/check.ts';
+import { projectRoot } from '../tools/imports/check.ts';
 import { missingFor, type Need, needsOf, thisMachine } from './support/needs.ts';
 
 interface Suite {
@@ -92,12 +92,12 @@ interface TestFile {
 
 /** The files of a suite that the filters name. */
 function filesOf(suite: Suite, filters: readonly string[]): TestFile[] {
-  return globSync(`test/${suite.name}/**/*.test.ts`, { cwd: projectFolder })
+  return globSync(`test/${suite.name}/**/*.test.ts`, { cwd: projectRoot })
     .toSorted()
     .filter((path) => filters.length === 0 || filters.some((part) => path.includes(part)))
     .map((path) => ({
       path,
-      needs: [...needsOf(path, readFileSync(join(projectFolder, path), 'utf8')), ...(suite.needs ?? [])],
+      needs: [...needsOf(path, readFileSync(join(projectRoot, path), 'utf8')), ...(suite.needs ?? [])],
     }));
 }
 
@@ -138,7 +138,7 @@ function binary(): string {
   // Some tests run it as another user.
   chmodSync(directory, 0o755);
   const args = ['tools/dist/main.ts', '--arch', process.arch, '--only', 'binary', '--out', directory];
-  const { status } = spawnSync(process.execPath, args, { cwd: projectFolder, stdio: 'inherit' });
+  const { status } = spawnSync(process.execPath, args, { cwd: projectRoot, stdio: 'inherit' });
   if (status !== 0) throw new Error(`cannot build the executable: node ${args.join(' ')} failed`);
   binaryPath = join(directory, `swarmd-linux-${process.arch}`);
   return binaryPath;
@@ -174,8 +174,8 @@ async function runSuite(
   const needsBinary = files.some(runsBinary) || (suite.prefersBinary === true && binaryPath !== undefined);
   const events = run({
     env: { ...process.env, ...(needsBinary ? { SWARMD_TEST_BINARY: binary() } : {}) },
-    files: files.map(({ path }) => `${projectFolder}/${path}`),
-    cwd: projectFolder,
+    files: files.map(({ path }) => `${projectRoot}/${path}`),
+    cwd: projectRoot,
     concurrency: suite.concurrency,
     timeout: suite.fileTimeoutMs,
     ...(name === undefined ? {} : { testNamePatterns: [name] }),

@@ -9,13 +9,13 @@ import { silentLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
 import type { TaskId } from '../../src/model/ids.ts';
 import type { NodeDescription, Task, TaskStatus } from '../../src/model/objects.ts';
-import type { JoinAnswer, JoinRequest, SessionMessage } from '../../src/model/session/messages.ts';
+import type { JoinResponse, JoinRequest, SessionMessage } from '../../src/model/session/messages.ts';
 import { parseJoinToken } from '../../src/pki/join-token.ts';
 import { generatePrivateKey } from '../../src/pki/key-pair.ts';
 import { createSigningRequest } from '../../src/pki/signing-request.ts';
 import { connect } from '../../src/rpc/client.ts';
 import type { ClientCredentials } from '../../src/rpc/types.ts';
-import { openWatch } from '../../src/rpc/keepalive-connection.ts';
+import { openKeepalive } from '../../src/rpc/keepalive-connection.ts';
 import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
 import { addressOf, LocalCluster } from '../../test/integration/lib/cluster.ts';
@@ -151,7 +151,7 @@ async function startWorker(
       connectTimeoutMs: 60_000,
     });
   const joining = await open({ kind: 'pinned-root', digest: parsed.value.digest });
-  const answer = (await joining.call('node.join', request, { signal: forever.signal })) as JoinAnswer;
+  const answer = (await joining.call('node.join', request, { signal: forever.signal })) as JoinResponse;
   joining.close('joined');
   const { rootPem, certificatePem } = answer;
   const description: NodeDescription = {
@@ -171,7 +171,7 @@ async function startWorker(
       {
         connect: (address) =>
           open({ kind: 'node', rootPem, certificatePem, keyPem }, Number(address.split(':')[1])),
-        openWatch: (address, secret, signal) => openWatch(address, secret, clock, signal),
+        openWatch: (address, secret, signal) => openKeepalive(address, secret, clock, signal),
         handlers: { calls: {}, streams: {}, notifications: {} },
         clock,
         random: systemRandom(),

@@ -1,7 +1,7 @@
 /** PURE: deep equality of plain data. */
 
 /** Whether two values of plain data say the same. A member that is absent and one that is undefined are the same. */
-export function sameData(a: unknown, b: unknown): boolean {
+export function deepEqual(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (Array.isArray(a) || Array.isArray(b)) {
@@ -9,12 +9,12 @@ export function sameData(a: unknown, b: unknown): boolean {
       Array.isArray(a) &&
       Array.isArray(b) &&
       a.length === b.length &&
-      a.every((value, index) => sameData(value, b[index]))
+      a.every((value, index) => deepEqual(value, b[index]))
     );
   }
   const left = a as Record<string, unknown>;
   const right = b as Record<string, unknown>;
-  for (const name in left) if (!sameData(left[name], right[name])) return false;
+  for (const name in left) if (!deepEqual(left[name], right[name])) return false;
   for (const name in right) if (right[name] !== undefined && left[name] === undefined) return false;
   return true;
 }

@@ -11,7 +11,7 @@ interface Offer<T> {
 }
 
 /** A meeting point of writers with their reader. */
-export class Handover<T> {
+export class FanIn<T> {
   readonly #offers: Offer<T>[] = [];
   #wake: () => void = () => {};
   #end: { readonly error: unknown } | null = null;
@@ -56,7 +56,7 @@ export class Handover<T> {
 
 /** Everything the sources give, as it comes. Ends with the last of them; the first failure ends it at once. */
 export async function* merge<T>(sources: readonly AsyncIterable<T>[]): AsyncGenerator<T, undefined> {
-  const handover = new Handover<T>();
+  const handover = new FanIn<T>();
   let open = sources.length;
   let left = false;
   for (const source of sources) {

@@ -4,7 +4,7 @@
  * A Map or Set does as well with less, but is made anew every few dozen changes, and each old table keeps the next one
  * and what was in it from being collected for a long time.
  */
-export class Slots<T> {
+export class Slab<T> {
   readonly #items: (T | undefined)[] = [];
   readonly #free: number[] = [];
 

@@ -4,8 +4,8 @@
  */
 import { Command, type CommanderError, Option } from 'commander';
 import { SwarmdError } from '../base/errors.ts';
-import type { Outside } from './context.ts';
-import { dockerFlagHint, dockerWordHint } from './docker-aliases.ts';
+import type { CliEnv } from './context.ts';
+import { dockerFlagHint, dockerCommandHint } from './docker-aliases.ts';
 
 /** A mistake in how a command was called. `exitCode` 125: a bad flag or value; 1: wrong arguments. */
 export class UsageError extends Error {
@@ -23,7 +23,7 @@ export class UsageError extends Error {
 
 /** One run of the program: the outside world and the exit code so far. */
 export interface Run {
-  readonly outside: Outside;
+  readonly outside: CliEnv;
   exitCode: number;
 }
 
@@ -219,7 +219,7 @@ function toUsageError(error: CommanderError, at: Command): Error {
   const word = /^unknown command '(.*)'$/.exec(what)?.[1] ?? '';
   const flag = /^unknown option '(--?[\w-]+)/.exec(what)?.[1] ?? '';
   const hint =
-    (BESIDE_DOCKER.has(command) ? dockerWordHint(word) : undefined) ??
+    (BESIDE_DOCKER.has(command) ? dockerCommandHint(word) : undefined) ??
     dockerFlagHint(flag, has) ??
     (error.code === 'commander.excessArguments' && has('--compose-file')
       ? 'Files are given with -c'

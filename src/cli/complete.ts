@@ -17,13 +17,13 @@ export interface Candidate {
 }
 
 /** What the word under the cursor may be. */
-export type Wanted =
+export type CompletionTarget =
   | { readonly kind: 'words'; readonly candidates: readonly Candidate[] }
   /** `suffix` follows the name, as in `web=3`. */
   | { readonly kind: 'names'; readonly of: NameKind; readonly prefix: string; readonly suffix: string }
   | { readonly kind: 'files' };
 
-const NOTHING: Wanted = { kind: 'words', candidates: [] };
+const NOTHING: CompletionTarget = { kind: 'words', candidates: [] };
 
 /** Words that flags take and check themselves. */
 const flagWords: Readonly<Record<string, readonly string[]>> = {
@@ -45,13 +45,13 @@ const flagWords: Readonly<Record<string, readonly string[]>> = {
   availability: ['active', 'pause', 'drain'],
 };
 
-const plain = (words: readonly string[]): Wanted => ({
+const plain = (words: readonly string[]): CompletionTarget => ({
   kind: 'words',
   candidates: words.map((value) => ({ value, text: '' })),
 });
 
 /** What `line`, a command line up to the cursor, may go on with. Words are separated by blanks; quotes are not read. */
-export function wantedAt(program: SwarmdCommand, line: string): Wanted {
+export function completionTargetAt(program: SwarmdCommand, line: string): CompletionTarget {
   const [, ...words] = line.trimStart().split(/\s+/);
   const current = words.pop() ?? '';
   let command = program;
@@ -108,7 +108,7 @@ function flagsOf(command: SwarmdCommand): Candidate[] {
     .map((option) => ({ value: option.long ?? option.short ?? '', text: option.description }));
 }
 
-function valuesOf(option: Option, prefix: string): Wanted {
+function valuesOf(option: Option, prefix: string): CompletionTarget {
   const name = option.name();
   if (name === 'time-zone') return plain(Intl.supportedValuesOf('timeZone').map((zone) => prefix + zone));
   const words = option.argChoices ?? (Object.hasOwn(flagWords, name) ? flagWords[name] : undefined);
@@ -122,7 +122,7 @@ function valuesOf(option: Option, prefix: string): Wanted {
 }
 
 /** What `<service...>`, `<worker|manager>` and the like take. */
-function byPlaceholder(placeholder: string, prefix: string): Wanted {
+function byPlaceholder(placeholder: string, prefix: string): CompletionTarget {
   const name = placeholder.replace(/\.\.\.$/, '');
   if (['file', 'folder', 'path'].includes(name)) return { kind: 'files' };
   const of = nameKinds.find(

@@ -20,7 +20,7 @@ export interface Terminal {
 }
 
 /** What is typed, or piped in, as bytes. Open from when it is asked for until `close`. */
-export interface Typing {
+export interface KeyboardInput {
   readonly input: AsyncIterable<Uint8Array>;
   /** Whether somebody types: then keys come one by one, unechoed, in raw mode. */
   readonly isTty: boolean;
@@ -58,7 +58,7 @@ export interface BackgroundDaemon {
 }
 
 /** The outside world of the command line. */
-export interface Outside {
+export interface CliEnv {
   readonly terminal: Terminal;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
@@ -85,7 +85,7 @@ export interface Outside {
   /** Standard input and output as byte streams with back-pressure. */
   openStdio(): { readonly input: Readable; readonly output: Writable };
   sshSettings(): SshSettings;
-  openTyping(): Typing;
+  openTyping(): KeyboardInput;
   /** The next line typed; '' when there is none. */
   readLine(): Promise<string>;
   /** Whether a TCP port of this machine can be listened on. */

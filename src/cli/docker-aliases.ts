@@ -22,7 +22,7 @@ const COMMANDS: Readonly<Record<string, string>> = {
 };
 
 /** What to write here for docker's command `word`, as a sentence; undefined where no command does the same. */
-export function dockerWordHint(word: string): string | undefined {
+export function dockerCommandHint(word: string): string | undefined {
   return Object.hasOwn(COMMANDS, word) ? `Use "swarmd ${COMMANDS[word]}"` : undefined;
 }
 

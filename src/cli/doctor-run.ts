@@ -8,7 +8,7 @@ import { diagnose, type LocalHost, type Report } from '../doctor/diagnose.ts';
 import { DEFAULT_DATA_DIR } from '../install/paths.ts';
 import type { CheckStatus } from '../model/doctor.ts';
 import type { SwarmdCommand } from './command.ts';
-import type { Outside } from './context.ts';
+import type { CliEnv } from './context.ts';
 import { daemonSettingsOf, engineHostFrom } from './flags/daemon.ts';
 import { dataDirOf, localSocketOf } from './daemon/data-dir.ts';
 import { hostOf, withApi } from './connection/host.ts';
@@ -22,7 +22,7 @@ const STATUS_WIDTH = 9;
 
 /** Returns the exit code. */
 export async function runDoctor(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   nodes: readonly string[],
 ): Promise<number> {
@@ -39,7 +39,7 @@ export async function runDoctor(
 }
 
 /** Null unless the command talks to the daemon of this machine's data directory. */
-function localHostOf(command: SwarmdCommand, outside: Outside): LocalHost | null {
+function localHostOf(command: SwarmdCommand, outside: CliEnv): LocalHost | null {
   const host = hostOf(command, outside);
   if (!host.startsWith('unix://')) return null;
   const socket = localSocketOf(command, outside);
@@ -74,7 +74,7 @@ function sanitized({ id, status, nodes, peers, message, remedy }: Finding): Find
 }
 
 /** The worst findings come last, next to the prompt. Of other hosts only the problems are shown. */
-function printReport(outside: Outside, { host, findings }: Report): void {
+function printReport(outside: CliEnv, { host, findings }: Report): void {
   const shown = findings
     .filter(({ status, nodes }) => status !== 'ok' || nodes.length === 0 || nodes.includes(host))
     .toSorted((a, b) => STATUSES.indexOf(a.status) - STATUSES.indexOf(b.status));

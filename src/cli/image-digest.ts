@@ -12,7 +12,7 @@ import { mapContainers, podContainers } from '../model/pod.ts';
 import type { Placement, ServiceSpec } from '../model/spec.ts';
 import { STACK_IMAGE_LABEL } from '../compose/service/service.ts';
 import type { SwarmdCommand } from './command.ts';
-import type { Outside } from './context.ts';
+import type { CliEnv } from './context.ts';
 import { endpointOf } from './connection/host.ts';
 import { printError } from './output/format.ts';
 
@@ -30,7 +30,7 @@ export interface ResolvedImage {
 
 /** Resolves `image`. It stays as it is, with a warning, where no registry answers for it. */
 export async function resolveImage(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   image: string,
   registryAuth?: string,
@@ -67,7 +67,7 @@ export type ResolveMode = (typeof resolveModes)[number];
  * version it runs where that is not looked up, and where no registry answers.
  */
 export async function pinStack(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   mode: ResolveMode,
   services: readonly ServiceSpec[],
@@ -137,7 +137,7 @@ function commonPlatforms(lists: readonly Platforms[]): Platforms {
 
 /** `image` resolved; as it is where a registry has no say; null where none answers. */
 async function askRegistry(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   image: string,
   registryAuth: string | undefined,

@@ -5,9 +5,9 @@ import type { InstallContext } from '../install/host.ts';
 import { install } from '../install/install.ts';
 import { CONFIG_FILE } from '../install/paths.ts';
 import { uninstall } from '../install/uninstall.ts';
-import { liveOwner, lockFolder } from '../daemon/data-dir/lock.ts';
+import { liveOwner, lockDataDir } from '../daemon/data-dir/lock.ts';
 import { fullName, type SwarmdCommand, UsageError } from './command.ts';
-import type { Outside } from './context.ts';
+import type { CliEnv } from './context.ts';
 import { dataDirOf } from './daemon/data-dir.ts';
 import { inheritedFlags } from './flags/inherited.ts';
 import { manPage } from './output/man-page.ts';
@@ -15,7 +15,7 @@ import { printError, printLine } from './output/format.ts';
 
 const LOCK_DIRECTORY = '/run/swarmd-install';
 
-export async function runInstall(command: SwarmdCommand, outside: Outside): Promise<number> {
+export async function runInstall(command: SwarmdCommand, outside: CliEnv): Promise<number> {
   const { executable, version } = outside;
   if (executable === null) {
     throw new SwarmdError(
@@ -30,14 +30,14 @@ export async function runInstall(command: SwarmdCommand, outside: Outside): Prom
   });
 }
 
-export async function runUninstall(command: SwarmdCommand, outside: Outside): Promise<number> {
+export async function runUninstall(command: SwarmdCommand, outside: CliEnv): Promise<number> {
   const { purge = false, force = false } = command.opts<{ purge?: boolean; force?: boolean }>();
   return await onThisHost(command, outside, (context) => uninstall({ purge, force }, context));
 }
 
 async function onThisHost(
   command: SwarmdCommand,
-  outside: Outside,
+  outside: CliEnv,
   work: (context: InstallContext) => Promise<void>,
 ): Promise<number> {
   if (inheritedFlags(command)['dataDir'] !== undefined)
@@ -49,7 +49,7 @@ async function onThisHost(
     throw new SwarmdError('PERMISSION_DENIED', `"${fullName(command)}" needs root; run it with sudo`);
   // The service does not inherit this shell's environment.
   const dataDir = dataDirOf(command, { ...outside, env: {} });
-  const lock = await lockFolder(LOCK_DIRECTORY).catch((cause: unknown) => {
+  const lock = await lockDataDir(LOCK_DIRECTORY).catch((cause: unknown) => {
     if (!(cause instanceof SwarmdError) || cause.code !== 'LOCKED') throw cause;
     throw new SwarmdError('LOCKED', 'another install or uninstall is running; wait for it to finish', {
       cause,

@@ -1,10 +1,10 @@
 /** The command line of swarmd. */
 import { CommanderError } from 'commander';
 import type { Run } from './command.ts';
-import type { Outside } from './context.ts';
+import type { CliEnv } from './context.ts';
 import { reportFailure } from './output/errors.ts';
 import { withEscapedOutput } from './output/format.ts';
-import { realOutside } from './system-env.ts';
+import { systemEnv } from './system-env.ts';
 import { makeProgram } from './program.ts';
 
 /** `help service scale` as `service scale --help`: the parser's own `help` takes one word. */
@@ -17,8 +17,8 @@ function withWholeHelp(argv: readonly string[]): string[] {
  * Runs the command in `argv` (as in `process.argv`) and returns the exit code: 0 success, 1 error, 125 bad flag.
  * Never ends the process. `outside` replaces terminal, environment and daemon in tests.
  */
-export async function main(argv: readonly string[], outside?: Outside): Promise<number> {
-  const real = outside === undefined ? realOutside() : null;
+export async function main(argv: readonly string[], outside?: CliEnv): Promise<number> {
+  const real = outside === undefined ? systemEnv() : null;
   const run: Run = {
     outside: withEscapedOutput(outside ?? (real as NonNullable<typeof real>).outside),
     exitCode: 0,

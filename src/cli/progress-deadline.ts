@@ -8,17 +8,17 @@
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
 import { isTerminalState } from '../model/task-state.ts';
-import { isMadeFrom } from '../model/task-currency.ts';
+import { isUpToDate } from '../model/task-currency.ts';
 
 /** Tasks of one slot that may fail while somebody waits. */
 export const SLOT_FAILURES_MAX = 5;
 /** Time a task may go without a node or its image while nothing else of the service gets on, milliseconds. */
-export const NO_PLACE_MS = 60_000;
+export const UNSCHEDULABLE_MS = 60_000;
 /** The same for a task that was started and is not ready, milliseconds. */
 export const NOT_READY_MS = 600_000;
 
 /** Looks at one service again and again while somebody waits for it. */
-export class Patience {
+export class ProgressDeadline {
   readonly #endedBefore: ReadonlySet<string>;
   readonly #failures = new Map<string, Set<string>>();
   #stuckSince: number | null = null;
@@ -84,7 +84,7 @@ function hasFailed({ status: { state } }: Task): boolean {
 
 /** Made from what the service asks now; of a job, by its present run. */
 function isOfNow(service: ServiceView, task: Task): boolean {
-  return isMadeFrom(service, task) && task.jobIteration === service.jobIteration;
+  return isUpToDate(service, task) && task.jobIteration === service.jobIteration;
 }
 
 function slotOf({ spec: { mode } }: ServiceView, task: Task): string {
@@ -99,7 +99,7 @@ function isJobAtWork({ jobIteration, status: { state } }: Task): boolean {
 /** How long a task may stay as it is; null: it gets on. */
 function patienceMs({ desiredState, status: { state, error, message } }: Task): number | null {
   if (isTerminalState(state) || desiredState === 'shutdown') return null;
-  if (state === 'pending') return message.startsWith('no suitable node') ? NO_PLACE_MS : null;
+  if (state === 'pending') return message.startsWith('no suitable node') ? UNSCHEDULABLE_MS : null;
   if (error === '' || state === 'running') return null;
-  return state === 'starting' ? NOT_READY_MS : NO_PLACE_MS;
+  return state === 'starting' ? NOT_READY_MS : UNSCHEDULABLE_MS;
 }

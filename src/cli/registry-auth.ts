@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { registryOf } from '../model/image-reference.ts';
-import type { Outside } from './context.ts';
+import type { CliEnv } from './context.ts';
 
 /** An object of Docker's configuration. */
 type Fields = Readonly<Record<string, unknown>>;
@@ -17,7 +17,7 @@ const HUB = 'https://index.docker.io/v1/';
 const HUB_HOSTS = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io']);
 const HELPER_TIMEOUT_MS = 30_000;
 
-type Caller = Pick<Outside, 'env' | 'home'>;
+type Caller = Pick<CliEnv, 'env' | 'home'>;
 
 /** What engines take as `X-Registry-Auth` for the image's registry; absent where the caller has none. */
 export function registryAuthFor(outside: Caller, image: string): { readonly registryAuth?: string } {

@@ -1,11 +1,11 @@
 /** The web server of `quickstart` in the executable, which finds no Node to run the script of examples/hello. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { Outside } from './context.ts';
+import type { CliEnv } from './context.ts';
 import { printLine } from './output/format.ts';
 
 /** Serves a greeting on the task's PORT until the process is interrupted. */
-export async function serveSample(outside: Outside): Promise<number> {
+export async function serveSample(outside: CliEnv): Promise<number> {
   const { PORT, GREETING, SWARMD_SLOT, SWARMD_TASK_ID } = outside.env;
   const server = createServer((request, response) => {
     printLine(outside, `${request.method} ${request.url}`);

@@ -7,16 +7,16 @@ import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { systemClock } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { folderError } from '../daemon/data-dir/errors.ts';
-import { makeFolder } from '../daemon/data-dir/create.ts';
+import { dataDirError } from '../daemon/data-dir/errors.ts';
+import { createDirectory } from '../daemon/data-dir/create.ts';
 import { type SshSettings, sshSettingsOf } from '../remote/ssh.ts';
 import { executable, selfCommand, version } from '../system/program.ts';
 import { Connections } from './connection/connections.ts';
-import type { BackgroundDaemon, Outside, Terminal, Typing } from './context.ts';
+import type { BackgroundDaemon, CliEnv, Terminal, KeyboardInput } from './context.ts';
 import { BACKGROUND, RESTART_SIGNAL } from './daemon/run.ts';
 
 /** The process's own surroundings. `close` removes the signal handlers and ends ssh connections. */
-export function realOutside(): { readonly outside: Outside; close(): void } {
+export function systemEnv(): { readonly outside: CliEnv; close(): void } {
   const interrupt = new AbortController();
   const signals = ['SIGINT', 'SIGTERM', RESTART_SIGNAL] as const;
   const sshSettings = (): SshSettings => sshSettingsOf(process.env, hasControllingTerminal());
@@ -32,7 +32,7 @@ export function realOutside(): { readonly outside: Outside; close(): void } {
   };
   for (const signal of signals) process.on(signal, onSignal);
   ignoreClosedPipe();
-  const outside: Outside = {
+  const outside: CliEnv = {
     terminal: realTerminal(),
     env: process.env,
     cwd: process.cwd(),
@@ -86,10 +86,10 @@ function realTerminal(): Terminal {
 
 function openLog(path: string): number {
   try {
-    makeFolder(dirname(path), 0o700);
+    createDirectory(dirname(path), 0o700);
     return openSync(path, 'a', 0o600);
   } catch (error) {
-    throw folderError(dirname(path), error);
+    throw dataDirError(dirname(path), error);
   }
 }
 
@@ -113,7 +113,7 @@ function startBackground(args: readonly string[], logFile: string): BackgroundDa
   return { pid: child.pid ?? 0, exitCode: () => exitCode };
 }
 
-function openTyping(): Typing {
+function openTyping(): KeyboardInput {
   const { stdin, stdout } = process;
   const listeners: (() => void)[] = [];
   return {

@@ -1,10 +1,10 @@
 /** Joins this terminal with a command or a task: keys one way, output the other. */
 import type { TaskChannel, TerminalSize } from '../model/task-io.ts';
-import type { Outside, Typing } from './context.ts';
-import { KeyWatch } from './flags/detach-keys.ts';
+import type { CliEnv, KeyboardInput } from './context.ts';
+import { DetachKeyScanner } from './flags/detach-keys.ts';
 import { printError } from './output/format.ts';
 
-export interface ConversationOptions {
+export interface TerminalSessionOptions {
   /** Send what is typed or piped in. */
   readonly stdin: boolean;
   /** The other side has a terminal, too: keys go there as they are. */
@@ -16,10 +16,10 @@ export interface ConversationOptions {
  * Talks until the other side has ended; answers with its exit code, 0 when it was left. `open` is told the size of the
  * terminal where the other side is to have one.
  */
-export async function converse(
-  outside: Outside,
+export async function runTerminalSession(
+  outside: CliEnv,
   open: (size: TerminalSize | null) => TaskChannel,
-  options: ConversationOptions,
+  options: TerminalSessionOptions,
 ): Promise<number> {
   const typing = options.stdin || options.tty ? outside.openTyping() : null;
   const state = { detached: false };
@@ -42,12 +42,12 @@ export async function converse(
 }
 
 /** Terminals that nobody looks at (`script`, some CI runners) say that they have no rows and columns. */
-function sizeOf(typing: Typing): TerminalSize | null {
+function sizeOf(typing: KeyboardInput): TerminalSize | null {
   const size = typing.size();
   return size === null || size.columns < 1 || size.rows < 1 ? null : size;
 }
 
-function followSize(typing: Typing, channel: TaskChannel): void {
+function followSize(typing: KeyboardInput, channel: TaskChannel): void {
   typing.onResize(() => {
     const size = sizeOf(typing);
     // The end of the channel is told where its output is read.
@@ -56,12 +56,12 @@ function followSize(typing: Typing, channel: TaskChannel): void {
 }
 
 async function send(
-  typing: Typing,
+  typing: KeyboardInput,
   channel: TaskChannel,
-  { tty, detachKeys }: ConversationOptions,
+  { tty, detachKeys }: TerminalSessionOptions,
   state: { detached: boolean },
 ): Promise<void> {
-  const keys = new KeyWatch(detachKeys);
+  const keys = new DetachKeyScanner(detachKeys);
   try {
     for await (const typed of typing.input) {
       const { bytes, detached } = tty && typing.isTty ? keys.take(typed) : { bytes: typed, detached: false };
@@ -78,7 +78,7 @@ async function send(
   }
 }
 
-async function print({ terminal }: Outside, channel: TaskChannel): Promise<number> {
+async function print({ terminal }: CliEnv, channel: TaskChannel): Promise<number> {
   let code = 0;
   for await (const frame of channel) {
     if (frame.kind === 'exit') code = frame.code;

@@ -4,9 +4,9 @@ import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ServiceView } from '../model/api.ts';
 import type { Task, UpdateStatus } from '../model/objects.ts';
-import type { ApiConnection, Outside } from './context.ts';
-import { durationWords, printError, printLine, printRaw, styled } from './output/format.ts';
-import { Patience } from './progress-deadline.ts';
+import type { ApiConnection, CliEnv } from './context.ts';
+import { humanDuration, printError, printLine, printRaw, styled } from './output/format.ts';
+import { ProgressDeadline } from './progress-deadline.ts';
 import { progressView, type ProgressView } from './output/progress.ts';
 import { dueText } from './output/schedule.ts';
 
@@ -87,7 +87,7 @@ function withNews(service: ServiceView, { before, isRollback }: WaitOptions): Se
 
 /** Waits until the service `ref` has settled, or will not by waiting, and prints how it goes. */
 export async function waitForService(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   ref: string,
   options: WaitOptions,
@@ -95,7 +95,7 @@ export async function waitForService(
   const screen = new ProgressScreen(outside, options.quiet);
   const startedAt = outside.clock.monotonicMs();
   const steadiness = new Steadiness();
-  let patience: Patience | null = null;
+  let patience: ProgressDeadline | null = null;
   let undoneBecause = '';
   try {
     for (;;) {
@@ -123,9 +123,9 @@ export async function waitForService(
           screen.show(view, `verify: service ${name} converged`);
           return { kind: 'converged' };
         }
-        screen.show(view, `verify: waiting ${durationWords(left + 999)} to see that the tasks are stable`);
+        screen.show(view, `verify: waiting ${humanDuration(left + 999)} to see that the tasks are stable`);
       }
-      patience ??= new Patience(tasks);
+      patience ??= new ProgressDeadline(tasks);
       const lost = patience.lostBecause(service, tasks, view.done, now);
       if (lost !== null) {
         const what = isJob(service) ? 'does not succeed' : 'does not come up';
@@ -133,7 +133,7 @@ export async function waitForService(
       }
       if (options.timeoutMs !== null && now - startedAt > options.timeoutMs) {
         const why = view.errors.at(-1) ?? `${view.done} of ${view.wanted} tasks run`;
-        const time = durationWords(options.timeoutMs);
+        const time = humanDuration(options.timeoutMs);
         return { kind: 'timeout', message: `service ${name} did not settle in ${time}: ${why}` };
       }
       await sleep(outside.clock, POLL_MS, outside.interrupt);
@@ -193,13 +193,13 @@ const STYLES = {
 
 /** Draws views: over the last one on a terminal, otherwise only lines that say something new. */
 class ProgressScreen {
-  readonly #outside: Outside;
+  readonly #outside: CliEnv;
   readonly #quiet: boolean;
   readonly #errors = new Set<string>();
   #drawn = 0;
   #last = '';
 
-  constructor(outside: Outside, quiet: boolean) {
+  constructor(outside: CliEnv, quiet: boolean) {
     this.#outside = outside;
     this.#quiet = quiet;
   }
@@ -250,7 +250,7 @@ class ProgressScreen {
 }
 
 /** Prints what came out of a wait for the service `name`, and where to look; gives the exit code. */
-export function reportOutcome(outside: Outside, outcome: WaitOutcome, strict: boolean, name: string): number {
+export function reportOutcome(outside: CliEnv, outcome: WaitOutcome, strict: boolean, name: string): number {
   const exitCode = exitCodeOf(outcome, strict);
   if (outcome.kind === 'interrupted') {
     printError(outside, `The work goes on without this command. To look: swarmd service ps ${name}`);
@@ -276,7 +276,7 @@ function outcomeText(outcome: WaitOutcome): string {
 
 /** Waits for several services at once, each by its own options, and tells the outcomes. */
 export async function waitForServices(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   refs: readonly string[],
   optionsOf: (ref: string) => WaitOptions,

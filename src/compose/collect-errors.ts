@@ -8,14 +8,14 @@ import { SwarmdError } from '../base/errors.ts';
 import type { MappingEntry, MappingNode, Mark, ScalarNode, YamlNode } from './yaml/tree.ts';
 
 /** Mistakes of compose files told at once. */
-export const MISTAKES_MAX = 20;
+export const ERRORS_MAX = 20;
 /** Characters of compose files read for further mistakes, each time anew: 20 times 50 kB. */
-export const READ_AGAIN_MAX = 1_000_000;
+export const REREADS_MAX = 1_000_000;
 /** Each time a place is at fault again more is taken out there, at last all of it. */
 const TRIES_MAX = 3;
 
 /** What was found so far, by place ({@link placeOf}). */
-export interface Faults {
+export interface CollectedErrors {
   /** How often the place was at fault. */
   readonly times: Map<string, number>;
   /** The key that a mistyped one stands for. */
@@ -31,8 +31,8 @@ function placeOf({ file, line, column, isKey }: Partial<Mark>): string {
 }
 
 /** What `read` gives, or one error with all mistakes that it meets. */
-export function readWithAllFaults<T>(read: (faults: Faults) => T): T {
-  const faults: Faults = { times: new Map(), meant: new Map(), holes: new Set(), charactersRead: 0 };
+export function readCollectingErrors<T>(read: (faults: CollectedErrors) => T): T {
+  const faults: CollectedErrors = { times: new Map(), meant: new Map(), holes: new Set(), charactersRead: 0 };
   const mistakes: SwarmdError[] = [];
   for (;;) {
     const result = attempt(read, faults);
@@ -46,7 +46,7 @@ export function readWithAllFaults<T>(read: (faults: Faults) => T): T {
     // An error without a place is none of a file: nothing can be taken out.
     if (!('line' in result.details) || times === TRIES_MAX) throw allOf(mistakes);
     const reasons = new Set(mistakes.map(reasonOf));
-    if (reasons.size === MISTAKES_MAX || faults.charactersRead > READ_AGAIN_MAX)
+    if (reasons.size === ERRORS_MAX || faults.charactersRead > REREADS_MAX)
       throw allOf(mistakes, 'there may be more');
     faults.times.set(place, times + 1);
     const { meant } = result.details;
@@ -54,7 +54,10 @@ export function readWithAllFaults<T>(read: (faults: Faults) => T): T {
   }
 }
 
-function attempt<T>(read: (faults: Faults) => T, faults: Faults): { readonly value: T } | SwarmdError {
+function attempt<T>(
+  read: (faults: CollectedErrors) => T,
+  faults: CollectedErrors,
+): { readonly value: T } | SwarmdError {
   try {
     return { value: read(faults) };
   } catch (error) {
@@ -92,7 +95,7 @@ function reasonOf({ message, details }: SwarmdError): string {
 }
 
 /** Whether something at this place was at fault. */
-export function isAtFault(faults: Faults, mark: Mark): boolean {
+export function isErrorSite(faults: CollectedErrors, mark: Mark): boolean {
   return faults.times.has(placeOf(mark));
 }
 
@@ -100,21 +103,26 @@ export function isAtFault(faults: Faults, mark: Mark): boolean {
 const FAULTY = '!faulty';
 
 /** Whether readers are to pass over the item of a list. */
-export function isFaulty(item: YamlNode): boolean {
+export function containsError(item: YamlNode): boolean {
   return item.tag === FAULTY;
 }
 
 /** The tree of a file without what is at fault in it. */
-export function withoutFaults(root: YamlNode, faults: Faults): YamlNode {
+export function withoutErrorSites(root: YamlNode, faults: CollectedErrors): YamlNode {
   return faults.times.size === 0 ? root : pruned(root, [], null, faults);
 }
 
 /** `path` are the keys that lead to the node, `holder` is where the last of them stands. */
-function pruned(node: YamlNode, path: readonly string[], holder: Mark | null, faults: Faults): YamlNode {
+function pruned(
+  node: YamlNode,
+  path: readonly string[],
+  holder: Mark | null,
+  faults: CollectedErrors,
+): YamlNode {
   if (node.kind === 'scalar') return node;
   if (node.kind === 'sequence') {
     const items = node.items.map((item, i) =>
-      isAtFault(faults, item.mark)
+      isErrorSite(faults, item.mark)
         ? { ...plain(placeOf(item.mark), item.mark), tag: FAULTY }
         : pruned(item, [...path, String(i)], null, faults),
     );

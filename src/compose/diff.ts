@@ -4,8 +4,8 @@
  * Invariants: services are compared as the managers store them, with ids; an object is only ever removed when it
  * carries the stack's label.
  */
-import { keepFoundNumber } from '../model/autoscale.ts';
-import { isNodeNetwork } from '../model/network/predefined-networks.ts';
+import { keepScaledReplicas } from '../model/autoscale.ts';
+import { isPredefinedNetwork } from '../model/network/predefined-networks.ts';
 import type { Config, Network, Secret, Service } from '../model/objects.ts';
 import { STACK_LABEL } from '../model/objects.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
@@ -57,7 +57,7 @@ export function planPrerequisites(plan: StackPlan, existing: ExistingObjects): P
   const networks = plan.networks.filter((spec) => {
     const found = existing.networks.find((network) => network.spec.name === spec.name);
     if (found === undefined) return true;
-    if (isNodeNetwork(found.spec, spec)) return false;
+    if (isPredefinedNetwork(found.spec, spec)) return false;
     if (found.spec.labels[STACK_LABEL] !== plan.name) {
       problems.push(
         `network with name ${spec.name} already exists but is not of this stack; declare it \`external: true\``,
@@ -140,7 +140,7 @@ export function planServices(
     // Nor is it a change that a Docker client wrote the service last.
     const { dockerEcho } = found.spec;
     const echo = dockerEcho === undefined ? {} : { dockerEcho };
-    const spec = keepFoundNumber({ ...resolved.value, task, ...echo }, found.spec);
+    const spec = keepScaledReplicas({ ...resolved.value, task, ...echo }, found.spec);
     changes.push({ kind: sameValue(spec, found.spec) ? 'unchanged' : 'update', spec, existing: found });
   }
   return { changes, problems };

@@ -5,7 +5,7 @@
  */
 
 import type { TaskSpec } from '../model/spec.ts';
-import { durationText } from '../model/quantities.ts';
+import { formatDuration } from '../model/quantities.ts';
 
 interface TypedNames {
   readonly flag?: string;
@@ -145,7 +145,7 @@ const TIME_RANGE = /(Ms: expected )a (?:whole )?number from (\d+) to (\d+), not 
 
 function withTypedTimes(reason: string): string {
   return reason.replace(TIME_RANGE, (_whole, start: string, ...range: string[]) => {
-    const [min = '', max = '', given = ''] = range.slice(0, 3).map((ms) => durationText(Number(ms)));
+    const [min = '', max = '', given = ''] = range.slice(0, 3).map((ms) => formatDuration(Number(ms)));
     return `${start}${min} to ${max}, not ${given}`;
   });
 }

@@ -7,7 +7,7 @@
 import { Buffer } from 'node:buffer';
 import { dirname } from 'node:path/posix';
 import { composeError, didYouMean } from './compose-error.ts';
-import { isAtFault, isFaulty, withoutFaults, type Faults } from './collect-errors.ts';
+import { isErrorSite, containsError, withoutErrorSites, type CollectedErrors } from './collect-errors.ts';
 import { interpolateTree } from './interpolate.ts';
 import type { ReadFile } from './load-context.ts';
 import { mergeFiles, mergeService } from './merge-files.ts';
@@ -25,7 +25,7 @@ export interface FileReader {
   readonly environment: Lookup;
   readonly warnings: Warnings;
   /** What was found at fault before, and is left out now. */
-  readonly faults: Faults;
+  readonly faults: CollectedErrors;
   readonly directory: string;
   readonly home: string | undefined;
 }
@@ -47,8 +47,8 @@ export function readTreeOf(file: string, content: string, reader: FileReader): M
 
 function parseWithoutFaults(file: string, content: string, { faults }: FileReader): YamlNode | null {
   faults.charactersRead += content.length;
-  const tree = parseYaml(file, content, (mark) => isAtFault(faults, mark));
-  return tree === null ? null : withoutFaults(tree, faults);
+  const tree = parseYaml(file, content, (mark) => isErrorSite(faults, mark));
+  return tree === null ? null : withoutErrorSites(tree, faults);
 }
 
 function loadOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode {
@@ -134,7 +134,7 @@ export function withIncluded(root: MappingNode, reader: FileReader, depth = 0): 
   if (depth > DEPTH_MAX) throw composeError(node.mark, '`include`: the files include one another');
   node.items.forEach((item, i) => {
     // It was told of; without what it declares, all that uses it would look wrong, too.
-    if (isFaulty(item)) throw composeError(item.mark, `include[${i}] is at fault`);
+    if (containsError(item)) throw composeError(item.mark, `include[${i}] is at fault`);
     result = joined(result, readIncluded(item, `include[${i}]`, reader, depth));
   });
   return result;

@@ -6,7 +6,7 @@
  */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { nodeNetwork } from '../model/network/predefined-networks.ts';
+import { predefinedNetwork } from '../model/network/predefined-networks.ts';
 import { parseConfigSpec, parseNetworkSpec, parseSecretSpec } from '../model/validation/objects.ts';
 import { parseServiceSpec } from '../model/validation/service.ts';
 import { checkSpec } from './check-specs.ts';
@@ -18,7 +18,7 @@ import {
   readVolumes,
   type DeclaredPayload,
 } from './declarations.ts';
-import { readWithAllFaults, type Faults } from './collect-errors.ts';
+import { readCollectingErrors, type CollectedErrors } from './collect-errors.ts';
 import type { Declared, LoadContext, NamedObject, ReadFile } from './load-context.ts';
 import { dropResets, mergeFiles } from './merge-files.ts';
 import { readTreeOf, withIncluded } from './includes.ts';
@@ -86,7 +86,7 @@ export interface StackPlan {
 export function loadStack(input: LoadStackInput): StackPlan {
   const all: Warnings = [];
   try {
-    return readWithAllFaults((faults) => {
+    return readCollectingErrors((faults) => {
       const warnings: Warnings = [];
       try {
         return readStack(input, faults, warnings);
@@ -105,7 +105,7 @@ export function loadStack(input: LoadStackInput): StackPlan {
   }
 }
 
-function readStack(input: LoadStackInput, faults: Faults, warnings: Warnings): StackPlan {
+function readStack(input: LoadStackInput, faults: CollectedErrors, warnings: Warnings): StackPlan {
   const root = readTree(input, warnings, faults);
   checkKeys(root, '', rootKeys, warnings);
   const stack = input.stack ?? optional(root, '', 'name', text) ?? '';
@@ -140,7 +140,7 @@ function readStack(input: LoadStackInput, faults: Faults, warnings: Warnings): S
   if (!networks.has('default')) specs.push(fallback);
   // What every node has is named as external, or by `network_mode`.
   const ofNodes = [...used].flatMap((name) =>
-    specs.some((spec) => spec.name === name) ? [] : (nodeNetwork(name) ?? []),
+    specs.some((spec) => spec.name === name) ? [] : (predefinedNetwork(name) ?? []),
   );
   return {
     name: stack,
@@ -149,7 +149,7 @@ function readStack(input: LoadStackInput, faults: Faults, warnings: Warnings): S
     secrets: ownPayloads(secrets),
     configs: ownPayloads(configs),
     external: {
-      networks: externalNames(networks).filter((name) => used.has(name) && nodeNetwork(name) === null),
+      networks: externalNames(networks).filter((name) => used.has(name) && predefinedNetwork(name) === null),
       secrets: externalNames(secrets),
       configs: externalNames(configs),
     },
@@ -192,7 +192,7 @@ function externalNames(objects: ReadonlyMap<string, NamedObject>): string[] {
 }
 
 /** Parses, fills in and merges the files, and those they name, into one mapping. */
-export function readTree(input: LoadStackInput, warnings: Warnings, faults: Faults): MappingNode {
+export function readTree(input: LoadStackInput, warnings: Warnings, faults: CollectedErrors): MappingNode {
   const { readFile, environment, directory, home, sources } = input;
   const reader = { readFile, environment, directory, home, warnings, faults };
   let merged: YamlNode | null = null;

@@ -5,7 +5,7 @@
  * networks merge by name in either syntax; volumes merge by target, secrets and configs by source; logging is
  * replaced when the driver differs. `!reset` drops a key of the earlier file, `!override` replaces it whole.
  */
-import { isFaulty } from './collect-errors.ts';
+import { containsError } from './collect-errors.ts';
 import { podKeys } from './service/keys.ts';
 import type { MappingEntry, MappingNode, SequenceNode, YamlNode } from './yaml/tree.ts';
 
@@ -106,7 +106,7 @@ function asMapping(node: YamlNode): YamlNode {
   const entries = new Map<string, MappingEntry>();
   for (const item of node.items) {
     if (item.kind !== 'scalar') return node;
-    if (isFaulty(item)) continue;
+    if (containsError(item)) continue;
     const split = /^([^=:]+)[=:](.*)$/s.exec(item.text);
     const separated = item.text.includes('=') ? /^([^=]*)=(.*)$/s.exec(item.text) : split;
     const key = separated?.[1] ?? item.text;

@@ -1,6 +1,6 @@
 /** A stack's files as the one file they amount to. */
 import * as yaml from 'js-yaml';
-import { readWithAllFaults } from './collect-errors.ts';
+import { readCollectingErrors } from './collect-errors.ts';
 import { readTree, type LoadStackInput } from './load-stack.ts';
 import type { Warnings } from './yaml/reader.ts';
 import type { YamlNode } from './yaml/tree.ts';
@@ -16,7 +16,7 @@ export function renderStack(input: LoadStackInput, interpolate: boolean, warning
   const sources = interpolate
     ? input.sources
     : input.sources.map((source) => ({ ...source, text: source.text.replaceAll('$', DOLLAR) }));
-  const tree = readWithAllFaults((faults) => readTree({ ...input, sources }, warnings, faults));
+  const tree = readCollectingErrors((faults) => readTree({ ...input, sources }, warnings, faults));
   const text = yaml.dump(plain(tree), { lineWidth: -1 });
   return text.replaceAll(DOLLAR, '$');
 }

@@ -22,7 +22,7 @@ function blockAround(address: number, prefixLength: number): Ipv4Block {
  * through routers. `interfaces`: addresses with the length of their network, as 10.0.0.5/24; others than IPv4 are
  * ignored. A machine whose network is the whole pool keeps clear of its own address at least.
  */
-export function poolBeside(pool: string, interfaces: readonly string[]): string {
+export function nonOverlappingPool(pool: string, interfaces: readonly string[]): string {
   const whole = parseBlock(pool);
   if (!whole.ok) return pool;
   const own = interfaces.flatMap((text) => {

@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
-import { poolBeside } from './address-pool.ts';
+import { nonOverlappingPool } from './address-pool.ts';
 
 /** Interfaces that never lead to other nodes: container bridges and tunnels of this machine. */
 const LOCAL_INTERFACES = /^(docker|br-|veth|sw\d|vx\d|virbr|cni|flannel)/;
@@ -46,11 +46,11 @@ export function resolveAdvertiseHost(given: string, listenHost: string): string 
  * The address pool of a new cluster: the one given; of the default one, what is clear of this machine's networks and
  * of `address`, by which other nodes reach it.
  */
-export function ownPool(given: readonly string[], address: string): readonly string[] {
+export function defaultAddressPool(given: readonly string[], address: string): readonly string[] {
   if (given.join() !== defaultClusterSpec.defaultAddressPool.join()) return given;
   const interfaces = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const used = [address, ...interfaces.flatMap(({ cidr }) => cidr ?? [])];
-  return given.map((pool) => poolBeside(pool, used));
+  return given.map((pool) => nonOverlappingPool(pool, used));
 }
 
 /** `port`, or a free one when it is 0. Throws PORT_IN_USE when it is taken. */

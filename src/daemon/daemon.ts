@@ -21,15 +21,15 @@ import { abandonMembership } from './recovery/abandon.ts';
 import { ApiListener } from './api-listener.ts';
 import { DUPLICATE_EXIT_CODE } from './identity/duplicates.ts';
 import { formatAddress } from '../rpc/address.ts';
-import { entryByInit, entryByJoin, type Entry } from './join-options.ts';
-import { folderError } from './data-dir/errors.ts';
-import { forgetIdentity, readIdentity, saysLocked } from './identity/identity.ts';
-import { type FolderLock, lockFolder } from './data-dir/lock.ts';
+import { initRequest, joinRequest, type MembershipRequest } from './join-options.ts';
+import { dataDirError } from './data-dir/errors.ts';
+import { removeIdentity, readIdentity, isLocked } from './identity/identity.ts';
+import { type DataDirLock, lockDataDir } from './data-dir/lock.ts';
 import { examineDaemonHost } from './member-doctor.ts';
 import { Member } from './member.ts';
 import { MetricsListener } from './metrics/listener.ts';
 import { becomeMember } from './membership.ts';
-import { Scrapes } from './metrics/scrape-cache.ts';
+import { ScrapeCache } from './metrics/scrape-cache.ts';
 import { TaskApiSocket } from './task-api-socket.ts';
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from './types.ts';
 import { version } from '../system/program.ts';
@@ -45,7 +45,7 @@ export async function startNode(options: NodeOptions, mode: StartMode): Promise<
     write: (line) => process.stderr.write(`${line}\n`),
     nowMs: () => clock.nowMs(),
   });
-  const lock = await lockFolder(options.dataDir);
+  const lock = await lockDataDir(options.dataDir);
   try {
     const daemon = new Daemon(options, log, lock);
     await daemon.start(mode);
@@ -53,7 +53,7 @@ export async function startNode(options: NodeOptions, mode: StartMode): Promise<
     return daemon;
   } catch (error) {
     await lock.release();
-    throw error instanceof SwarmdError ? error : folderError(options.dataDir, error);
+    throw error instanceof SwarmdError ? error : dataDirError(options.dataDir, error);
   }
 }
 
@@ -70,7 +70,7 @@ class Daemon implements RunningNode {
   readonly ended: Promise<number>;
   readonly #options: NodeOptions;
   readonly #log: Logger;
-  readonly #lock: FolderLock;
+  readonly #lock: DataDirLock;
   readonly #end: (exitCode: number) => void;
   readonly #events = new EventFeed();
   #member: Member | null = null;
@@ -79,7 +79,7 @@ class Daemon implements RunningNode {
   #http: HttpServer | null = null;
   #api: ApiListener | null = null;
   readonly #taskApi: TaskApiSocket;
-  readonly #scrapes = new Scrapes(
+  readonly #scrapes = new ScrapeCache(
     clock,
     async (signal) => (await this.#member?.figures(signal)) ?? NO_MEMBER,
   );
@@ -90,7 +90,7 @@ class Daemon implements RunningNode {
   #stopping: Promise<void> | null = null;
   #exitCode = 0;
 
-  constructor(options: NodeOptions, log: Logger, lock: FolderLock) {
+  constructor(options: NodeOptions, log: Logger, lock: DataDirLock) {
     this.#options = options;
     this.#log = log;
     this.#lock = lock;
@@ -141,7 +141,7 @@ class Daemon implements RunningNode {
     } catch (error) {
       await this.#http?.close();
       await this.#member?.stop();
-      if (mode.kind === 'init' || mode.kind === 'join') await forgetIdentity(this.#options.dataDir);
+      if (mode.kind === 'init' || mode.kind === 'join') await removeIdentity(this.#options.dataDir);
       throw error;
     }
     if (this.#isLocked) this.#log.warn('the keys of this manager are locked: it waits for the unlock key');
@@ -153,7 +153,7 @@ class Daemon implements RunningNode {
     try {
       return (await readIdentity(this.#options.dataDir)) !== null;
     } catch (error) {
-      if (!saysLocked(error)) throw error;
+      if (!isLocked(error)) throw error;
       this.#isLocked = true;
       return false;
     }
@@ -164,7 +164,7 @@ class Daemon implements RunningNode {
     return this.#stopping;
   }
 
-  async #enter({ options, mode }: Entry, unlockKey: string | null = null): Promise<void> {
+  async #enter({ options, mode }: MembershipRequest, unlockKey: string | null = null): Promise<void> {
     const membership = await becomeMember(options, mode, { random, log: this.#log, unlockKey });
     const failed = Promise.withResolvers<never>();
     const member = new Member(options, membership, {
@@ -181,7 +181,7 @@ class Daemon implements RunningNode {
       // What it starts must be there to be stopped.
       await started.catch(() => {});
       await member.stop();
-      if (membership.isNew) await forgetIdentity(options.dataDir);
+      if (membership.isNew) await removeIdentity(options.dataDir);
       throw error;
     }
     this.#member = member;
@@ -224,10 +224,10 @@ class Daemon implements RunningNode {
         return await (this.#member?.examine(signal) ?? examineDaemonHost(this.#options, signal));
       case 'node.init': {
         const asked = parseParams(method, params);
-        return await this.#changeTo(asked.force, entryByInit(this.#options, asked));
+        return await this.#changeTo(asked.force, initRequest(this.#options, asked));
       }
       case 'node.join':
-        return await this.#changeTo(false, entryByJoin(this.#options, parseParams(method, params)));
+        return await this.#changeTo(false, joinRequest(this.#options, parseParams(method, params)));
       case 'node.unlock':
         return await this.#unlock(parseParams(method, params).key);
       case 'node.leave':
@@ -276,7 +276,7 @@ class Daemon implements RunningNode {
   }
 
   /** Enters a cluster by the first entry that somebody answers at. `isForced`: goes on with the one it is in, alone. */
-  #changeTo(isForced: boolean, entries: readonly Entry[]): Promise<InfoView> {
+  #changeTo(isForced: boolean, entries: readonly MembershipRequest[]): Promise<InfoView> {
     return this.#next(async () => {
       const before = this.#member;
       if (this.#isLocked) this.#requireMember();
@@ -310,7 +310,7 @@ class Daemon implements RunningNode {
     });
   }
 
-  async #enterOneOf(entries: readonly Entry[], unlockKey: string | null): Promise<void> {
+  async #enterOneOf(entries: readonly MembershipRequest[], unlockKey: string | null): Promise<void> {
     let failure: unknown = new SwarmdError(
       'INVALID_ARGUMENT',
       'no manager is named; give the address of one',

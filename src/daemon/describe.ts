@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { NodeDescription } from '../model/objects.ts';
-import type { NetworkRung } from '../network/capabilities.ts';
+import type { NetworkCapabilities } from '../network/capabilities.ts';
 import type { Runtime } from '../worker/types.ts';
 import { version } from '../system/program.ts';
 
@@ -27,7 +27,7 @@ export const ENGINE_LOST =
  */
 export function nodeDescriber(
   runtimes: readonly Runtime[],
-  rung: NetworkRung & { readonly wireguard: { readonly publicKey: string } | null },
+  rung: NetworkCapabilities & { readonly wireguard: { readonly publicKey: string } | null },
   clock: Pick<Clock, 'monotonicMs' | 'setTimer'>,
   warnings: () => readonly string[],
   extra: GenericResources = { generic: {} },
@@ -93,7 +93,10 @@ export function nodeDescriber(
 }
 
 /** How services are reached on the rung, in the words of the node's description. */
-function serviceRung({ features, missing }: NetworkRung): NonNullable<NodeDescription['serviceRung']> {
+function serviceRung({
+  features,
+  missing,
+}: NetworkCapabilities): NonNullable<NodeDescription['serviceRung']> {
   if (features === null) return { virtualIps: 'none', mesh: 'proxy', missing };
   return {
     virtualIps: features.bridgeNetfilter ? 'direct' : 'translated',

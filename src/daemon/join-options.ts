@@ -8,7 +8,7 @@ import { resolveAdvertiseHost } from './addresses.ts';
 import type { NodeOptions, StartMode } from './types.ts';
 
 /** One way into a cluster. */
-export interface Entry {
+export interface MembershipRequest {
   readonly options: NodeOptions;
   readonly mode: StartMode;
 }
@@ -46,7 +46,10 @@ function listenAt({ host, port }: HostPort): HostPort {
 }
 
 /** Throws INVALID_ARGUMENT for what is no address, state or setting. */
-export function entryByInit(options: NodeOptions, params: ApiParams<'node.init'>): readonly Entry[] {
+export function initRequest(
+  options: NodeOptions,
+  params: ApiParams<'node.init'>,
+): readonly MembershipRequest[] {
   if (params.force) return [forcedEntry(options, params)];
   const { clusterSpec: own, ...place } = placed(options, params);
   const clusterSpec = params.spec === null ? own : required(parseClusterSpec(params.spec));
@@ -55,7 +58,7 @@ export function entryByInit(options: NodeOptions, params: ApiParams<'node.init'>
 }
 
 /** The node stays what it is, but for the addresses given. */
-function forcedEntry(options: NodeOptions, params: ApiParams<'node.init'>): Entry {
+function forcedEntry(options: NodeOptions, params: ApiParams<'node.init'>): MembershipRequest {
   if (params.spec !== null) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
@@ -72,7 +75,10 @@ function forcedEntry(options: NodeOptions, params: ApiParams<'node.init'>): Entr
 }
 
 /** An entry for each manager named. Throws INVALID_ARGUMENT for what is no address or state. */
-export function entryByJoin(options: NodeOptions, params: ApiParams<'node.join'>): readonly Entry[] {
+export function joinRequest(
+  options: NodeOptions,
+  params: ApiParams<'node.join'>,
+): readonly MembershipRequest[] {
   const place = placed(options, params);
   return params.remotes.map((address: unknown) => {
     const remote = required(parseEndpoint(typeof address === 'string' ? address : '', defaultPort));

@@ -9,7 +9,7 @@ const LEAVE_GROUP_MS = 30_000;
  * Throws FAILED_PRECONDITION without `force`. A manager that is partitioned from the others can still be made to leave: they
  * remove it when they are back.
  */
-export async function leaveGroup(
+export async function leaveRaftCluster(
   manager: Manager,
   nodeId: string,
   force: boolean,

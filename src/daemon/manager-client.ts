@@ -11,7 +11,7 @@ export const NO_HANDLERS: RpcHandlers = { calls: {}, streams: {}, notifications:
 const NEXT: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'TIMEOUT', 'NO_LEADER']);
 
 /** Calls `method` at the first of `addresses` that answers. */
-export async function askManagers(
+export async function callManagers(
   addresses: readonly string[],
   connect: (address: string, signal: AbortSignal) => Promise<RpcConnection>,
   method: string,

@@ -30,7 +30,7 @@ import { NO_HANDLERS } from './manager-client.ts';
 import type { MemberParts } from './member-view.ts';
 import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
 import type { NodeOptions } from './types.ts';
-import type { WorkerSide } from './worker-assembly.ts';
+import type { WorkerAssembly } from './worker-assembly.ts';
 
 /** Time for one connection of `swarmd doctor` to a manager, milliseconds. */
 export const CONNECT_PROBE_MS = 4_000;
@@ -62,7 +62,7 @@ export async function examineDaemonHost(
 
 /** Adds the calls of the leader's `cluster.doctor` to the handlers of a connection to a manager. */
 export function withDoctorCalls(handlers: RpcHandlers, parts: () => DoctorParts): RpcHandlers {
-  const probe = (): WorkerSide['vxlanProbe'] => requireWorker(parts()).vxlanProbe;
+  const probe = (): WorkerAssembly['vxlanProbe'] => requireWorker(parts()).vxlanProbe;
   const calls: RpcHandlers['calls'] = {
     'doctor.clock': () => Promise.resolve(clock.nowMs()),
     'doctor.examine': (params, { signal }) => examineMember(parts(), signal, params as ExamineRequest),
@@ -73,7 +73,7 @@ export function withDoctorCalls(handlers: RpcHandlers, parts: () => DoctorParts)
   return { ...handlers, calls: { ...handlers.calls, ...calls } };
 }
 
-function requireWorker({ worker }: DoctorParts): WorkerSide {
+function requireWorker({ worker }: DoctorParts): WorkerAssembly {
   if (worker === null) throw new SwarmdError('UNAVAILABLE', 'the node is starting or leaving; try again');
   return worker;
 }
@@ -108,7 +108,7 @@ const NO_SESSION = {
   remedy: 'Repair cluster.port.cluster if it fails; otherwise run "swarmd doctor" on a manager.',
 } as const;
 
-function memberFacts({ identity, manager }: DoctorParts, worker: WorkerSide): MemberFacts {
+function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly): MemberFacts {
   const { rung, networks, hadEngine } = worker.diagnostics();
   const address = identity.dataPathAddress;
   const [device = '', own] =
@@ -183,7 +183,7 @@ function failure(error: unknown): Pick<ConnectionProbe, 'outcome' | 'error'> {
 }
 
 async function probeOverlay(
-  worker: WorkerSide,
+  worker: WorkerAssembly,
   peers: readonly string[] | undefined,
   signal: AbortSignal,
 ): Promise<OverlayProbe[]> {

@@ -3,12 +3,12 @@ import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Manager } from '../manager/manager.ts';
 import { clusterLevel } from '../manager/state/feature-levels.ts';
 import type { InfoView } from '../model/api.ts';
-import type { Figures, Sample } from '../model/metrics.ts';
+import type { MetricValues, Sample } from '../model/metrics.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
-import { certificateEndMs, signingRootOf } from '../pki/node-certificate.ts';
+import { certificateExpiryMs, signingRootOf } from '../pki/node-certificate.ts';
 import type { RpcCounters } from '../rpc/counters.ts';
 import type { Credentials, Identity } from './identity/identity.ts';
-import type { WorkerSide } from './worker-assembly.ts';
+import type { WorkerAssembly } from './worker-assembly.ts';
 
 /** The parts of a member, as far as they are there. */
 export interface MemberParts {
@@ -19,7 +19,7 @@ export interface MemberParts {
   readonly managers: readonly ManagerPeer[];
   readonly counters: RpcCounters;
   readonly manager: Manager | null;
-  readonly worker: WorkerSide | null;
+  readonly worker: WorkerAssembly | null;
 }
 
 export function memberInfo(parts: MemberParts): Omit<InfoView, 'version' | 'dataDir'> {
@@ -58,7 +58,7 @@ export function memberInfo(parts: MemberParts): Omit<InfoView, 'version' | 'data
 }
 
 /** What the member measures; without what does not answer before the signal aborts. */
-export async function memberFigures(parts: MemberParts, signal: AbortSignal): Promise<Figures> {
+export async function memberMetrics(parts: MemberParts, signal: AbortSignal): Promise<MetricValues> {
   const { identity, counters, manager, worker } = parts;
   const { certificatePem, rootPem } = parts.credentials;
   const [ofWorker, ofManager] = await Promise.all([
@@ -84,6 +84,6 @@ export async function memberFigures(parts: MemberParts, signal: AbortSignal): Pr
 }
 
 function expiry(pem: string, what: string): Sample[] {
-  const endMs = certificateEndMs(pem);
+  const endMs = certificateExpiryMs(pem);
   return endMs === null ? [] : [[endMs / 1_000, what]];
 }

@@ -19,38 +19,38 @@ import { Manager } from '../manager/manager.ts';
 import { isForOwnContainers, OWN_CONTAINERS_METHOD } from '../manager/container-attachments.ts';
 import type { InfoView } from '../model/api.ts';
 import { CONSENSUS_PORT, type NodeExamination } from '../model/doctor.ts';
-import type { Figures } from '../model/metrics.ts';
+import type { MetricValues } from '../model/metrics.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
 import type { RaftNodeEvents } from '../raft/types.ts';
 import { defaultPort, formatAddress, parseAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
-import { openWatch } from '../rpc/keepalive-connection.ts';
+import { openKeepalive } from '../rpc/keepalive-connection.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { createRpcCounters } from '../rpc/counters.ts';
 import { RpcServer } from '../rpc/server.ts';
 import type { PeerIdentity, RpcConnection, RpcContext, RpcHandlers } from '../rpc/types.ts';
 import type { TaskApi } from '../worker/runtime/api-socket.ts';
-import { askManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
+import { callManagers, NO_HANDLERS, notAManager } from './manager-client.ts';
 import type { ConsensusSettings } from './consensus/messages.ts';
 import { ConsensusThread } from './consensus/thread.ts';
 import { withIdentityCalls } from './identity/duplicates.ts';
 import {
   type Credentials,
-  forgetIdentity,
+  removeIdentity,
   type Identity,
   type Known,
   writeIdentity,
 } from './identity/identity.ts';
 import { type KeyLock, logKeysOf, UNLOCKED } from './identity/key-file.ts';
-import { leaveGroup } from './leave-raft.ts';
+import { leaveRaftCluster } from './leave-raft.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
-import { memberFigures, memberInfo } from './member-view.ts';
+import { memberMetrics, memberInfo } from './member-view.ts';
 import type { Membership } from './membership.ts';
 import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
 import { rootDigest } from '../pki/join-token.ts';
 import { authorityOf, CertificateRenewal } from './identity/renewal.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
-import { WorkerSide } from './worker-assembly.ts';
+import { WorkerAssembly } from './worker-assembly.ts';
 
 /** Handlers that are filled in while the node is put together. */
 interface OpenHandlers extends RpcHandlers {
@@ -103,7 +103,7 @@ export class Member {
   #server: RpcServer | null = null;
   #manager: Manager | null = null;
   #consensus: ConsensusThread | null = null;
-  #worker: WorkerSide | null = null;
+  #worker: WorkerAssembly | null = null;
   #stopping: Promise<void> | null = null;
   readonly #reach = (address: string, signal: AbortSignal) => this.#connect(address, NO_HANDLERS, signal);
   readonly #addresses = (): string[] => [
@@ -179,7 +179,7 @@ export class Member {
     if (identity.role === 'manager') await this.#startManager(this.#membership.start);
     if (isNew || isMoved === true) await this.#save({});
     const environment = { path: process.env['PATH'] ?? '', hostname: hostname() };
-    this.#worker = await WorkerSide.create(
+    this.#worker = await WorkerAssembly.create(
       this.#options,
       this.#ownManagerFirst(),
       {
@@ -197,7 +197,7 @@ export class Member {
             signal,
           ),
         taskApi: this.#dependencies.taskApi,
-        openWatch: (address, token, signal) => openWatch(address, token, clock, signal),
+        openWatch: (address, token, signal) => openKeepalive(address, token, clock, signal),
         onManagers: (peers) => {
           this.#managers = peers;
         },
@@ -420,7 +420,7 @@ export class Member {
 
   async call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (this.#manager === null && isForOwnContainers(method))
-      return askManagers(this.#addresses(), this.#reach, OWN_CONTAINERS_METHOD, { method, params }, signal);
+      return callManagers(this.#addresses(), this.#reach, OWN_CONTAINERS_METHOD, { method, params }, signal);
     if (method === 'cluster.snapshot') return await this.requireManager().checkpoint(signal);
     return await this.requireManager().call(method, params, signal);
   }
@@ -436,8 +436,8 @@ export class Member {
   }
 
   /** What it measures; without what does not answer before the signal aborts. */
-  figures(signal: AbortSignal): Promise<Figures> {
-    return memberFigures(this.#parts(), signal);
+  figures(signal: AbortSignal): Promise<MetricValues> {
+    return memberMetrics(this.#parts(), signal);
   }
 
   /** The host checks and probes of `swarmd doctor`. */
@@ -462,7 +462,7 @@ export class Member {
 
   /** Takes this node out of the group of managers, where it is in one. Throws FAILED_PRECONDITION without `force`. */
   async prepareToLeave(force: boolean): Promise<void> {
-    if (this.#manager !== null) await leaveGroup(this.#manager, this.nodeId, force, this.#log);
+    if (this.#manager !== null) await leaveRaftCluster(this.#manager, this.nodeId, force, this.#log);
   }
 
   /** Stops tasks and member for good; nothing of it is left in the folder. */
@@ -475,7 +475,7 @@ export class Member {
     await this.#worker?.leave();
     this.#worker = null;
     await this.#stop({});
-    await forgetIdentity(this.#options.dataDir);
+    await removeIdentity(this.#options.dataDir);
   }
 
   async #stop(options: StopOptions): Promise<void> {

@@ -10,26 +10,26 @@ import { SwarmdError } from '../base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
-import { firstActions } from '../manager/initial-state.ts';
+import { initialActions } from '../manager/initial-state.ts';
 import { newRaftId } from '../manager/membership/raft-id.ts';
 import type { ManagerOptions } from '../manager/manager.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
 import { type ClusterId, newId, type NodeId } from '../model/ids.ts';
-import type { JoinAnswer, JoinRequest } from '../model/session/messages.ts';
+import type { JoinResponse, JoinRequest } from '../model/session/messages.ts';
 import { createCertificateAuthority, issueNodeCertificate } from '../pki/certificate-authority.ts';
 import { describeJoinTokenRefusal, parseJoinToken } from '../pki/join-token.ts';
 import { generatePrivateKey } from '../pki/key-pair.ts';
 import { createSigningRequest } from '../pki/signing-request.ts';
 import { formatAddress } from '../rpc/address.ts';
 import { connect } from '../rpc/client.ts';
-import { hasEnded, readState, renewEnded } from './identity/expired-certificate.ts';
+import { hasExpired, readState, renewExpired } from './identity/expired-certificate.ts';
 import { abandonMembership } from './recovery/abandon.ts';
-import { ownPool, reservePort, resolveAdvertiseHost } from './addresses.ts';
-import { refuseCopy } from './identity/duplicates.ts';
+import { defaultAddressPool, reservePort, resolveAdvertiseHost } from './addresses.ts';
+import { rejectCopy } from './identity/duplicates.ts';
 import { movedIdentity } from './identity/address-change.ts';
 import {
   type Credentials,
-  forgetIdentity,
+  removeIdentity,
   type Identity,
   type Known,
   readIdentity,
@@ -65,10 +65,10 @@ export async function becomeMember(
   await rejectNewerData(options.dataDir);
   const found = await readIdentity(options.dataDir, dependencies.unlockKey ?? null);
   const now = { nowMs: systemClock().nowMs(), log: dependencies.log };
-  const known = found === null ? null : await renewEnded(options.dataDir, found, now);
+  const known = found === null ? null : await renewExpired(options.dataDir, found, now);
   if (known !== null && (mode.kind === 'resume' || mode.kind === 'force-new-cluster')) {
     const isMoved = movedIdentity(known.identity, options.move ?? {}) !== known.identity;
-    await refuseCopy(options.dataDir, known, isMoved, dependencies.log);
+    await rejectCopy(options.dataDir, known, isMoved, dependencies.log);
   }
   if (mode.kind === 'force-new-cluster') return await survivor(options, known, dependencies.log);
   if (mode.kind === 'resume') {
@@ -78,7 +78,7 @@ export async function becomeMember(
       `the data folder ${options.dataDir} belongs to no cluster any more: make one with "swarmd init", or join one with "swarmd join"`,
     );
   }
-  if (known !== null && mode.kind === 'join' && hasEnded(known, now.nowMs)) {
+  if (known !== null && mode.kind === 'join' && hasExpired(known, now.nowMs)) {
     now.log.warn('the certificate of this node has ended: it joins as a new node', {
       before: known.identity.nodeId,
     });
@@ -89,7 +89,7 @@ export async function becomeMember(
       `This node is already part of a swarm: ${options.dataDir} belongs to node ${known.identity.nodeId} of cluster ${known.identity.clusterId}. Run it with "swarmd daemon", leave with "swarmd leave --force", or choose another --data-dir`,
     );
   }
-  await forgetIdentity(options.dataDir);
+  await removeIdentity(options.dataDir);
   return mode.kind === 'init'
     ? await makeCluster(options, dependencies.random)
     : await joinCluster(options, mode, dependencies.log);
@@ -141,7 +141,7 @@ async function makeCluster(options: NodeOptions, random: Random): Promise<Member
   const advertise = { host: advertiseHost, port: options.advertise.port || listenPort };
   const dataPathAddress = options.dataPathAddress || advertiseHost;
   const spec = { ...defaultClusterSpec, ...options.clusterSpec };
-  const actions = firstActions(
+  const actions = initialActions(
     {
       clusterId,
       nodeId,
@@ -153,7 +153,7 @@ async function makeCluster(options: NodeOptions, random: Random): Promise<Member
       rootKeyPem: authority.privateKeyPem,
       labels: options.labels,
       availability: options.availability,
-      spec: { ...spec, defaultAddressPool: ownPool(spec.defaultAddressPool, dataPathAddress) },
+      spec: { ...spec, defaultAddressPool: defaultAddressPool(spec.defaultAddressPool, dataPathAddress) },
     },
     random,
   );
@@ -208,7 +208,7 @@ async function joinCluster(
     const answer = (await connection.call('node.join', request, {
       signal,
       timeoutMs: JOIN_TIMEOUT_MS,
-    })) as JoinAnswer;
+    })) as JoinResponse;
     const host = request.address === '' ? answer.observedAddress : request.address;
     const managers = [
       formatAddress(mode.remote.host, mode.remote.port),

@@ -37,7 +37,7 @@ export interface NodeOptions {
   /** Settings of the new cluster that differ from the defaults (init only). */
   readonly clusterSpec?: Partial<ClusterSpec>;
   /** Addresses given to a node that is a member already (resume, force-new-cluster): it takes these from now on. */
-  readonly move?: Move;
+  readonly move?: AddressChange;
   /**
    * How long images that were pulled for tasks, and named volumes of services that are gone, are kept once nothing needs
    * them; null: for ever. Absent: a week, and for ever.
@@ -68,7 +68,7 @@ export interface MetricsAddress {
 }
 
 /** Other addresses for a member; what is absent stays, as does a port that is 0. */
-export interface Move {
+export interface AddressChange {
   readonly listen?: NodeOptions['listen'];
   readonly advertise?: NodeOptions['advertise'];
   readonly dataPathAddress?: string;

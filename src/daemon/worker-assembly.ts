@@ -11,24 +11,24 @@ import { errorMessage } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { DATA_PATH_PORT } from '../model/defaults.ts';
-import type { Figures } from '../model/metrics.ts';
+import type { MetricValues } from '../model/metrics.ts';
 import type { AssignedNetwork, ManagerPeer } from '../model/session/messages.ts';
 import { planeCommand } from '../data-plane/command.ts';
-import { planeFigures } from '../data-plane/metrics.ts';
+import { dataPlaneMetrics } from '../data-plane/metrics.ts';
 import { DataPlane } from '../data-plane/supervisor.ts';
 import { VxlanProbe } from '../doctor/vxlan-probe.ts';
 import { systemCommands } from '../network/kernel/commands.ts';
 import { OverlayNetworks } from '../network/driver.ts';
 import { kernelNetworks } from '../network/kernel/bridges.ts';
-import { KernelWatch } from '../network/kernel/monitor.ts';
+import { KernelMonitor } from '../network/kernel/monitor.ts';
 import { kernelSession } from '../network/kernel/session.ts';
 import { kernelView } from '../network/kernel/netlink/view.ts';
 import { OverlayMonitor, unansweredPaths } from '../network/overlay-monitor.ts';
 import { redirectsDns, TaskResolvers } from '../network/task-resolvers.ts';
 import { Wireguard } from '../network/wireguard.ts';
-import { detectRung, type NetworkRung } from '../network/capabilities.ts';
+import { detectCapabilities, type NetworkCapabilities } from '../network/capabilities.ts';
 import { formatAddress } from '../rpc/address.ts';
-import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
+import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import { installedBuild } from '../system/program.ts';
 import { Agent } from '../worker/agent.ts';
 import { stuckWarning } from '../worker/core/local-task.ts';
@@ -40,7 +40,7 @@ import { DockerRuntime } from '../worker/runtime/docker/runtime.ts';
 import { PodRuntime } from '../worker/runtime/pod-runtime.ts';
 import { ProcessRuntime } from '../worker/runtime/process/runtime.ts';
 import type { TaskApi } from '../worker/runtime/api-socket.ts';
-import { taskFigures } from '../worker/tasks/stats.ts';
+import { taskMetrics } from '../worker/tasks/stats.ts';
 import { readListeners, TaskSockets } from '../worker/tasks/listening-sockets.ts';
 import type { RoutingState, Runtime } from '../worker/types.ts';
 import { nodeDescriber } from './describe.ts';
@@ -48,13 +48,13 @@ import type { Identity } from './identity/identity.ts';
 import { Predecessors } from './recovery/predecessors.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
 
-export interface WorkerSideDependencies {
+export interface WorkerAssemblyDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
   readonly taskApi?: TaskApi;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
-  openWatch(address: string, token: string, signal: AbortSignal): Promise<Watch>;
+  openWatch(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   onManagers(peers: readonly ManagerPeer[]): void;
   onRole(role: 'manager' | 'worker', raftId: number): void;
   onTrust(rootsPem: string, signingRootPem: string): void;
@@ -66,13 +66,13 @@ export interface WorkerSideDependencies {
 const LEAVE_TIMEOUT_MS = 60_000;
 
 /** Runtimes, networks, names and ports of one node. */
-export class WorkerSide {
+export class WorkerAssembly {
   readonly vxlanProbe: VxlanProbe;
-  readonly #dependencies: WorkerSideDependencies;
+  readonly #dependencies: WorkerAssemblyDependencies;
   readonly #identity: Identity;
   readonly #runtimes: readonly Runtime[];
   readonly #networks: OverlayNetworks;
-  readonly #rung: NetworkRung;
+  readonly #rung: NetworkCapabilities;
   readonly #monitor: OverlayMonitor;
   readonly #dataPlane: DataPlane;
   readonly #resolvers: TaskResolvers;
@@ -91,16 +91,16 @@ export class WorkerSide {
   static async create(
     options: NodeOptions,
     identity: Identity,
-    dependencies: WorkerSideDependencies,
+    dependencies: WorkerAssemblyDependencies,
     environment: { readonly path: string; readonly hostname: string },
-  ): Promise<WorkerSide> {
+  ): Promise<WorkerAssembly> {
     const commands = systemCommands();
     const hasEngine = options.engineHost !== null && options.runtimes.includes('docker');
     const isRoot = process.getuid?.() === 0;
     const facts = { isRoot, hasEngine, address: identity.dataPathAddress, vxlanPort: DATA_PATH_PORT };
     // Each command has its own timeout. A deadline for all of them would end the daemon on a host that is merely slow.
     const { signal } = new AbortController();
-    const rung = await detectRung(facts, commands, signal);
+    const rung = await detectCapabilities(facts, commands, signal);
     if (rung.rung !== 'overlay' && hasEngine) {
       dependencies.log.warn('task networks stay on this node: published ports lead through its address', {
         reason: rung.reason,
@@ -110,15 +110,15 @@ export class WorkerSide {
       dependencies.log.info('the kernel lacks something for services', { missing: rung.missing });
     }
     const wireguard = rung.rung === 'overlay' ? await Wireguard.detect(commands, signal) : null;
-    return new WorkerSide(options, identity, dependencies, environment, { ...rung, wireguard });
+    return new WorkerAssembly(options, identity, dependencies, environment, { ...rung, wireguard });
   }
 
   private constructor(
     options: NodeOptions,
     identity: Identity,
-    dependencies: WorkerSideDependencies,
+    dependencies: WorkerAssemblyDependencies,
     environment: { readonly path: string; readonly hostname: string },
-    rung: NetworkRung & { readonly wireguard: Wireguard | null },
+    rung: NetworkCapabilities & { readonly wireguard: Wireguard | null },
   ) {
     const { clock, random, log } = dependencies;
     const { nodeId } = identity;
@@ -182,7 +182,7 @@ export class WorkerSide {
         view: kernelView(commands),
         nft: kernel,
         wireguard: rung.wireguard,
-        watch: (listener) => new KernelWatch(clock, listener),
+        watch: (listener) => new KernelMonitor(clock, listener),
         clock,
         logger: log.child({ part: 'network' }),
         foreignPorts: () => new Set(this.#dataPlane.status.foreignPorts),
@@ -283,7 +283,7 @@ export class WorkerSide {
 
   /** What `swarmd doctor` needs to know. `networks` are the overlay networks that are built here. */
   diagnostics(): {
-    readonly rung: NetworkRung;
+    readonly rung: NetworkCapabilities;
     readonly networks: readonly AssignedNetwork[];
     readonly hadEngine: boolean;
     readonly isConnected: boolean;
@@ -335,12 +335,12 @@ export class WorkerSide {
   }
 
   /** What this half of the node measures; without tasks whose runtime does not answer before the signal aborts. */
-  async figures(signal: AbortSignal): Promise<Figures> {
+  async figures(signal: AbortSignal): Promise<MetricValues> {
     return {
-      ...(await taskFigures(this.#agent.tasks(), this.#runtimes, signal)),
+      ...(await taskMetrics(this.#agent.tasks(), this.#runtimes, signal)),
       swarmd_node_connected: this.#agent.connected ? 1 : 0,
       swarmd_node_warnings: this.#agent.warnings.length,
-      ...planeFigures(this.#dataPlane.status, this.#dataPlane.restarts),
+      ...dataPlaneMetrics(this.#dataPlane.status, this.#dataPlane.restarts),
     };
   }
 

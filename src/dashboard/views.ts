@@ -8,7 +8,7 @@
  * How bad something is. `broken`: something that should run does not; `troubled`: it runs in part, or the next failure
  * breaks it; `notice`: somebody asked for it, or it passes; `fine`.
  */
-export type Tone = 'broken' | 'troubled' | 'notice' | 'fine';
+export type Severity = 'broken' | 'troubled' | 'notice' | 'fine';
 
 /** A page to go to. */
 export interface Subject {
@@ -19,7 +19,7 @@ export interface Subject {
 
 /** Something that is not as it should be. */
 export interface Finding {
-  readonly tone: Exclude<Tone, 'fine'>;
+  readonly tone: Exclude<Severity, 'fine'>;
   /** Whom it is about; empty: the cluster. Those with the same trouble are told together. */
   readonly subjects: readonly Subject[];
   /** Goes on after the subject's name: `runs 0 of 2 tasks`. */
@@ -35,7 +35,7 @@ export interface Finding {
 export interface NodeRow {
   readonly id: string;
   readonly name: string;
-  readonly tone: Tone;
+  readonly tone: Severity;
   /** `ready`, `down for 3 minutes`, `ready, drained`. */
   readonly state: string;
   /** `leader`, `manager` or `worker`. */
@@ -53,7 +53,7 @@ export interface ServiceRow {
   readonly name: string;
   /** '' for a service of no stack. */
   readonly stack: string;
-  readonly tone: Tone;
+  readonly tone: Severity;
   /** `running`, `starting`, `suspended`. */
   readonly state: string;
   /** `2/3` */
@@ -71,7 +71,7 @@ export interface ServiceRow {
 
 export interface StackRow {
   readonly name: string;
-  readonly tone: Tone;
+  readonly tone: Severity;
   readonly services: number;
 }
 
@@ -92,7 +92,7 @@ export interface TaskRow {
   readonly service: Subject;
   /** Null: it has no place. */
   readonly node: Subject | null;
-  readonly tone: Tone;
+  readonly tone: Severity;
   /** `running for 3 minutes` */
   readonly state: string;
   /** Why it is in that state, or what went wrong. */
@@ -145,7 +145,7 @@ export interface ActionOffer {
 }
 
 /** What somebody wants done. */
-export interface Wish {
+export interface ActionRequest {
   readonly kind: ActionKind;
   /** Of the service or node. */
   readonly id: string;
@@ -164,7 +164,7 @@ export interface Plan {
   readonly confirm: string;
   readonly effects: readonly string[];
   /** To be given back as it is. */
-  readonly wish: Wish;
+  readonly wish: ActionRequest;
 }
 
 /** An answer of the dashboard's server: `seen` is given back to hear of changes only. */

@@ -1,8 +1,8 @@
 /** The metrics of the data plane. */
-import type { Figures, Sample } from '../model/metrics.ts';
+import type { MetricValues, Sample } from '../model/metrics.ts';
 import type { ListenerCounts, PlaneStatus } from './protocol.ts';
 
-export function planeFigures(status: PlaneStatus, restarts: number): Figures {
+export function dataPlaneMetrics(status: PlaneStatus, restarts: number): MetricValues {
   return {
     swarmd_ingress_ports: byState(status.ports),
     swarmd_ingress_connections: status.connections,

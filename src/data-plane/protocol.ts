@@ -4,7 +4,7 @@
  * Invariant: `hello`, `spawn`, `spawned`, `retire` and `exit` never change, because a daemon uses them to replace a process
  * of any other version. All other messages are exchanged only at equal {@link PROTOCOL_VERSION}.
  */
-import type { DnsFacts } from '../dns/settings.ts';
+import type { DnsSettings } from '../dns/settings.ts';
 import type { ErrorCode } from '../base/errors.ts';
 import type { LogFields, LogLevel } from '../base/log.ts';
 import type { RoutingDiff } from './routing-diff.ts';
@@ -55,7 +55,7 @@ export interface PlaneStatus {
 /** Changes of what is served. An absent member stays as it is. */
 export interface PlaneUpdate {
   readonly routing?: RoutingDiff;
-  readonly dns?: DnsFacts;
+  readonly dns?: DnsSettings;
   /** Whether the node has lost its managers. Absent for long, it counts as true. */
   readonly isPartitioned?: boolean;
 }

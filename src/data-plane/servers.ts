@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import { systemRandom } from '../base/random.ts';
-import { type DnsFacts, NO_DNS_FACTS } from '../dns/settings.ts';
+import { type DnsSettings, NO_DNS_SETTINGS } from '../dns/settings.ts';
 import { DnsServer } from '../dns/server.ts';
 import { IngressProxy } from '../ingress/proxy.ts';
 import type { ListenerCounts, PlaneSettings, PlaneStatus, PlaneUpdate } from './protocol.ts';
@@ -31,7 +31,7 @@ export class Servers {
   readonly #ingress: IngressProxy;
   #routing = NO_ROUTING;
   /** Until the daemon knows whether virtual IPs work, names resolve to tasks. */
-  #dnsFacts: DnsFacts = { ...NO_DNS_FACTS, hasVirtualIps: false };
+  #dnsFacts: DnsSettings = { ...NO_DNS_SETTINGS, hasVirtualIps: false };
   #isPartitioned = false;
   /** When a daemon last reported `isPartitioned`. */
   #reportedMs: number;

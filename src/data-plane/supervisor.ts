@@ -9,8 +9,8 @@ import { readlinkSync } from 'node:fs';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { sameData } from '../base/deep-equal.ts';
-import type { DnsFacts } from '../dns/settings.ts';
+import { deepEqual } from '../base/deep-equal.ts';
+import type { DnsSettings } from '../dns/settings.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { CONTROL_SOCKET, initialSocket, recordedPid } from './files.ts';
 import { launch } from './launch.ts';
@@ -62,7 +62,7 @@ interface Attached {
   /** Whether it runs other code or settings than this daemon would start. */
   readonly isOutdated: boolean;
   routing: RoutingState | null;
-  dns: DnsFacts | null;
+  dns: DnsSettings | null;
 }
 
 export class DataPlane {
@@ -71,7 +71,7 @@ export class DataPlane {
   #routing = NO_ROUTING;
   /** Whether `#routing` came from a manager rather than from the disk. */
   #isCurrent = false;
-  #dns: DnsFacts | null = null;
+  #dns: DnsSettings | null = null;
   #attached: Attached | null = null;
   #status = NO_STATUS;
   #problem = '';
@@ -125,7 +125,7 @@ export class DataPlane {
   }
 
   /** Sets what the DNS server needs besides the routing state. Resolves as {@link sync}. */
-  configureDns(settings: DnsFacts): Promise<void> {
+  configureDns(settings: DnsSettings): Promise<void> {
     this.#dns = settings;
     return this.sync();
   }
@@ -192,7 +192,7 @@ export class DataPlane {
     const hasRouting = !isHeld && attached.routing !== this.#routing;
     const update: PlaneUpdate = {
       ...(hasRouting ? { routing: diffRouting(attached.routing, this.#routing) } : {}),
-      ...(dns === null || sameData(dns, attached.dns) ? {} : { dns }),
+      ...(dns === null || deepEqual(dns, attached.dns) ? {} : { dns }),
       ...(isHeld ? {} : { isPartitioned: this.#deps.isPartitioned() }),
     };
     if (hasRouting) attached.routing = this.#routing;
@@ -252,7 +252,7 @@ export class DataPlane {
   #connect(socketName: string): Promise<PlaneLink | null> {
     const { clock, log } = this.#deps;
     const onStatus = (status: PlaneStatus): void => {
-      const hasChanged = !sameData(status.foreignPorts, this.#status.foreignPorts);
+      const hasChanged = !deepEqual(status.foreignPorts, this.#status.foreignPorts);
       this.#status = status;
       if (hasChanged) this.#deps.onForeignPorts();
     };

@@ -3,7 +3,7 @@
  * the tasks.
  *
  * A connection is begun and given up at once; a refusal counts as an answer, silence and "no route" do not. Invariants:
- * an address is asked at most once in {@link CHECK_LIFE_MS}, whoever wants to know; a check ends within
+ * an address is asked at most once in {@link CHECK_TTL_MS}, whoever wants to know; a check ends within
  * {@link CHECK_WAIT_MS}; at most {@link CHECKS_MAX} results are kept, and at most that many checks run at a time.
  */
 import { connect } from 'node:net';
@@ -17,7 +17,7 @@ export interface CheckTarget {
 }
 
 /** A result is used this long, milliseconds. */
-export const CHECK_LIFE_MS = 500;
+export const CHECK_TTL_MS = 500;
 /** Time an address has to answer, milliseconds. */
 export const CHECK_WAIT_MS = 400;
 export const CHECKS_MAX = 1_024;
@@ -60,9 +60,9 @@ export class AddressChecks {
     const key = `${target.address} ${target.port}`;
     const nowMs = this.#clock.monotonicMs();
     const known = this.#checks.get(key);
-    if (known !== undefined && nowMs - known.startedMs < CHECK_LIFE_MS) return known.result;
+    if (known !== undefined && nowMs - known.startedMs < CHECK_TTL_MS) return known.result;
     for (const [old, { startedMs }] of this.#checks) {
-      if (nowMs - startedMs < CHECK_LIFE_MS) break;
+      if (nowMs - startedMs < CHECK_TTL_MS) break;
       this.#checks.delete(old);
     }
     // Too many to look at: what the managers said last has to do.

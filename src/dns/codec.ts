@@ -64,7 +64,7 @@ function screen(message: Buffer): 'ignore' | Rcode | null {
 }
 
 /** An answer that holds nothing but the code; it carries the question back when that is plain. */
-export function bareAnswer(message: Buffer, rcode: Rcode): Buffer {
+export function emptyResponse(message: Buffer, rcode: Rcode): Buffer {
   const question = rcode === 'FORMERR' || rcode === 'NOTIMP' ? null : questionBytes(message);
   const answer = Buffer.concat([Buffer.alloc(HEADER_BYTES), question ?? Buffer.alloc(0)]);
   message.copy(answer, 0, 0, 2);
@@ -88,7 +88,7 @@ function questionBytes(message: Buffer): Buffer | null {
 }
 
 /** Encodes an answer within the size the client takes; where records had to go, the truncation bit says so. */
-export function encodeAnswer(
+export function encodeResponse(
   { packet: query }: Query,
   rcode: Rcode,
   records: readonly AnswerRecord[],

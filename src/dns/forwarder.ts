@@ -2,7 +2,7 @@
  * Forwards queries for names outside the cluster to other name servers, as raw messages.
  *
  * Owns one socket a question and the answers kept. Invariants: at most `inFlightMax` questions at a time, each bounded in
- * time, for at most {@link ASKERS_MAX} askers; a question that is asked already is not asked twice; an answer counts only from the asked server, with the random
+ * time, for at most {@link WAITING_CLIENTS_MAX} askers; a question that is asked already is not asked twice; an answer counts only from the asked server, with the random
  * id that was sent; the client's own id is put back.
  */
 import { createSocket } from 'node:dgram';
@@ -11,7 +11,7 @@ import { BoundSocket, isIPv6, Socket } from 'node:net';
 import type { Clock, Timer } from '../base/clock.ts';
 import { type Random, randomBelow } from '../base/random.ts';
 import { NetworkNamespace } from '../system/network-namespace.ts';
-import { AnswerCache } from './upstream-cache.ts';
+import { UpstreamCache } from './upstream-cache.ts';
 import { frame, type Transport } from './listener.ts';
 
 export interface Upstream {
@@ -30,7 +30,7 @@ export interface ForwarderOptions {
 }
 
 /** Askers that wait for other servers; more are refused with SERVFAIL, as are those of too many questions. */
-export const ASKERS_MAX = 8_192;
+export const WAITING_CLIENTS_MAX = 8_192;
 const HEADER_BYTES = 12;
 /** Servers that are tried, as in stub resolvers. */
 const UPSTREAMS_MAX = 3;
@@ -49,7 +49,7 @@ export class DnsForwarder {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #closing = new AbortController();
-  readonly #cache = new AnswerCache();
+  readonly #cache = new UpstreamCache();
   /** Questions under way, by what is asked. */
   readonly #asking = new Map<string, Promise<Buffer | null>>();
   #askers = 0;
@@ -71,7 +71,7 @@ export class DnsForwarder {
 
   /** The first response of `upstreams`, tried in order, that is not a failure; null without one. Never rejects. */
   async forward(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Promise<Buffer | null> {
-    if (this.#askers >= ASKERS_MAX) return null;
+    if (this.#askers >= WAITING_CLIENTS_MAX) return null;
     this.#askers++;
     const key = keyOf(query, transport, upstreams);
     const found = await (this.#asking.get(key) ?? this.#begin(key, query, transport, upstreams));

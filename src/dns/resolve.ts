@@ -8,7 +8,7 @@
 import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
 import { formatIpAddress, parseIpAddress, prefixContains } from '../model/network/ip-address.ts';
-import { canonicalName, type KnownAsker, type NameScope, type Names, type NameTarget } from './table.ts';
+import { canonicalName, type KnownClient, type NameScope, type Names, type NameTarget } from './table.ts';
 
 /** Seconds a client may keep an answer: short, because an address is gone as soon as its task is. */
 export const ANSWER_TTL_S = 1;
@@ -24,7 +24,7 @@ export interface Question {
 }
 
 /** Who asks: a container, seen on the gateway address of a network, or a program on the host. */
-export type Asker =
+export type QueryClient =
   | { readonly kind: 'host' }
   | {
       readonly kind: 'container';
@@ -32,7 +32,7 @@ export type Asker =
       readonly networkId: string;
       readonly address: string;
       /** The local task or container with that address; null if the node does not know it. */
-      readonly client: KnownAsker | null;
+      readonly client: KnownClient | null;
     };
 
 export type AnswerRecord =
@@ -54,7 +54,7 @@ const EMPTY: Resolution = { kind: 'answer', records: [], extra: [] };
 const FORWARD: Resolution = { kind: 'forward' };
 
 /** What the name of a question leads to for `asker`, the port of a SRV question left out. */
-export function targetsAsked(names: Names, asker: Asker, name: string): readonly NameTarget[] {
+export function queriedTargets(names: Names, asker: QueryClient, name: string): readonly NameTarget[] {
   const canonical = canonicalName(name);
   const service = serviceQuestion(canonical);
   return service === null ? targetsOf(names, asker, canonical) : tasksOf(names, asker, service.base);
@@ -63,7 +63,7 @@ export function targetsAsked(names: Names, asker: Asker, name: string): readonly
 /** Answers `question` for `asker`; targets that are gone are left out. */
 export function resolveName(
   names: Names,
-  asker: Asker,
+  asker: QueryClient,
   question: Question,
   random: Random,
   isGone: (target: NameTarget) => boolean = () => false,
@@ -72,7 +72,7 @@ export function resolveName(
   const address = reverseAddress(name);
   if (address !== null) return resolveReverse(names, scopesOf(names, asker), address, question);
   const service = serviceQuestion(name);
-  const all = targetsAsked(names, asker, name);
+  const all = queriedTargets(names, asker, name);
   if (all.length === 0) return resolveMissing(names, asker, service?.base ?? name);
   if (service === null && name.includes('.') && !SHADOWED_TYPES.has(question.type)) return FORWARD;
   const targets = all.filter((target) => !isGone(target));
@@ -104,13 +104,13 @@ function addressRecord(name: string, address: string): AnswerRecord[] {
   return version === 0 ? [] : [{ type: version === 4 ? 'A' : 'AAAA', name, address }];
 }
 
-function scopesOf(names: Names, asker: Asker): readonly NameScope[] {
+function scopesOf(names: Names, asker: QueryClient): readonly NameScope[] {
   if (asker.kind === 'host') return [names.host];
   const known = (asker.client ?? names.asker(asker.address))?.networkIds ?? [asker.networkId];
   return [...new Set(known)].flatMap((id) => names.scope(id) ?? []);
 }
 
-function targetsOf(names: Names, asker: Asker, name: string): readonly NameTarget[] {
+function targetsOf(names: Names, asker: QueryClient, name: string): readonly NameTarget[] {
   const scopes = scopesOf(names, asker);
   const [only] = scopes;
   if (only === undefined) return [];
@@ -122,13 +122,13 @@ function targetsOf(names: Names, asker: Asker, name: string): readonly NameTarge
 }
 
 /** The tasks behind a name, also where the name itself leads to a virtual address. */
-function tasksOf(names: Names, asker: Asker, base: string): readonly NameTarget[] {
+function tasksOf(names: Names, asker: QueryClient, base: string): readonly NameTarget[] {
   const tasks = targetsOf(names, asker, `tasks.${base}`);
   return tasks.length > 0 ? tasks : targetsOf(names, asker, base);
 }
 
 /** The response for a name without a target in the client's scope. */
-function resolveMissing(names: Names, asker: Asker, name: string): Resolution {
+function resolveMissing(names: Names, asker: QueryClient, name: string): Resolution {
   const state = names.serviceState(name.replace(/^tasks\./, ''));
   // A service without tasks exists all the same.
   if (state === 'empty') return EMPTY;

@@ -7,11 +7,11 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { type Random, randomBelow } from '../base/random.ts';
-import { copyToKeep } from './upstream-cache.ts';
+import { copyForCache } from './upstream-cache.ts';
 import { ANSWER_TTL_S } from './resolve.ts';
 
 /** Questions remembered; when there are more, all are forgotten. */
-export const RECENT_QUESTIONS_MAX = 8_192;
+export const CACHED_RESPONSES_MAX = 8_192;
 const ORDERS = 8;
 const QUESTION_BYTES_MAX = 300;
 
@@ -21,7 +21,7 @@ interface Recent {
 }
 
 /** The answers of one server. */
-export class RecentAnswers {
+export class ResponseCache {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #answers = new Map<string, Recent>();
@@ -55,11 +55,11 @@ export class RecentAnswers {
     const nowMs = this.#clock.monotonicMs();
     const recent = this.#answers.get(key);
     if (recent !== undefined && nowMs < recent.untilMs) {
-      recent.orders.push(copyToKeep(answer));
+      recent.orders.push(copyForCache(answer));
       return;
     }
-    if (this.#answers.size >= RECENT_QUESTIONS_MAX) this.#answers.clear();
-    this.#answers.set(key, { orders: [copyToKeep(answer)], untilMs: nowMs + ANSWER_TTL_S * 1_000 });
+    if (this.#answers.size >= CACHED_RESPONSES_MAX) this.#answers.clear();
+    this.#answers.set(key, { orders: [copyForCache(answer)], untilMs: nowMs + ANSWER_TTL_S * 1_000 });
   }
 }
 

@@ -15,13 +15,13 @@ import { ENGINE_RESOLVER } from '../model/network/resolv-conf.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { AddressChecks, type Probe } from './address-checks.ts';
 import { Binding, type DnsListenerStatus } from './binding.ts';
-import { bareAnswer, encodeAnswer, type Query, readQuery } from './codec.ts';
-import { type DnsClient, type DnsFacts, type DnsGateway, NO_DNS_FACTS } from './settings.ts';
+import { emptyResponse, encodeResponse, type Query, readQuery } from './codec.ts';
+import { type DnsClient, type DnsSettings, type DnsGateway, NO_DNS_SETTINGS } from './settings.ts';
 import { DnsForwarder, type ForwarderOptions, type Upstream, upstreamsAt } from './forwarder.ts';
 import { HostUpstreams } from './host-upstreams.ts';
 import type { MessageOrigin } from './listener.ts';
-import { RecentAnswers } from './response-cache.ts';
-import { ANSWER_TTL_S, type Asker, resolveName, targetsAsked } from './resolve.ts';
+import { ResponseCache } from './response-cache.ts';
+import { ANSWER_TTL_S, type QueryClient, resolveName, queriedTargets } from './resolve.ts';
 import { NameTable, type NameTarget } from './table.ts';
 
 /** Options of {@link DnsServer}. Times are milliseconds. */
@@ -62,7 +62,7 @@ interface Request {
   readonly message: Buffer;
   readonly query: Query;
   readonly origin: MessageOrigin;
-  readonly asker: Asker;
+  readonly asker: QueryClient;
   readonly upstreams: DnsClient['upstreams'];
   readonly namespaceLink?: string | undefined;
 }
@@ -73,7 +73,7 @@ export class DnsServer {
   readonly #deps: DnsDependencies;
   readonly #forwarder: DnsForwarder;
   readonly #hostUpstreams: HostUpstreams;
-  readonly #recent: RecentAnswers;
+  readonly #recent: ResponseCache;
   readonly #checks: AddressChecks;
   /** By {@link HOST_KEY}, or the JSON of the gateway. */
   readonly #bindings = new Map<string, Binding>();
@@ -82,7 +82,7 @@ export class DnsServer {
   readonly #table = new NameTable();
   /** The state that the table has yet to apply: it does at the next query, for all changes until then. */
   #pending: RoutingState | null = null;
-  #facts: DnsFacts = NO_DNS_FACTS;
+  #facts: DnsSettings = NO_DNS_SETTINGS;
   #clients = new Map<string, DnsClient>();
   #closed = false;
 
@@ -91,7 +91,7 @@ export class DnsServer {
     this.#deps = deps;
     this.#forwarder = new DnsForwarder(options.forwarder ?? {}, deps);
     this.#hostUpstreams = new HostUpstreams('/etc/resolv.conf', deps.clock);
-    this.#recent = new RecentAnswers(deps);
+    this.#recent = new ResponseCache(deps);
     this.#checks = new AddressChecks(deps.clock, deps.probe);
   }
 
@@ -105,7 +105,7 @@ export class DnsServer {
   }
 
   /** Answers follow the new state at once. Resolves when every listener is open or has failed; never rejects. */
-  async update(routing: RoutingState, facts: DnsFacts = NO_DNS_FACTS): Promise<void> {
+  async update(routing: RoutingState, facts: DnsSettings = NO_DNS_SETTINGS): Promise<void> {
     this.#pending = routing;
     this.#facts = facts;
     this.#clients = new Map(facts.clients.flatMap((one) => one.addresses.map((address) => [address, one])));
@@ -172,7 +172,7 @@ export class DnsServer {
     const message = Buffer.from(received);
     const query = readQuery(message);
     if (query === 'ignore') return null;
-    if (typeof query === 'string') return bareAnswer(message, query);
+    if (typeof query === 'string') return emptyResponse(message, query);
     const request = { message, query, origin, ...this.#identify(origin, site) };
     if (isCutOff) return this.#answerChecked(request);
     const answer = this.#answer(request, null);
@@ -210,9 +210,9 @@ export class DnsServer {
     const resolution = resolveName(this.#names(), asker, query.question, this.#deps.random, isGone);
     switch (resolution.kind) {
       case 'answer':
-        return encodeAnswer(query, 'NOERROR', resolution.records, resolution.extra, transport, ttlS);
+        return encodeResponse(query, 'NOERROR', resolution.records, resolution.extra, transport, ttlS);
       case 'unknown-name':
-        return encodeAnswer(query, 'NXDOMAIN', [], [], transport);
+        return encodeResponse(query, 'NXDOMAIN', [], [], transport);
       case 'forward':
         return null;
     }
@@ -220,7 +220,7 @@ export class DnsServer {
 
   async #answerChecked(request: Request): Promise<Answer> {
     const gone = new Set<string>();
-    const targets = targetsAsked(this.#names(), request.asker, request.query.question.name);
+    const targets = queriedTargets(this.#names(), request.asker, request.query.question.name);
     await Promise.all(
       targets.map(async (target) => (await this.#isThere(target)) || gone.add(placeOf(target))),
     );
@@ -243,13 +243,13 @@ export class DnsServer {
     if (namespace !== undefined && isLink(namespace))
       return this.#ask(request, [{ host: ENGINE_RESOLVER, port: 53, namespace }]);
     // Not SERVFAIL: that would make some resolvers give up their search list before they reach the bare name.
-    if (policy === 'none') return encodeAnswer(query, 'NXDOMAIN', [], [], transport);
+    if (policy === 'none') return encodeResponse(query, 'NXDOMAIN', [], [], transport);
     const listed =
       policy === 'host' ? (this.#options.upstreams ?? this.#hostUpstreams.current()) : upstreamsAt(policy);
     const upstreams = listed.filter((upstream) => !this.#isOwn(upstream));
     // A single label can only have been meant for the cluster if the host has no name server.
     if (upstreams.length === 0 && policy === 'host' && !query.question.name.includes('.'))
-      return bareAnswer(message, 'NXDOMAIN');
+      return emptyResponse(message, 'NXDOMAIN');
     return this.#ask(request, upstreams);
   }
 
@@ -261,7 +261,7 @@ export class DnsServer {
       this.#forwarder.kept(message, transport, upstreams) ??
       this.#forwarder
         .forward(message, transport, upstreams)
-        .then((answer) => answer ?? bareAnswer(message, 'SERVFAIL'))
+        .then((answer) => answer ?? emptyResponse(message, 'SERVFAIL'))
     );
   }
 

@@ -36,7 +36,7 @@ export interface DnsClient {
   readonly namespaceLink?: string;
 }
 
-export interface DnsFacts {
+export interface DnsSettings {
   /** False: service names resolve to task addresses. */
   readonly hasVirtualIps: boolean;
   /** No manager is reachable, so records may be stale: task addresses are probed before they are returned. */
@@ -46,4 +46,4 @@ export interface DnsFacts {
 }
 
 /** The facts of a node without task networks. */
-export const NO_DNS_FACTS: DnsFacts = { hasVirtualIps: true, gateways: [], clients: [] };
+export const NO_DNS_SETTINGS: DnsSettings = { hasVirtualIps: true, gateways: [], clients: [] };

@@ -36,7 +36,7 @@ export interface NameTarget {
 }
 
 /** Who asks from an address. */
-export interface KnownAsker {
+export interface KnownClient {
   readonly networkIds: readonly string[];
   readonly stack: string;
 }
@@ -58,7 +58,7 @@ export interface Names {
   /** Whether services with that name have an endpoint somewhere; undefined: none has that name. */
   serviceState(name: string): 'reachable' | 'empty' | undefined;
   /** The task with that address. */
-  asker(address: string): KnownAsker | undefined;
+  asker(address: string): KnownClient | undefined;
   /** Blocks that only tasks and services have addresses of. */
   readonly subnets: readonly IpPrefix[];
 }
@@ -222,7 +222,7 @@ export class NameTable implements Names {
     return services.some(({ id }) => this.#endpointsByService.get(id).size > 0) ? 'reachable' : 'empty';
   }
 
-  asker(address: string): KnownAsker | undefined {
+  asker(address: string): KnownClient | undefined {
     for (const { networks, serviceId } of this.#endpointsByAddress.get(address)) {
       // Others are on the node with that address.
       if (!networks.some((attachment) => addressesOf(attachment).includes(address))) continue;

@@ -27,7 +27,7 @@ interface Kept {
 }
 
 /** A copy with memory of its own: small buffers share 64 KiB, all of which would be kept for each of them. */
-export function copyToKeep(message: Buffer): Buffer {
+export function copyForCache(message: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(message.length);
   message.copy(copy);
   return copy;
@@ -45,9 +45,7 @@ function afterName(message: Buffer, at: number): number {
 }
 
 /** How long an answer may be kept, in seconds, and where its TTLs are; null: not at all. */
-export function lifeOf(
-  message: Buffer,
-): { readonly ttlS: number; readonly ttlsAt: readonly number[] } | null {
+export function ttlOf(message: Buffer): { readonly ttlS: number; readonly ttlsAt: readonly number[] } | null {
   if (message.length < HEADER_BYTES) return null;
   const flags = message.readUInt16BE(2);
   const rcode = flags & 15;
@@ -82,7 +80,7 @@ export function lifeOf(
 }
 
 /** Answers by question. */
-export class AnswerCache {
+export class UpstreamCache {
   readonly #kept = new Map<string, Kept>();
   #bytes = 0;
 
@@ -104,12 +102,12 @@ export class AnswerCache {
   }
 
   keep(key: string, message: Buffer, nowMs: number): void {
-    const life = lifeOf(message);
+    const life = ttlOf(message);
     if (life === null || message.length > CACHED_BYTES_MAX) return;
     const old = this.#kept.get(key);
     if (old !== undefined) this.#drop(key, old);
     const untilMs = nowMs + life.ttlS * 1_000;
-    this.#put(key, { message: copyToKeep(message), ttlsAt: life.ttlsAt, keptMs: nowMs, untilMs });
+    this.#put(key, { message: copyForCache(message), ttlsAt: life.ttlsAt, keptMs: nowMs, untilMs });
     for (const [first, kept] of this.#kept) {
       if (this.#kept.size <= CACHED_ANSWERS_MAX && this.#bytes <= CACHED_BYTES_MAX) break;
       this.#drop(first, kept);

@@ -9,7 +9,7 @@ import type { Check, NodeExamination } from '../model/doctor.ts';
 import { parseAddress } from '../rpc/address.ts';
 import { check } from './core/checks.ts';
 import { type Finding, finding } from './core/findings.ts';
-import { type ClusterFacts, judgeCluster, withUniqueNames } from './core/check-cluster.ts';
+import { type ClusterFacts, checkCluster, withUniqueNames } from './core/check-cluster.ts';
 
 /** Time the daemon has to respond to `swarmd doctor` about itself, milliseconds. */
 export const DAEMON_TIMEOUT_MS = 15_000;
@@ -78,7 +78,7 @@ export async function diagnose(
   const facts = { ...rest, own: examination === null ? null : { nodeId: info.nodeId, address, examination } };
   return {
     host,
-    findings: [finding(daemon, [host]), ...judgeCluster(facts), ...rest.notes.map((note) => finding(note))],
+    findings: [finding(daemon, [host]), ...checkCluster(facts), ...rest.notes.map((note) => finding(note))],
   };
 }
 

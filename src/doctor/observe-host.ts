@@ -19,10 +19,10 @@ import { SYSTEM_ENVIRONMENT, systemCommands } from '../network/kernel/commands.t
 import { record, text } from '../network/plan/json.ts';
 import { signingRootOf } from '../pki/node-certificate.ts';
 import { defaultPort } from '../rpc/address.ts';
-import { systemLibrary } from '../system/libc.ts';
+import { loadLibc } from '../system/libc.ts';
 import type { CertificateFacts, DiskFacts, EngineFacts, HostFacts } from './core/host-facts.ts';
 import { suspectFirewalls } from './core/check-firewall.ts';
-import { judgeHost, TOOL_PACKAGES } from './core/check-host.ts';
+import { checkHost, TOOL_PACKAGES } from './core/check-host.ts';
 import { observeFirewall, observeKernel } from './observe-kernel.ts';
 
 /** Time for the engine, the commands and the disks to respond to the host checks, milliseconds. */
@@ -49,7 +49,7 @@ export async function examineHost(settings: HostSettings, cancel: AbortSignal): 
   );
   return {
     hostname: hostname(),
-    checks: judgeHost(facts),
+    checks: checkHost(facts),
     firewalls: suspectFirewalls(facts),
     device: facts.member?.device ?? '',
     connections: [],
@@ -159,7 +159,7 @@ async function observeCgroups(): Promise<HostFacts['cgroups']> {
 
 function observeClock(): Result<boolean> {
   // With all modes zero the call only reads.
-  const state = systemLibrary()?.functions.adjtimex(Buffer.alloc(TIMEX_BYTES)) ?? -1;
+  const state = loadLibc()?.functions.adjtimex(Buffer.alloc(TIMEX_BYTES)) ?? -1;
   return state < 0 ? refuse("cannot read the state of the kernel's clock") : ok(state !== TIME_ERROR);
 }
 

@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { SwarmdError } from '../base/errors.ts';
 
-export class Requests {
+export class ActiveRequests {
   readonly #open = new Set<AbortController>();
   #closed = false;
 

@@ -38,7 +38,7 @@ interface OwnRoutesOptions {
 }
 
 /** Adds the routes. The instance must be the routes' own. */
-export function addOwnRoutes(app: FastifyInstance, { endpoint, log, signalOf }: OwnRoutesOptions): void {
+export function addApiRoutes(app: FastifyInstance, { endpoint, log, signalOf }: OwnRoutesOptions): void {
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, log));
   app.get(`${API_PREFIX}/openapi.json`, async (_request, reply) => {
     const { version } = (await endpoint.call('info', {}, signalOf(reply))) as InfoView;

@@ -16,7 +16,7 @@ export const HEADER_BYTES_MAX = 1024 * 1024;
 const DISCARD_MS = 60_000;
 
 /** Applies to every route that is added afterwards. Each API still formats the error in its own way. */
-export function refuseLargeBodies(app: FastifyInstance): void {
+export function rejectLargeBodies(app: FastifyInstance): void {
   const refused = new WeakSet<object>();
   app.addHook('onError', (request, _reply, error, done) => {
     if (error.code === 'FST_ERR_CTP_BODY_TOO_LARGE') {
@@ -42,7 +42,7 @@ export function refuseLargeBodies(app: FastifyInstance): void {
 }
 
 /** Answers a request that could not be parsed. Node calls this again for each further chunk of it. */
-export function refuseMalformed(error: Error, socket: Duplex): void {
+export function rejectMalformed(error: Error, socket: Duplex): void {
   if (socket.writableEnded) return;
   const code = systemErrorCode(error);
   if (!socket.writable || code === 'ECONNRESET') {

@@ -19,14 +19,14 @@ import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../model/api.ts';
 import { ChannelServer, isChannelRequest } from './channel-server.ts';
-import { EngineDoor } from './docker/engine-proxy.ts';
+import { EngineProxy } from './docker/engine-proxy.ts';
 import type { EventFeed } from './docker/event-feed.ts';
 import type { SwarmCalls } from './docker/request.ts';
 import { addDockerRoutes, addEngineRoute, isEnginePath } from './docker/router.ts';
 import { pathOf, withoutVersion } from './docker/url.ts';
-import { HEADER_BYTES_MAX, refuseLargeBodies, refuseMalformed } from './oversized.ts';
-import { addOwnRoutes, type ApiEndpoint } from './api-routes.ts';
-import { Requests } from './active-requests.ts';
+import { HEADER_BYTES_MAX, rejectLargeBodies, rejectMalformed } from './oversized.ts';
+import { addApiRoutes, type ApiEndpoint } from './api-routes.ts';
+import { ActiveRequests } from './active-requests.ts';
 import { removeStaleSocket, requireSocketPath } from './unix-socket.ts';
 import { REQUEST_BYTES_MAX } from './wire.ts';
 
@@ -61,7 +61,7 @@ export interface HttpServerOptions {
 
 export class HttpServer {
   readonly #app: FastifyInstance;
-  readonly #requests = new Requests();
+  readonly #requests = new ActiveRequests();
   readonly #channels: ChannelServer;
   /** Connections that were joined with the engine's. */
   readonly #joined = new Set<Duplex>();
@@ -82,10 +82,10 @@ export class HttpServer {
       );
     }
     this.#caPem = tls?.credentials.caPem ?? '';
-    const engine = engineHost === null ? null : new EngineDoor(engineHost);
+    const engine = engineHost === null ? null : new EngineProxy(engineHost);
     this.#app = Fastify({
       bodyLimit: REQUEST_BYTES_MAX,
-      clientErrorHandler: refuseMalformed,
+      clientErrorHandler: rejectMalformed,
       forceCloseConnections: true,
       exposeHeadRoutes: false,
       rewriteUrl: (request) => withoutVersion(request.url ?? '/'),
@@ -101,7 +101,7 @@ export class HttpServer {
         return tls === null ? createServer(common, handler) : secureServer(common, tls, handler);
       },
     });
-    refuseLargeBodies(this.#app);
+    rejectLargeBodies(this.#app);
     const signalOf = (reply: FastifyReply): AbortSignal => this.#requests.signalOf(reply.raw);
     const docker = {
       swarm: swarmCalls(endpoint),
@@ -111,7 +111,7 @@ export class HttpServer {
       signalOf,
       serviceLogs: endpoint.serviceLogs.bind(endpoint),
     };
-    this.#app.register(async (own) => addOwnRoutes(own, { endpoint, log, signalOf }));
+    this.#app.register(async (own) => addApiRoutes(own, { endpoint, log, signalOf }));
     this.#app.register(async (own) => addDockerRoutes(own, docker));
     this.#app.register(async (own) => addEngineRoute(own, docker));
     this.#channels = new ChannelServer(endpoint.openChannel.bind(endpoint));
@@ -185,7 +185,7 @@ export class HttpServer {
     return this.#closing;
   }
 
-  #join(engine: EngineDoor, request: IncomingMessage, client: Duplex, head: Buffer): void {
+  #join(engine: EngineProxy, request: IncomingMessage, client: Duplex, head: Buffer): void {
     this.#joined.add(client);
     client.once('close', () => this.#joined.delete(client));
     client.on('error', () => client.destroy());

@@ -11,15 +11,15 @@ import type { Backend } from './table.ts';
 import type { DialOutcome, TcpSocket, TcpSockets } from './tcp-sockets.ts';
 
 /** Times are milliseconds. */
-export interface ReachOptions {
+export interface BackendDialerOptions {
   /** Time a backend has to accept a connection. */
   readonly connectMs: number;
   /** Time a connection waits for a backend that answers. */
   readonly waitMs: number;
 }
 
-/** What {@link Reach} works with. */
-export interface ReachDependencies {
+/** What {@link BackendDialer} works with. */
+export interface BackendDialerDependencies {
   readonly backends: PortBackends;
   readonly clock: Clock;
   readonly sockets: TcpSockets;
@@ -41,10 +41,10 @@ interface Dial {
 }
 
 /** The search for one client. */
-export class Reach {
+export class BackendDialer {
   readonly #client: TcpSocket;
-  readonly #options: ReachOptions;
-  readonly #deps: ReachDependencies;
+  readonly #options: BackendDialerOptions;
+  readonly #deps: BackendDialerDependencies;
   readonly #onEnd: (upstream: TcpSocket | null) => void;
   readonly #startedMs: number;
   #tried: Backend[] = [];
@@ -54,8 +54,8 @@ export class Reach {
 
   constructor(
     client: TcpSocket,
-    options: ReachOptions,
-    deps: ReachDependencies,
+    options: BackendDialerOptions,
+    deps: BackendDialerDependencies,
     onEnd: (upstream: TcpSocket | null) => void,
   ) {
     this.#client = client;

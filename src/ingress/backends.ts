@@ -9,13 +9,13 @@ import {
   backendKey,
   chooseBackend,
   chooseSticky,
-  firstTurn,
-  keepTurn,
-  restBackend,
-  type Turn,
-  wakeBackend,
+  initialBalancer,
+  retainBackends,
+  ejectBackend,
+  type BalancerState,
+  restoreBackend,
 } from './balancer.ts';
-import type { End } from './proxy-protocol.ts';
+import type { SocketEndpoint } from './proxy-protocol.ts';
 import type { Backend } from './table.ts';
 
 /** Mutable view of one port's backends. */
@@ -23,7 +23,7 @@ export class PortBackends {
   readonly #clock: Clock;
   readonly #restMs: number;
   #backends: readonly Backend[] = [];
-  #turn: Turn = firstTurn;
+  #turn: BalancerState = initialBalancer;
   #sticky = false;
   readonly #waiting = new Set<() => void>();
 
@@ -40,28 +40,28 @@ export class PortBackends {
   set(backends: readonly Backend[], sticky = false): void {
     this.#backends = backends;
     this.#sticky = sticky;
-    this.#turn = keepTurn(this.#turn, backends);
+    this.#turn = retainBackends(this.#turn, backends);
     this.wakeWaiting();
   }
 
   /** The next backend for a connection from `client` that tried `tried`; null: none left. */
-  choose(tried: ReadonlySet<string>, client: { readonly remote: End }): Backend | null {
+  choose(tried: ReadonlySet<string>, client: { readonly remote: SocketEndpoint }): Backend | null {
     const nowMs = this.#clock.monotonicMs();
     const { backend, turn } = this.#sticky
       ? chooseSticky(this.#turn, this.#backends, tried, nowMs, client.remote.address)
       : chooseBackend(this.#turn, this.#backends, tried, nowMs);
     const isTrial = backend !== null && turn.restingUntilMs.has(backendKey(backend));
     // One connection tries a backend that failed before; the others go on without it until that one is answered.
-    this.#turn = isTrial ? restBackend(turn, backend, nowMs + this.#restMs) : turn;
+    this.#turn = isTrial ? ejectBackend(turn, backend, nowMs + this.#restMs) : turn;
     return backend;
   }
 
   failed(backend: Backend): void {
-    this.#turn = restBackend(this.#turn, backend, this.#clock.monotonicMs() + this.#restMs);
+    this.#turn = ejectBackend(this.#turn, backend, this.#clock.monotonicMs() + this.#restMs);
   }
 
   answered(backend: Backend): void {
-    this.#turn = wakeBackend(this.#turn, backend);
+    this.#turn = restoreBackend(this.#turn, backend);
   }
 
   /** Resolves when the backends change or after `delayMs`. */

@@ -8,7 +8,7 @@
 import type { Backend } from './table.ts';
 
 /** State of one port. Treat as a value: the functions here return a new one. */
-export interface Turn {
+export interface BalancerState {
   /** Index at which the next search starts. */
   readonly next: number;
   /** When each backend that failed may be chosen again, by its key; monotonic milliseconds. */
@@ -16,7 +16,7 @@ export interface Turn {
 }
 
 /** Nothing chosen, nothing failed. */
-export const firstTurn: Turn = { next: 0, restingUntilMs: new Map() };
+export const initialBalancer: BalancerState = { next: 0, restingUntilMs: new Map() };
 
 /** Identity of a way to a task: a task that changes its port is another backend. */
 export function backendKey(backend: Backend): string {
@@ -25,11 +25,11 @@ export function backendKey(backend: Backend): string {
 
 /** The backend for the next try of a connection that has tried `tried` (keys), or null when all were tried. */
 export function chooseBackend(
-  turn: Turn,
+  turn: BalancerState,
   backends: readonly Backend[],
   tried: ReadonlySet<string>,
   nowMs: number,
-): { readonly backend: Backend | null; readonly turn: Turn } {
+): { readonly backend: Backend | null; readonly turn: BalancerState } {
   let oldest: { readonly backend: Backend; readonly untilMs: number; readonly index: number } | null = null;
   for (let offset = 0; offset < backends.length; offset++) {
     const index = (turn.next + offset) % backends.length;
@@ -50,12 +50,12 @@ export function chooseBackend(
  * (rendezvous hashing), so that every node chooses alike, and a task that comes or goes moves only its own clients.
  */
 export function chooseSticky(
-  turn: Turn,
+  turn: BalancerState,
   backends: readonly Backend[],
   tried: ReadonlySet<string>,
   nowMs: number,
   client: string,
-): { readonly backend: Backend | null; readonly turn: Turn } {
+): { readonly backend: Backend | null; readonly turn: BalancerState } {
   const left = backends.filter((backend) => !tried.has(backendKey(backend)));
   const awake = left.filter((backend) => (turn.restingUntilMs.get(backendKey(backend)) ?? 0) <= nowMs);
   let best: { readonly backend: Backend; readonly score: number } | null = null;
@@ -75,20 +75,20 @@ function scoreOf(text: string): number {
 }
 
 function chosen(
-  turn: Turn,
+  turn: BalancerState,
   backend: Backend,
   index: number,
-): { readonly backend: Backend; readonly turn: Turn } {
+): { readonly backend: Backend; readonly turn: BalancerState } {
   return { backend, turn: { ...turn, next: index + 1 } };
 }
 
 /** Notes that `backend` failed: it rests until `untilMs`. */
-export function restBackend(turn: Turn, backend: Backend, untilMs: number): Turn {
+export function ejectBackend(turn: BalancerState, backend: Backend, untilMs: number): BalancerState {
   return { ...turn, restingUntilMs: new Map(turn.restingUntilMs).set(backendKey(backend), untilMs) };
 }
 
 /** Notes that `backend` answered. */
-export function wakeBackend(turn: Turn, backend: Backend): Turn {
+export function restoreBackend(turn: BalancerState, backend: Backend): BalancerState {
   const key = backendKey(backend);
   if (!turn.restingUntilMs.has(key)) return turn;
   const restingUntilMs = new Map(turn.restingUntilMs);
@@ -97,7 +97,7 @@ export function wakeBackend(turn: Turn, backend: Backend): Turn {
 }
 
 /** Forgets failures of backends that are gone. */
-export function keepTurn(turn: Turn, backends: readonly Backend[]): Turn {
+export function retainBackends(turn: BalancerState, backends: readonly Backend[]): BalancerState {
   if (turn.restingUntilMs.size === 0) return turn;
   const keys = new Set(backends.map(backendKey));
   return {

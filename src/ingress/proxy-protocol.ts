@@ -8,7 +8,7 @@ import { Buffer } from 'node:buffer';
 import { formatIpAddress, type IpAddress, parseIpAddress } from '../model/network/ip-address.ts';
 
 /** One end of a connection. */
-export interface End {
+export interface SocketEndpoint {
   readonly address: string;
   readonly port: number;
 }
@@ -18,7 +18,11 @@ const PROXIED = 0x21;
 const TCP_OVER: Readonly<Record<4 | 6, number>> = { 4: 0x11, 6: 0x21 };
 
 /** The header for a TCP connection from `source` that came in at `destination`. */
-export function proxyHeader(version: 'v1' | 'v2', source: End, destination: End): Buffer {
+export function proxyHeader(
+  version: 'v1' | 'v2',
+  source: SocketEndpoint,
+  destination: SocketEndpoint,
+): Buffer {
   const from = parseIpAddress(source.address);
   const to = parseIpAddress(destination.address);
   if (from === null || to === null || from.version !== to.version) {

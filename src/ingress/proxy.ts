@@ -10,7 +10,7 @@ import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { publishedPortName } from '../model/validation/names.ts';
 import type { PortProtocol } from '../model/spec.ts';
-import { systemLibrary } from '../system/libc.ts';
+import { loadLibc } from '../system/libc.ts';
 import { openRing } from '../system/ring.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { PortBackends } from './backends.ts';
@@ -300,7 +300,7 @@ export class IngressProxy {
 }
 
 function quickestSockets(clock: Clock): TcpSockets {
-  const library = systemLibrary();
+  const library = loadLibc();
   return library === null ? nodeSockets : new Relay({ library, ring: openRing(library), clock });
 }
 

@@ -6,14 +6,14 @@
  */
 import type { Clock } from '../base/clock.ts';
 import { systemErrorCode } from '../base/errors.ts';
-import { Slots } from '../base/slab.ts';
+import { Slab } from '../base/slab.ts';
 import type { PortBackends } from './backends.ts';
 import { proxyHeader } from './proxy-protocol.ts';
-import { Reach, type ReachOptions } from './backend-dialer.ts';
+import { BackendDialer, type BackendDialerOptions } from './backend-dialer.ts';
 import type { TcpListener, TcpSocket, TcpSockets } from './tcp-sockets.ts';
 
 /** Bounds of one TCP port. */
-export interface TcpPortOptions extends ReachOptions {
+export interface TcpPortOptions extends BackendDialerOptions {
   readonly port: number;
   /** The only address to listen on. Default: all of them. */
   readonly address?: string | undefined;
@@ -32,7 +32,7 @@ export interface TcpPortDependencies {
 export class TcpPort {
   readonly #options: TcpPortOptions;
   readonly #deps: TcpPortDependencies;
-  readonly #clients = new Slots<TcpSocket>();
+  readonly #clients = new Slab<TcpSocket>();
   readonly #isClosed = (): boolean => this.#closed;
   #listener: TcpListener | null = null;
   #closed = false;
@@ -96,7 +96,7 @@ export class TcpPort {
       return;
     }
     const { backends, clock, sockets } = this.#deps;
-    const reach = new Reach(
+    const reach = new BackendDialer(
       client,
       this.#options,
       { backends, clock, sockets, isClosed: this.#isClosed },

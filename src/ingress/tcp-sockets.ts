@@ -7,15 +7,15 @@
 import { connect, createServer, type Socket } from 'node:net';
 import { systemErrorCode } from '../base/errors.ts';
 import { listenTcp } from '../system/listeners.ts';
-import type { End } from './proxy-protocol.ts';
+import type { SocketEndpoint } from './proxy-protocol.ts';
 
 /** How a try to connect ended; a failure of this node's own says nothing about the other side. */
 export type DialOutcome = 'connected' | 'failed' | 'own-failure';
 
 /** A connection: a client's, or one to a task. Whoever gets it joins or resets it. */
 export interface TcpSocket {
-  readonly remote: End;
-  readonly local: End;
+  readonly remote: SocketEndpoint;
+  readonly local: SocketEndpoint;
   /** Called once, when the connection is gone. */
   onGone: (() => void) | null;
   /** Carries bytes both ways from now on, `first` before all others to `upstream`, until both sides are done. */
@@ -40,7 +40,7 @@ export interface TcpListener {
 /** Makes sockets. */
 export interface TcpSockets {
   /** Rejects with the system's error. */
-  listen(at: End, onClient: (client: TcpSocket) => void): Promise<TcpListener>;
+  listen(at: SocketEndpoint, onClient: (client: TcpSocket) => void): Promise<TcpListener>;
   /** Connects to `to`; `onOutcome` is called once, in a later turn, unless the socket is reset before. */
   connect(to: Target, onOutcome: (outcome: DialOutcome) => void): TcpSocket;
   /** Ends everything that is left. */
@@ -59,7 +59,7 @@ export function outcomeOf(code: string | undefined): DialOutcome {
 }
 
 /** The name under which a listening socket passes to the next data-plane process. */
-export function listenerName({ address, port }: End): string {
+export function listenerName({ address, port }: SocketEndpoint): string {
   return `ingress/tcp/${address}/${port}`;
 }
 
@@ -100,11 +100,11 @@ class NodeSocket implements TcpSocket {
     socket.once('close', () => this.onGone?.());
   }
 
-  get remote(): End {
+  get remote(): SocketEndpoint {
     return { address: this.#socket.remoteAddress ?? '', port: this.#socket.remotePort ?? 0 };
   }
 
-  get local(): End {
+  get local(): SocketEndpoint {
     return { address: this.#socket.localAddress ?? '', port: this.#socket.localPort ?? 0 };
   }
 

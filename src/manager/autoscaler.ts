@@ -15,15 +15,15 @@ import type { NodeId, ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { commitLatest } from './api/commit.ts';
 import type { NodeApiContext } from './api/nodes.ts';
-import { askStats } from './api/stats.ts';
+import { requestStats } from './api/stats.ts';
 import {
-  judge,
-  LOOK_MS,
-  type Looks,
+  decideScale,
+  SAMPLE_INTERVAL_MS,
+  type SampleHistory,
   type Sample,
-  type TaskUse,
-  usesOf,
-  withJudgement,
+  type TaskUsage,
+  usageOf,
+  withDecision,
 } from './orchestrator/autoscale.ts';
 import { isActive, isUp } from './orchestrator/slots.ts';
 import type { Action, Change, Proposer } from './state/actions.ts';
@@ -42,7 +42,7 @@ export interface AutoscalerDependencies {
 const ASKED_AT_ONCE = 16;
 
 interface Known {
-  readonly looks: Looks;
+  readonly looks: SampleHistory;
   readonly view: AutoscaleView;
 }
 
@@ -92,7 +92,7 @@ export class Autoscaler {
     const { clock } = this.#dependencies;
     this.#timer?.cancel();
     this.#timer = clock.setTimer(delayMs, () => {
-      const nextMs = clock.monotonicMs() + LOOK_MS;
+      const nextMs = clock.monotonicMs() + SAMPLE_INTERVAL_MS;
       this.#looking = this.#look().finally(() => {
         this.#looking = null;
         this.#lookIn(Math.max(0, nextMs - clock.monotonicMs()));
@@ -108,7 +108,7 @@ export class Autoscaler {
     this.#samples = await this.#sample([...tasks.values()].flat());
     for (const [id, itsTasks] of tasks) {
       if (this.#abort.signal.aborted) return;
-      await this.#scale(id, usesOf(itsTasks, before, this.#samples));
+      await this.#scale(id, usageOf(itsTasks, before, this.#samples));
     }
     if (this.#services.size === 0) this.#samples = new Map();
   }
@@ -133,7 +133,7 @@ export class Autoscaler {
     try {
       for (let start = 0; start < tasks.length; start += ASKED_AT_ONCE) {
         const ids = tasks.slice(start, start + ASKED_AT_ONCE).map(({ id }) => id);
-        const answer = await askStats(this.#dependencies, nodeId, ids, this.#abort.signal);
+        const answer = await requestStats(this.#dependencies, nodeId, ids, this.#abort.signal);
         for (const stats of answer) samples.set(stats.taskId, { stats, heardMs: clock.monotonicMs() });
       }
     } catch (error) {
@@ -142,7 +142,7 @@ export class Autoscaler {
   }
 
   /** Never rejects: what fails is tried again at the next look. */
-  async #scale(id: ServiceId, uses: readonly TaskUse[]): Promise<void> {
+  async #scale(id: ServiceId, uses: readonly TaskUsage[]): Promise<void> {
     const { view, proposer, random, clock, log } = this.#dependencies;
     const context = { view, proposer, random, nowMs: () => clock.nowMs() };
     const before = this.#services.get(id)?.looks ?? null;
@@ -152,9 +152,9 @@ export class Autoscaler {
       const service = view.get('service', id);
       const config = service?.spec.autoscale;
       if (service === undefined || config === undefined || service.pendingDelete) return [];
-      const judgement = judge(service, config, uses, clock.monotonicMs(), before);
+      const judgement = decideScale(service, config, uses, clock.monotonicMs(), before);
       found.known = judgement;
-      const object = withJudgement(service, judgement, clock.nowMs());
+      const object = withDecision(service, judgement, clock.nowMs());
       if (object === service) return [];
       found.change = { service: service.spec.name, ...object.autoscaleStatus };
       return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];

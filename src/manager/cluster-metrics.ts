@@ -2,7 +2,7 @@
 import type { AutoscaleView } from '../model/api.ts';
 import type { ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
-import type { Figures, Sample } from '../model/metrics.ts';
+import type { MetricValues, Sample } from '../model/metrics.ts';
 import { taskStateRank } from '../model/task-state.ts';
 import { taskCountsOf } from './api/services.ts';
 import { isRunning } from './orchestrator/schedules.ts';
@@ -35,7 +35,7 @@ function samplesOf(counts: ReadonlyMap<string, number>): Sample[] {
 }
 
 /** What every manager tells of its copy of the state, as Docker's managers do. */
-export function stateFigures(view: StateView): Figures {
+export function stateMetrics(view: StateView): MetricValues {
   return {
     swarm_manager_nodes: samplesOf(countBy(view.all('node'), nodeStates, ({ status }) => status.state)),
     swarm_manager_services_total: view.count('service'),
@@ -51,11 +51,11 @@ export function stateFigures(view: StateView): Figures {
 type Autoscaling = ReadonlyMap<ServiceId, AutoscaleView>;
 
 /** What the leader alone tells. `failures`: tasks that failed, by id of their service. */
-export function clusterFigures(
+export function clusterMetrics(
   view: StateView,
   failures: ReadonlyMap<string, number>,
   autoscaling: Autoscaling = new Map(),
-): Figures {
+): MetricValues {
   const kinds = availabilities.flatMap((availability) =>
     nodeStates.map((state) => `${availability} ${state}`),
   );
@@ -86,7 +86,7 @@ function pendingTasks(view: StateView): Map<string, number> {
   return counts;
 }
 
-function serviceFigures(view: StateView, failures: ReadonlyMap<string, number>): Figures {
+function serviceFigures(view: StateView, failures: ReadonlyMap<string, number>): MetricValues {
   const desired: Sample[] = [];
   const tasks: Sample[] = [];
   const failed: Sample[] = [];
@@ -125,7 +125,7 @@ function serviceFigures(view: StateView, failures: ReadonlyMap<string, number>):
 }
 
 /** The bounds of services that scale themselves, and the tasks that they need. */
-function autoscaleFigures(view: StateView, autoscaling: Autoscaling): Figures {
+function autoscaleFigures(view: StateView, autoscaling: Autoscaling): MetricValues {
   const min: Sample[] = [];
   const max: Sample[] = [];
   const needed: Sample[] = [];

@@ -11,7 +11,7 @@ import type { LogFields, Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import type { Proposer } from './state/actions.ts';
 import type { NamedPlanner } from './forecast/planner-chain.ts';
-import { type Attention, attentionOf } from './state/dirty-set.ts';
+import { type DirtySet, dirtySetOf } from './state/dirty-set.ts';
 import { byNode } from './state/action-order.ts';
 import { proposeAll } from './api/propose-all.ts';
 import type { Step, Store } from './state/store.ts';
@@ -124,7 +124,7 @@ export class ControlLoop {
   async #turn(signal: AbortSignal): Promise<void> {
     const { store, clock, log, proposer } = this.#dependencies;
     const nowMs = clock.nowMs();
-    const attention = store.derived(attentionOf);
+    const attention = store.derived(dirtySetOf);
     if (this.#hasJumped(nowMs)) {
       // Wake-up times of before may be days away.
       attention.lookAtEverything();
@@ -181,7 +181,7 @@ export class ControlLoop {
   }
 
   /** Lets every planner plan on what those before it planned. */
-  #plan(nowMs: number, attention: Attention, apply: Step, conclude: Step): void {
+  #plan(nowMs: number, attention: DirtySet, apply: Step, conclude: Step): void {
     const { store, planners, random, log } = this.#dependencies;
     const scope = attention.begin(nowMs);
     const clock = { nowMs, steadySinceMs: this.#steadySinceMs };

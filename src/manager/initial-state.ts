@@ -11,7 +11,7 @@ import { unknownDescription } from './membership/join.ts';
 import type { Action } from './state/actions.ts';
 
 /** What is known of the first node and its cluster. */
-export interface FirstNode {
+export interface InitialNode {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   readonly raftId: number;
@@ -31,7 +31,7 @@ export interface FirstNode {
 const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 
 /** Cluster, first node and ingress network. */
-export function firstActions(first: FirstNode, random: Random): Action[] {
+export function initialActions(first: InitialNode, random: Random): Action[] {
   const cluster: Cluster = {
     id: first.clusterId,
     meta: NEW_META,

@@ -16,7 +16,7 @@ interface Waiting {
 const RUNNING_MAX = 128;
 
 /** The queue of one manager. */
-export class Turns {
+export class KeyedLock {
   /** What the calls under way claim, and how many they are. */
   readonly #held = new Set<string>();
   #running = 0;

@@ -2,7 +2,7 @@
  * Finds the leader for a caller, and goes on looking while a leader is being elected.
  *
  * Data owned: the callers that wait. Invariants: a call waits at most `LEADER_WAIT_MS` for a leader; one whose leader
- * is lost under it is made again at the next one, for `CALL_AGAIN_MS`; nothing is left behind by a call that ended (no
+ * is lost under it is made again at the next one, for `CALL_RETRY_MS`; nothing is left behind by a call that ended (no
  * timer, no listener).
  */
 import type { Clock } from '../base/clock.ts';
@@ -10,7 +10,7 @@ import { type ErrorCode, SwarmdError } from '../base/errors.ts';
 import type { RaftMember } from '../raft/types.ts';
 import type { RpcConnection } from '../rpc/types.ts';
 
-export interface LeaderCallsDependencies {
+export interface LeaderForwarderDependencies {
   readonly clock: Clock;
   /** Who leads, as far as known here: this manager itself only once it is ready to. */
   leader(): RaftMember | 'self' | null;
@@ -22,7 +22,7 @@ export interface LeaderCallsDependencies {
 /** How long a call waits for a leader before it gives up, milliseconds. */
 export const LEADER_WAIT_MS = 5_000;
 /** How long after its beginning a call whose leader was lost is still made again, milliseconds. */
-export const CALL_AGAIN_MS = 20_000;
+export const CALL_RETRY_MS = 20_000;
 /** Wait before the same leader is asked again that was none any more, or could not be reached, milliseconds. */
 const ASK_AGAIN_MS = 100;
 
@@ -39,12 +39,12 @@ export interface AtLeader<T> {
 const LEADER_LOST: ReadonlySet<ErrorCode> = new Set(['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED']);
 
 /** Calls that the leader serves. */
-export class LeaderCalls {
-  readonly #dependencies: LeaderCallsDependencies;
+export class LeaderForwarder {
+  readonly #dependencies: LeaderForwarderDependencies;
   readonly #waiting = new Set<() => void>();
   readonly #stop = new AbortController();
 
-  constructor(dependencies: LeaderCallsDependencies) {
+  constructor(dependencies: LeaderForwarderDependencies) {
     this.#dependencies = dependencies;
   }
 
@@ -102,7 +102,7 @@ export class LeaderCalls {
         const code = error instanceof SwarmdError ? error.code : 'INTERNAL';
         const wasLost = LEADER_LOST.has(code);
         const nowMs = clock.monotonicMs();
-        if (wasLost && nowMs < beganMs + CALL_AGAIN_MS) lookUntilMs = nowMs + LEADER_WAIT_MS;
+        if (wasLost && nowMs < beganMs + CALL_RETRY_MS) lookUntilMs = nowMs + LEADER_WAIT_MS;
         if (wasLost) loss = error;
         else if (code !== 'NO_LEADER') throw error;
         if (signal.aborted || nowMs >= lookUntilMs) throw loss ?? error;

@@ -11,7 +11,7 @@ import type { Random } from '../base/random.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { RaftMember, RaftStatus } from '../raft/types.ts';
 import { finishDemotion, keepAsManager } from './api/roles.ts';
-import { retireExpelled } from './membership/force-removed.ts';
+import { retireForceRemoved } from './membership/force-removed.ts';
 import { Autoscaler } from './autoscaler.ts';
 import { ControlLoop } from './control-loop.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
@@ -26,7 +26,7 @@ import { StateChecks } from './state-checks.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 
 /** The part of the consensus driver the leader works on. */
-export interface ConsensusGroup {
+export interface RaftCluster {
   status(): RaftStatus;
   addMember(member: RaftMember, signal: AbortSignal): Promise<void>;
   removeMember(id: number, signal: AbortSignal): Promise<void>;
@@ -37,7 +37,7 @@ export interface ConsensusGroup {
 export interface LeadershipDependencies {
   readonly stateMachine: StoreStateMachine;
   readonly proposer: Proposer;
-  readonly group: ConsensusGroup;
+  readonly group: RaftCluster;
   /** The node of this manager. */
   readonly ownNode: NodeId;
   /** Whether a member is being removed on purpose. */
@@ -209,7 +209,7 @@ export class Leadership {
     const { group, stateMachine, proposer, random, clock, log } = this.#dependencies;
     const context = { view: stateMachine.store, proposer, random, nowMs: () => clock.nowMs() };
     try {
-      await retireExpelled(context, group.status().expelled, this.#abort.signal);
+      await retireForceRemoved(context, group.status().expelled, this.#abort.signal);
     } catch (error) {
       // Adding one of them is refused, and then this is tried again.
       if (!this.#abort.signal.aborted)

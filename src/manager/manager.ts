@@ -18,26 +18,26 @@ import { openOnDisk } from '../raft/open-on-disk.ts';
 import type { RaftMember, RaftNodeDependencies, RaftNodeOptions, RaftStatus } from '../raft/types.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { isListening } from '../rpc/port-probe.ts';
-import type { PeerIdentity, RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
+import type { PeerIdentity, RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import {
   ANNOUNCE_FORWARDED_METHOD,
   type AnnouncementContext,
   Announcer,
   takeAnnouncement,
 } from './membership/address-announcer.ts';
-import { LeavingMembers } from './membership/pending-removals.ts';
+import { PendingRemovals } from './membership/pending-removals.ts';
 import { isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/nodes.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import { BlockedNodes, leaderRefusal, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
-import { LeaderCalls } from './leader-forwarder.ts';
+import { LeaderForwarder } from './leader-forwarder.ts';
 import { ManagerMetrics } from './metrics.ts';
-import { Turns } from './keyed-lock.ts';
+import { KeyedLock } from './keyed-lock.ts';
 import { Leadership } from './leadership.ts';
 import { levelChecked, logProposer } from './proposer.ts';
 import type { Action, Proposer } from './state/actions.ts';
-import { RAFT_METHOD, servedToNodes } from './rpc-handlers.ts';
+import { RAFT_METHOD, nodeRpcHandlers } from './rpc-handlers.ts';
 import { SessionRelay } from './session-relay.ts';
 import { StoreStateMachine, takeCheckpoint } from './state-machine.ts';
 import { TaskAccess } from './task-access.ts';
@@ -97,11 +97,11 @@ export class Manager {
   #opened = false;
   #stopping: Promise<void> | null = null;
   readonly #stop = new AbortController();
-  readonly #calls: LeaderCalls;
+  readonly #calls: LeaderForwarder;
   readonly #relay: SessionRelay;
   readonly #blocked: BlockedNodes;
-  readonly #leaving = new LeavingMembers();
-  readonly #writes = new Turns();
+  readonly #leaving = new PendingRemovals();
+  readonly #writes = new KeyedLock();
   /** Wall clock of the leader minus the monotonic clock here, when its last entry came. */
   #leaderClockMs: number | null = null;
 
@@ -110,7 +110,7 @@ export class Manager {
     this.#dependencies = dependencies;
     this.stateMachine = new StoreStateMachine(dependencies.log);
     this.#blocked = new BlockedNodes(this.stateMachine.store);
-    this.#calls = new LeaderCalls({
+    this.#calls = new LeaderForwarder({
       clock: dependencies.clock,
       leader: () => this.#leader(),
       noLeader: () => noLeaderError(this.#raft.status()),
@@ -270,7 +270,7 @@ export class Manager {
 
   /** What this manager serves to other nodes. */
   handlers(): RpcHandlers {
-    return servedToNodes({
+    return nodeRpcHandlers({
       blocked: this.#blocked,
       calls: this.#calls,
       relay: this.#relay,
@@ -418,7 +418,7 @@ export class Manager {
   }
 
   /** Takes a watch of a worker; false: it is not one that this manager asked for. */
-  watch(token: string, watch: Watch): boolean {
+  watch(token: string, watch: KeepaliveConnection): boolean {
     return this.#leadership?.dispatcher.watch(token, watch) ?? false;
   }
 

@@ -6,13 +6,13 @@
  * sums over all managers count nothing twice.
  */
 import type { Clock } from '../base/clock.ts';
-import { Durations } from '../base/duration-stats.ts';
+import { DurationHistogram } from '../base/duration-stats.ts';
 import type { AutoscaleView } from '../model/api.ts';
 import type { ServiceId } from '../model/ids.ts';
 import type { Task } from '../model/objects.ts';
-import type { Figures, Sample } from '../model/metrics.ts';
-import type { ProposeOutcome, RaftFigures, RaftStatus } from '../raft/types.ts';
-import { clusterFigures, stateFigures } from './cluster-metrics.ts';
+import type { MetricValues, Sample } from '../model/metrics.ts';
+import type { ProposeOutcome, RaftMetrics, RaftStatus } from '../raft/types.ts';
+import { clusterMetrics, stateMetrics } from './cluster-metrics.ts';
 import type { Change } from './state/actions.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 
@@ -21,7 +21,7 @@ export interface ManagerMetricsDependencies {
   readonly stateMachine: StoreStateMachine;
   status(): RaftStatus;
   /** What the consensus driver measured; null when it does not answer in time. */
-  measure(signal: AbortSignal): Promise<RaftFigures | null>;
+  measure(signal: AbortSignal): Promise<RaftMetrics | null>;
   /** What this manager runs while it leads; else null. */
   leadership(): {
     readonly dispatcher: { readonly sessionCount: number };
@@ -32,8 +32,8 @@ export interface ManagerMetricsDependencies {
 /** Counts, and computes the rest when asked. */
 export class ManagerMetrics {
   readonly #dependencies: ManagerMetricsDependencies;
-  readonly #transactions = new Durations();
-  readonly #schedulingDelays = new Durations();
+  readonly #transactions = new DurationHistogram();
+  readonly #schedulingDelays = new DurationHistogram();
   readonly #outcomes = { committed: 0, refused: 0, unknown: 0 };
   /** Tasks that failed while this manager led, by service. */
   readonly #failures = new Map<string, number>();
@@ -80,13 +80,13 @@ export class ManagerMetrics {
   }
 
   /** Everything as it is now; without what the driver does not say before the signal aborts. */
-  async figures(signal: AbortSignal): Promise<Figures> {
+  async figures(signal: AbortSignal): Promise<MetricValues> {
     const { measure, status, leadership, stateMachine } = this.#dependencies;
     const measured = await measure(signal);
     const transactions = this.#transactions.read();
     const leading = leadership();
     return {
-      ...stateFigures(stateMachine.store),
+      ...stateMetrics(stateMachine.store),
       swarm_manager_leader: leading === null ? 0 : 1,
       swarm_raft_transaction_latency_seconds: transactions,
       swarm_store_write_tx_latency_seconds: transactions,
@@ -105,13 +105,13 @@ export class ManagerMetrics {
         : {
             swarmd_dispatcher_sessions: leading.dispatcher.sessionCount,
             swarmd_raft_follower_lag_entries: lagSamples(measured, status()),
-            ...clusterFigures(stateMachine.store, this.#failures, leading.autoscaler.views()),
+            ...clusterMetrics(stateMachine.store, this.#failures, leading.autoscaler.views()),
           }),
     };
   }
 }
 
-function groupFigures({ leaderId, term, commitIndex, appliedIndex, members }: RaftStatus): Figures {
+function groupFigures({ leaderId, term, commitIndex, appliedIndex, members }: RaftStatus): MetricValues {
   const voters = members.filter(({ voter }) => voter).length;
   return {
     swarmd_raft_has_leader: leaderId === null ? 0 : 1,
@@ -125,7 +125,7 @@ function groupFigures({ leaderId, term, commitIndex, appliedIndex, members }: Ra
   };
 }
 
-function lagSamples(measured: RaftFigures | null, { members }: RaftStatus): Sample[] {
+function lagSamples(measured: RaftMetrics | null, { members }: RaftStatus): Sample[] {
   return (measured?.followers ?? []).flatMap(({ memberId, lagEntries }) => {
     const member = members.find(({ id }) => id === memberId);
     return member === undefined ? [] : [[lagEntries, member.nodeId] as const];

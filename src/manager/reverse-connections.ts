@@ -19,7 +19,7 @@ interface Link {
   idle: Timer | null;
 }
 
-export class WorkerLinks {
+export class ReverseConnections {
   readonly #clock: Clock;
   readonly #links = new Map<string, Link>();
   #opening = 0;

@@ -19,7 +19,7 @@ import { hostOf, requirePeer } from './dispatcher/responses.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './membership/errors.ts';
 import { admitNode, parseJoinRequest, renewCertificate } from './membership/join.ts';
-import type { LeaderCalls } from './leader-forwarder.ts';
+import type { LeaderForwarder } from './leader-forwarder.ts';
 import { FATES_METHOD, findHolder, HOLDER_METHOD, nodeFates } from './membership/node-claims.ts';
 import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachments.ts';
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
@@ -31,7 +31,7 @@ export const RAFT_METHOD = 'raft';
 /** What the calls of other nodes need of their manager. */
 export interface Serving {
   readonly blocked: BlockedNodes;
-  readonly calls: LeaderCalls;
+  readonly calls: LeaderForwarder;
   readonly relay: SessionRelay;
   readonly tasks: TaskAccess;
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void };
@@ -45,7 +45,7 @@ export interface Serving {
   dispatcher(): DispatcherServer;
 }
 
-export function servedToNodes(own: Serving): RpcHandlers {
+export function nodeRpcHandlers(own: Serving): RpcHandlers {
   /** The node id of the manager that calls. */
   const requireManager = ({ connection: { peer } }: RpcContext): string => {
     if (peer?.role !== 'manager') throw new SwarmdError('PERMISSION_DENIED', 'only managers may do this');

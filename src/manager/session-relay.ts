@@ -7,11 +7,11 @@
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { LIVENESS_METHOD, type RelayRequest } from '../model/session/reconnect.ts';
-import type { HeartbeatAnswer } from '../model/session/messages.ts';
+import type { HeartbeatResponse } from '../model/session/messages.ts';
 import type { RaftMember } from '../raft/types.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../rpc/types.ts';
 import { requirePeer } from './dispatcher/responses.ts';
-import type { LeaderCalls } from './leader-forwarder.ts';
+import type { LeaderForwarder } from './leader-forwarder.ts';
 
 /** Call and stream from the relaying manager to the leader. */
 export const RELAY_TO_LEADER = 'relay.leader';
@@ -28,7 +28,7 @@ interface Envelope {
 }
 
 export interface SessionRelayDependencies {
-  readonly calls: Pick<LeaderCalls, 'whileLeads'>;
+  readonly calls: Pick<LeaderForwarder, 'whileLeads'>;
   leader(): RaftMember | 'self' | null;
   connect(member: RaftMember, signal: AbortSignal): Promise<RpcConnection>;
 }
@@ -104,7 +104,7 @@ export class SessionRelay {
     const response = await leader.call(RELAY_TO_LEADER, request, { signal: context.signal });
     if (method !== 'dispatcher.heartbeat') return response;
     // The node cannot open a keepalive connection to a leader that it does not reach.
-    const { watch: _token, ...rest } = response as HeartbeatAnswer;
+    const { watch: _token, ...rest } = response as HeartbeatResponse;
     return rest;
   }
 

@@ -13,15 +13,15 @@ import type { LinkRequest, TaskChannel } from '../model/task-io.ts';
 import type { RpcContext, RpcStream } from '../rpc/types.ts';
 import { serviceLogs } from './api/logs.ts';
 import { findReachableTask, originOf, requireContainer } from './api/task-lookup.ts';
-import type { LeaderCalls } from './leader-forwarder.ts';
+import type { LeaderForwarder } from './leader-forwarder.ts';
 import type { Leadership } from './leadership.ts';
 import type { StoreStateMachine } from './state-machine.ts';
-import { WorkerLinks } from './reverse-connections.ts';
+import { ReverseConnections } from './reverse-connections.ts';
 
 export interface TaskAccessDependencies {
   readonly clock: Clock;
   readonly stateMachine: StoreStateMachine;
-  readonly calls: LeaderCalls;
+  readonly calls: LeaderForwarder;
   /** `host:port` of this manager, where workers reach it. */
   readonly address: string;
   /** What this manager runs while it leads. */
@@ -51,12 +51,12 @@ interface Linked {
 /** Output of tasks and channels to them, for one manager. */
 export class TaskAccess {
   /** Connections that workers made to this manager. */
-  readonly links: WorkerLinks;
+  readonly links: ReverseConnections;
   readonly #dependencies: TaskAccessDependencies;
 
   constructor(dependencies: TaskAccessDependencies) {
     this.#dependencies = dependencies;
-    this.links = new WorkerLinks(dependencies.clock);
+    this.links = new ReverseConnections(dependencies.clock);
   }
 
   /** Output of a service or task, wherever its tasks are. */

@@ -32,7 +32,7 @@ export function targetAmount(
 }
 
 /** `cpu 184% (target 70%)`, `memory 312MiB (target 256MiB)`: what a task uses on average. */
-export function useText(
+export function usageText(
   resource: ScaledResource,
   used: number,
   target: UseTarget,
@@ -63,7 +63,7 @@ export function withinBounds({ min, max }: Pick<AutoscaleConfig, 'min' | 'max'>,
  * The spec with the number of tasks that `current` has, where the service finds it: what a file or a former spec says of it
  * was where it began.
  */
-export function keepFoundNumber(spec: ServiceSpec, current: Pick<ServiceSpec, 'mode'>): ServiceSpec {
+export function keepScaledReplicas(spec: ServiceSpec, current: Pick<ServiceSpec, 'mode'>): ServiceSpec {
   const { autoscale, mode } = spec;
   if (autoscale === undefined || mode.kind !== 'replicated' || current.mode.kind !== 'replicated')
     return spec;

@@ -98,8 +98,8 @@ export const HEARTBEAT_MS_MIN = 100;
 export const HEARTBEAT_MS_MAX = 3_600_000;
 
 /** Bounds of a node certificate's life. A removed node is refused for the longest, so longer ones cannot be had. */
-export const CERTIFICATE_LIFE_MS_MIN = 3_600_000;
-export const CERTIFICATE_LIFE_MS_MAX = 90 * 24 * 3_600_000;
+export const CERTIFICATE_LIFETIME_MS_MIN = 3_600_000;
+export const CERTIFICATE_LIFETIME_MS_MAX = 90 * 24 * 3_600_000;
 
 /** A node is DOWN after this many heartbeat periods without a heartbeat. */
 export const HEARTBEATS_MISSED_MAX = 3;
@@ -108,7 +108,7 @@ export const HEARTBEATS_MISSED_MAX = 3;
  * A worker that heard of no leader for this many heartbeat periods ends the tasks that ask for it. More than a change of
  * leader takes: a cluster that elects one must not lose them.
  */
-export const CUT_OFF_HEARTBEATS = 6;
+export const PARTITIONED_HEARTBEATS = 6;
 /**
  * Time a leader grants such a worker besides, for clocks that differ and an engine that is slow to kill; one second of it
  * is for watches, whose two ends may have heard of each other at times so far apart.

@@ -2,8 +2,8 @@
  * PURE: figures in Prometheus' text format, version 0.0.4.
  * @see https://prometheus.io/docs/instrumenting/exposition_formats/
  */
-import { durationBounds, type DurationCounts } from '../base/duration-stats.ts';
-import { type Figures, metricDefinitions, type MetricName, type Sample } from './metrics.ts';
+import { durationBuckets, type DurationCounts } from '../base/duration-stats.ts';
+import { type MetricValues, metricDefinitions, type MetricName, type Sample } from './metrics.ts';
 
 /** The type of such a text, for HTTP. */
 export const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
@@ -15,7 +15,7 @@ function escaped(value: string): string {
 }
 
 /** All figures that are there, in the order of their definitions. */
-export function metricsText(figures: Figures): string {
+export function metricsText(figures: MetricValues): string {
   let text = '';
   for (const [name, { type, help, labels }] of Object.entries(metricDefinitions)) {
     const value = figures[name as MetricName];
@@ -41,7 +41,7 @@ function histogramLines(name: string, { counts, sumSeconds }: DurationCounts): s
   let lines = '';
   for (const [i, count] of counts.entries()) {
     total += count;
-    lines += `${name}_bucket{le="${durationBounds[i] ?? '+Inf'}"} ${total}\n`;
+    lines += `${name}_bucket{le="${durationBuckets[i] ?? '+Inf'}"} ${total}\n`;
   }
   return `${lines}${name}_sum ${sumSeconds}\n${name}_count ${total}\n`;
 }

@@ -172,4 +172,4 @@ export type MetricName = keyof typeof metricDefinitions;
 export type Sample = readonly [value: number, ...labels: readonly string[]];
 
 /** What was measured. A number stands for one sample without labels; absent metrics have nothing to say here. */
-export type Figures = { readonly [N in MetricName]?: number | readonly Sample[] | DurationCounts };
+export type MetricValues = { readonly [N in MetricName]?: number | readonly Sample[] | DurationCounts };

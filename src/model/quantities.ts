@@ -73,7 +73,7 @@ export function parseNanoCpus(text: string): Result<number> {
 }
 
 /** Parses `70%` (of what a task reserves), or an amount such as `0.5` CPU or `300M`. */
-export function parseUseTarget(
+export function parseUtilizationTarget(
   text: string,
   parseAmount: (text: string) => Result<number>,
 ): Result<UseTarget> {
@@ -84,7 +84,7 @@ export function parseUseTarget(
 }
 
 /** `1m30s`, `500ms`: a duration as flags and compose files write it. */
-export function durationText(ms: number): string {
+export function formatDuration(ms: number): string {
   if (ms === 0) return '0s';
   if (ms < 1000) return `${ms}ms`;
   const hours = Math.floor(ms / 3_600_000);

@@ -1,14 +1,14 @@
 /** PURE: whether tasks are what their service asks for now. */
-import { sameData } from '../base/deep-equal.ts';
+import { deepEqual } from '../base/deep-equal.ts';
 import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, TaskSpec } from './spec.ts';
 
 /** Whether an update would leave the task as it is, wherever it may run: scaling, say, makes none of them old. */
-export function isMadeFrom(service: Pick<Service, 'spec' | 'specVersion'>, task: Task): boolean {
+export function isUpToDate(service: Pick<Service, 'spec' | 'specVersion'>, task: Task): boolean {
   if (service.specVersion === task.specVersion) return true;
   const { task: wanted, endpoint } = service.spec;
   return (
-    sameData({ ...task.spec, placement: null }, { ...wanted, placement: null }) &&
+    deepEqual({ ...task.spec, placement: null }, { ...wanted, placement: null }) &&
     (task.endpointSpec === undefined ||
       taskEndpoint(task.endpointSpec, task.spec) === taskEndpoint(endpoint, wanted))
   );

@@ -18,7 +18,7 @@ import { planRules } from './plan/services.ts';
 import type { KernelFeatures } from './plan/types.ts';
 
 /** The rung, and for `host-ports` what is missing for `overlay`. */
-export interface NetworkRung {
+export interface NetworkCapabilities {
   readonly rung: NodeDescription['networkRung'];
   /** Empty on the overlay rung. */
   readonly reason: string;
@@ -31,7 +31,7 @@ export interface NetworkRung {
 }
 
 /** Facts of the node that only the caller knows. */
-export interface RungFacts {
+export interface CapabilityFacts {
   readonly isRoot: boolean;
   /** Whether a container engine makes the networks. */
   readonly hasEngine: boolean;
@@ -50,11 +50,11 @@ const PROBE_ATTEMPTS_MAX = 3;
  * Finds the rung by trying to create a VXLAN device. The result holds until the daemon stops, so the probes are repeated
  * if a command timed out: on a busy host at boot that says nothing about the kernel.
  */
-export async function detectRung(
-  facts: RungFacts,
+export async function detectCapabilities(
+  facts: CapabilityFacts,
   commands: CommandRunner,
   signal: AbortSignal,
-): Promise<NetworkRung> {
+): Promise<NetworkCapabilities> {
   let timeouts = 0;
   const counting: CommandRunner = (argv, options) =>
     commands(argv, options).catch((error: unknown) => {
@@ -74,11 +74,11 @@ export async function detectRung(
 }
 
 async function probeRung(
-  facts: RungFacts,
+  facts: CapabilityFacts,
   commands: CommandRunner,
   signal: AbortSignal,
-): Promise<NetworkRung> {
-  const hostPorts = (reason: string): NetworkRung => ({
+): Promise<NetworkCapabilities> {
+  const hostPorts = (reason: string): NetworkCapabilities => ({
     rung: 'host-ports',
     reason,
     features: null,
@@ -125,7 +125,7 @@ async function readPathMtu(address: string, commands: CommandRunner, signal: Abo
 async function detectFeatures(
   commands: CommandRunner,
   signal: AbortSignal,
-): Promise<Pick<NetworkRung, 'features' | 'missing'>> {
+): Promise<Pick<NetworkCapabilities, 'features' | 'missing'>> {
   const missing: string[] = [];
   const works = async (what: string, argv: readonly string[], input?: string): Promise<boolean> => {
     try {

@@ -12,7 +12,7 @@ const GROUP_MS = 200;
 /** Least time between two times of mending, milliseconds. */
 const PAUSE_MS = 1_000;
 
-export interface LossesDependencies {
+export interface DriftRepairDependencies {
   readonly clock: Clock;
   /** Whether one of these lines of a batch would remove something that should be there. */
   isMissed(removals: ReadonlySet<string>): Promise<boolean>;
@@ -20,14 +20,14 @@ export interface LossesDependencies {
 }
 
 /** Until `close`. */
-export class Losses {
-  readonly #deps: LossesDependencies;
+export class DriftRepair {
+  readonly #deps: DriftRepairDependencies;
   #timer: Timer | null = null;
   #isLost = false;
   #removals = new Set<string>();
   #nextMs = 0;
 
-  constructor(deps: LossesDependencies) {
+  constructor(deps: DriftRepairDependencies) {
     this.#deps = deps;
   }
 

@@ -19,7 +19,7 @@ import { HostFirewall } from './host-firewall.ts';
 import type { KernelView } from './kernel/view.ts';
 import type { KernelEvent } from './kernel/monitor.ts';
 import type { NftSession } from './kernel/session.ts';
-import { Losses } from './drift.ts';
+import { DriftRepair } from './drift.ts';
 import { applySteps } from './network-steps.ts';
 import { observeNetworks, whilePending } from './observe.ts';
 import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan/networks.ts';
@@ -27,7 +27,7 @@ import { tunnelAddress } from './plan/family.ts';
 import { firewallNeeds } from './plan/iptables.ts';
 import { forwardingRemoval } from './plan/vxlan.ts';
 import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan/types.ts';
-import type { NetworkRung } from './capabilities.ts';
+import type { NetworkCapabilities } from './capabilities.ts';
 import { ServiceRules } from './service-rules.ts';
 import { taskNetworking } from './task-networking.ts';
 import type { TunnelPeer, Wireguard } from './wireguard.ts';
@@ -37,7 +37,7 @@ export interface OverlayOptions {
   readonly nodeId: string;
   /** This node's data-path address: IPv4 text. */
   readonly address: string;
-  readonly rung: NetworkRung;
+  readonly rung: NetworkCapabilities;
   /** Default {@link DATA_PATH_PORT}. */
   readonly vxlanPort?: number;
   /** Time between passes that only check. Default 10,000. */
@@ -96,11 +96,11 @@ export class OverlayNetworks implements TaskNetworkProvider {
   readonly #services: ServiceRules | null;
   readonly containers: AttachedContainers | null;
   #watch: { close(): Promise<void> } | null = null;
-  readonly #losses: Losses;
+  readonly #losses: DriftRepair;
   /** Null on a node without overlay networks. */
   readonly #firewall: HostFirewall | null;
   /** Separate from the passes, which wait for an engine that is starting while it rearranges the firewall. */
-  readonly #firewallChanges: Losses;
+  readonly #firewallChanges: DriftRepair;
   /** Looks at everything since the last change or loss. */
   #calmChecks = 0;
   /** Networks that tasks asked for, by network id. */
@@ -133,12 +133,12 @@ export class OverlayNetworks implements TaskNetworkProvider {
     };
     const engine = options.ownBridges === true ? null : deps.engine;
     this.#firewall = this.#settings.overlay ? new HostFirewall({ ...deps, engine }) : null;
-    this.#firewallChanges = new Losses({
+    this.#firewallChanges = new DriftRepair({
       clock: deps.clock,
       isMissed: async () => false,
       mend: () => void this.#repairFirewall(),
     });
-    this.#losses = new Losses({
+    this.#losses = new DriftRepair({
       clock: deps.clock,
       isMissed: (removals) => this.#isMissed(removals),
       mend: () => {

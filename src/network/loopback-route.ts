@@ -7,7 +7,7 @@
 import type { CommandRunner } from './kernel/commands.ts';
 import type { KernelView } from './kernel/view.ts';
 
-export class LoopbackWay {
+export class LoopbackRoute {
   readonly #commands: CommandRunner;
   readonly #view: KernelView;
   /** '': there is none. */

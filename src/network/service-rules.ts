@@ -13,7 +13,7 @@ import type { CommandRunner } from './kernel/commands.ts';
 import { KernelRules } from './kernel/rules.ts';
 import type { NftSession } from './kernel/session.ts';
 import type { KernelView } from './kernel/view.ts';
-import { LoopbackWay } from './loopback-route.ts';
+import { LoopbackRoute } from './loopback-route.ts';
 import { planRules, type RulePlan } from './plan/services.ts';
 import type { RuleSettings } from './plan/types.ts';
 import { groupTasks, type TaskGroups } from './plan/endpoints.ts';
@@ -37,7 +37,7 @@ export class ServiceRules {
   /** Devices of tasks that send packets back where they came from, with their bridges. */
   readonly #welcomed = new Map<string, string>();
   readonly #connections: TrackedConnections;
-  readonly #loopback: LoopbackWay;
+  readonly #loopback: LoopbackRoute;
   #state: 'new' | 'working' | SwarmdError = 'new';
 
   constructor(settings: RuleSettings, deps: ServiceRulesDependencies) {
@@ -45,7 +45,7 @@ export class ServiceRules {
     this.#deps = deps;
     this.#rules = new KernelRules(deps.nft, deps.commands, deps.view);
     this.#connections = new TrackedConnections(deps);
-    this.#loopback = new LoopbackWay(deps.commands, deps.view);
+    this.#loopback = new LoopbackRoute(deps.commands, deps.view);
   }
 
   /** Whether virtual addresses lead to tasks on this node. */

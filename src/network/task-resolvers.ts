@@ -4,7 +4,7 @@
  * Invariant: a task is created only after the DNS server knows it and listens on its gateway, so its first lookup works.
  */
 import { readFileSync } from 'node:fs';
-import type { DnsFacts } from '../dns/settings.ts';
+import type { DnsSettings } from '../dns/settings.ts';
 import type { Task } from '../model/objects.ts';
 import { parseEngineDns, parseResolvConf } from '../model/network/resolv-conf.ts';
 import { taskStateRank } from '../model/task-state.ts';
@@ -14,7 +14,7 @@ import type { LocalTask } from '../worker/core/local-task.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import type { OverlayNetworks } from './driver.ts';
 import { dnsClients, dnsGateways, withResolverConfig } from './plan/resolvers.ts';
-import type { NetworkRung } from './capabilities.ts';
+import type { NetworkCapabilities } from './capabilities.ts';
 
 const ENGINE_CONFIG = '/etc/docker/daemon.json';
 
@@ -26,7 +26,7 @@ export interface TaskResolversDependencies {
 }
 
 /** Whether the DNS server of this node gets bridge ports of its own, and the rules that redirect queries there. */
-export function redirectsDns({ rung, features }: NetworkRung): boolean {
+export function redirectsDns({ rung, features }: NetworkCapabilities): boolean {
   return rung === 'overlay' && features !== null && canCreateNetworkNamespace();
 }
 
@@ -39,18 +39,18 @@ function readOrEmpty(path: string): string {
 }
 
 export class TaskResolvers implements TaskNetworkProvider {
-  readonly #rung: NetworkRung;
+  readonly #rung: NetworkCapabilities;
   readonly #isRedirected: boolean;
   readonly #deps: TaskResolversDependencies;
   #engine = parseEngineDns(readOrEmpty(ENGINE_CONFIG));
 
-  constructor(rung: NetworkRung, deps: TaskResolversDependencies) {
+  constructor(rung: NetworkCapabilities, deps: TaskResolversDependencies) {
     this.#rung = rung;
     this.#isRedirected = redirectsDns(rung);
     this.#deps = deps;
   }
 
-  facts({ networks }: RoutingState): DnsFacts {
+  facts({ networks }: RoutingState): DnsSettings {
     const { virtualIps: hasVirtualIps, problems } = this.#deps.networks;
     if (this.#rung.rung !== 'overlay') return { hasVirtualIps, gateways: [], clients: [] };
     const onBridge = this.#isRedirected;

@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { CertificateAuthority } from './certificate-authority.ts';
-import { backdateMs, nodeCertificateLifeMs } from './certificate-authority.ts';
+import { backdateMs, nodeCertificateLifetimeMs } from './certificate-authority.ts';
 import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
 import { loadX509 } from './x509-library.ts';
 
@@ -47,7 +47,7 @@ export async function issueApiCertificate(
     subject: [{ CN: [name] }, { OU: [hosts === null ? API_CLIENT_UNIT : API_SERVER_UNIT] }],
     issuer: root.subjectName,
     notBefore: new Date(nowMs - backdateMs),
-    notAfter: new Date(Math.min(nowMs + nodeCertificateLifeMs, root.notAfter.getTime())),
+    notAfter: new Date(Math.min(nowMs + nodeCertificateLifetimeMs, root.notAfter.getTime())),
     signingAlgorithm: signatureAlgorithm,
     publicKey: publicKey as CryptoKey,
     signingKey: signingKeys.privateKey as CryptoKey,

@@ -17,9 +17,9 @@ type Certificate = InstanceType<X509['X509Certificate']>;
 
 const dayMs = 86_400_000;
 /** Life of a root certificate, milliseconds: 20 years. */
-export const rootLifeMs = 20 * 365 * dayMs;
+export const rootLifetimeMs = 20 * 365 * dayMs;
 /** Life of a node certificate, milliseconds: 90 days. */
-export const nodeCertificateLifeMs = 90 * dayMs;
+export const nodeCertificateLifetimeMs = 90 * dayMs;
 /** How far in the past a certificate begins, milliseconds: 1 hour. */
 export const backdateMs = 3_600_000;
 
@@ -38,7 +38,7 @@ export interface NodeCertificateRequest {
   readonly role: NodeRole;
   readonly clusterId: string;
   readonly nowMs: number;
-  /** Default and longest: `nodeCertificateLifeMs`. */
+  /** Default and longest: `nodeCertificateLifetimeMs`. */
   readonly lifeMs?: number | undefined;
 }
 
@@ -55,7 +55,7 @@ export async function createCertificateAuthority(options: {
     serialNumber: createSerialNumber(),
     name: [{ CN: ['swarm-ca'] }, { O: [options.clusterId] }],
     notBefore: new Date(options.nowMs - backdateMs),
-    notAfter: new Date(options.nowMs + rootLifeMs),
+    notAfter: new Date(options.nowMs + rootLifetimeMs),
     signingAlgorithm: signatureAlgorithm,
     keys,
     extensions: [
@@ -82,7 +82,7 @@ export async function issueNodeCertificate(
   const x509 = await loadX509();
   const root = readRoot(x509, authority.certificatePem);
   const signingKeys = await importKeyPair(authority.privateKeyPem);
-  const lifeMs = Math.min(request.lifeMs ?? nodeCertificateLifeMs, nodeCertificateLifeMs);
+  const lifeMs = Math.min(request.lifeMs ?? nodeCertificateLifetimeMs, nodeCertificateLifetimeMs);
   const notAfterMs = Math.min(request.nowMs + lifeMs, root.notAfter.getTime());
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: createSerialNumber(),
@@ -172,7 +172,7 @@ async function readNextRoot(
   if (!root.subjectName.getField('O').includes(clusterId)) {
     throw refuseRoot(`its subject must name this cluster alone: make it with O=${clusterId}`);
   }
-  if (root.notBefore.getTime() > nowMs || root.notAfter.getTime() < nowMs + nodeCertificateLifeMs) {
+  if (root.notBefore.getTime() > nowMs || root.notAfter.getTime() < nowMs + nodeCertificateLifetimeMs) {
     throw refuseRoot('it must be valid now and for as long as a node certificate');
   }
   return root;

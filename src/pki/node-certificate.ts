@@ -103,7 +103,7 @@ export function signingRootOf(certificatePem: string, roots: string): string | n
 }
 
 /** When a certificate (PEM, of which the first counts) ends, wall-clock milliseconds; null: it cannot be read. */
-export function certificateEndMs(pem: string): number | null {
+export function certificateExpiryMs(pem: string): number | null {
   const parsed = parseCertificate(pem);
   return parsed.ok ? parsed.value.validToDate.getTime() : null;
 }

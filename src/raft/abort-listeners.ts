@@ -4,7 +4,7 @@
  */
 
 /** Calls back for every item of a signal that aborts. */
-export class AbortWatch<T extends object> {
+export class AbortListeners<T extends object> {
   readonly #onAbort: (item: T, reason: unknown) => void;
   readonly #watched = new Map<AbortSignal, { readonly items: Set<T>; readonly stop: () => void }>();
 

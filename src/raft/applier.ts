@@ -7,7 +7,7 @@
  * here that it is committed; one snapshot is taken at a time.
  */
 import { assert } from '../base/assert.ts';
-import { Durations } from '../base/duration-stats.ts';
+import { DurationHistogram } from '../base/duration-stats.ts';
 import type { Logger } from '../base/log.ts';
 import { catchUpLimits, compactionIndex, isBeingSent, keptBehind } from './snapshot/compaction.ts';
 import { configChangeOf } from './core/config-codec.ts';
@@ -20,7 +20,7 @@ import type { CommittedEntry, FromDriver } from './transport/thread-messages.ts'
 import type { ResolvedOptions } from './options.ts';
 import type { Proposals } from './proposals.ts';
 import { sizeOf } from './storage/interface.ts';
-import type { RaftFigures } from './types.ts';
+import type { RaftMetrics } from './types.ts';
 
 /** What the applier works with. */
 export interface ApplierDependencies {
@@ -65,7 +65,7 @@ export class Applier {
   /** What came of that state so far. */
   #pieces: Uint8Array[] = [];
   #saving: Promise<void> | null = null;
-  readonly #durations = new Durations();
+  readonly #durations = new DurationHistogram();
 
   /** `applied` is the index of the snapshot the state machine was restored from, or 0. */
   constructor(options: ResolvedOptions, deps: ApplierDependencies, applied: number) {
@@ -221,7 +221,7 @@ export class Applier {
   }
 
   /** How far the followers are behind, and how long snapshots took. */
-  measure(): Pick<RaftFigures, 'followers' | 'snapshots'> {
+  measure(): Pick<RaftMetrics, 'followers' | 'snapshots'> {
     const lastIndex = this.#deps.core.state.log.lastIndex();
     const followers = this.#followers().map(([memberId, { match }]) => ({
       memberId,

@@ -14,15 +14,15 @@ import type { Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { Applier } from './applier.ts';
 import { decodeFrame, receiverOf, senderOf, type SnapshotChunk } from './transport/codec.ts';
-import { Conditions } from './waiters.ts';
+import { Waiters } from './waiters.ts';
 import { RaftCore, type Ready } from './core/node.ts';
 import { APPEND_THREAD, APPLY_THREAD, type Message, NOBODY } from './core/types.ts';
 import { LogWriter } from './storage/log-writer.ts';
-import { Mail, transmit } from './transport/message-sender.ts';
+import { MessageSender, transmit } from './transport/message-sender.ts';
 import type { MemberTable } from './members.ts';
 import type {
   DriverStatus,
-  GroupCall,
+  MembershipCall,
   NotCommitted,
   RefusedFrames,
   ToDriver,
@@ -33,12 +33,12 @@ import { logFailed, Proposals } from './proposals.ts';
 import { noLeader, Reads } from './reads.ts';
 import {
   addMember,
-  type GroupControl,
-  handOverWhenRemoved,
+  type MembershipControl,
+  transferWhenRemoved,
   removeMember,
   transferLeadership,
 } from './reconfiguration.ts';
-import { Succession } from './fast-failover.ts';
+import { FastFailover } from './fast-failover.ts';
 import { SnapshotReceiver, SnapshotSender } from './snapshot/transfer.ts';
 import { prepareStorage, type Started } from './startup.ts';
 import type { RaftStorage } from './storage/interface.ts';
@@ -56,13 +56,13 @@ export class RaftDriver {
   readonly #reads: Reads;
   /** Calls under way, by id. */
   readonly #calls = new Map<number, AbortController>();
-  readonly #conditions = new Conditions();
+  readonly #conditions = new Waiters();
   readonly #applier: Applier;
-  readonly #mail: Mail;
+  readonly #mail: MessageSender;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
-  readonly #control: GroupControl;
-  readonly #succession: Succession;
+  readonly #control: MembershipControl;
+  readonly #succession: FastFailover;
   readonly #defer: (run: () => void) => void;
   #life: 'running' | 'stopping' | 'stopped' | 'failed' = 'running';
   #turnQueued = false;
@@ -140,9 +140,9 @@ export class RaftDriver {
       this.#guard(() => this.#core.reportSnapshot(to, outcome));
     });
     this.#receiver = new SnapshotReceiver(memberId, sendTo);
-    this.#mail = new Mail(this.#core.state, members, deps.transport, this.#sender);
+    this.#mail = new MessageSender(this.#core.state, members, deps.transport, this.#sender);
     this.#control = this.#makeControl();
-    this.#succession = new Succession(this.#core, deps, () => this.#guard(() => this.#core.campaign()));
+    this.#succession = new FastFailover(this.#core, deps, () => this.#guard(() => this.#core.campaign()));
     this.#status = this.#computeStatus();
   }
 
@@ -214,7 +214,7 @@ export class RaftDriver {
     this.#deps.emit({ kind: 'not-committed', ids, outcome });
   }
 
-  async #call(id: number, call: GroupCall): Promise<void> {
+  async #call(id: number, call: MembershipCall): Promise<void> {
     const controller = new AbortController();
     this.#calls.set(id, controller);
     const { signal } = controller;
@@ -314,7 +314,7 @@ export class RaftDriver {
       if (context !== null) this.#core.readIndex(context);
     }
     if (this.#core.hasReady()) this.#handle(this.#core.ready());
-    handOverWhenRemoved(this.#control);
+    transferWhenRemoved(this.#control);
     logNotes(this.#deps.log, this.#core.takeNotes());
     this.#publish();
     this.#conditions.poll();
@@ -458,7 +458,7 @@ export class RaftDriver {
     if (ids.length > 0) this.#deps.emit({ kind: 'read-failed', ids, error });
   }
 
-  #makeControl(): GroupControl {
+  #makeControl(): MembershipControl {
     const { state } = this.#core;
     return {
       adding: new Set(),

@@ -17,7 +17,7 @@ const SPREAD_MS = 100;
 /** Then the usual timeout decides. */
 const ATTEMPTS_MAX = 5;
 
-export class Succession {
+export class FastFailover {
   readonly #core: Pick<RaftCore, 'state' | 'forgetLeader'>;
   readonly #clock: Clock;
   readonly #random: Random;

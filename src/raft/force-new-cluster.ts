@@ -16,7 +16,7 @@ import { configChangeOf, encodeConfigChange, leaveJointChange } from './core/con
 import { applyChange, type ChangeState, type ConfigChange, restoreConfig } from './core/membership.ts';
 import { configState, isJoint } from './core/tracker.ts';
 import { type ConfigState, EMPTY_CONFIG, type Entry, type HardState } from './core/types.ts';
-import { type Contact, decodeContacts, encodeContacts, MemberTable } from './members.ts';
+import { type PeerAddress, decodePeerAddresses, encodePeerAddresses, MemberTable } from './members.ts';
 import type { LogBatch, StoredState } from './storage/interface.ts';
 
 /** How far the term leaps: an election a second takes others twelve days to catch up. */
@@ -26,7 +26,7 @@ export const FORCED_TERM_LEAP = 2 ** 20;
 interface Walk {
   state: ChangeState;
   commit: number;
-  readonly contacts: Map<number, Contact>;
+  readonly contacts: Map<number, PeerAddress>;
 }
 
 function configOf(walk: Walk): ConfigState {
@@ -35,7 +35,7 @@ function configOf(walk: Walk): ConfigState {
 
 function takeConfigEntry(walk: Walk, entry: Entry): void {
   const change = configChangeOf(entry.data);
-  for (const contact of decodeContacts(change.context)) walk.contacts.set(contact.id, contact);
+  for (const contact of decodePeerAddresses(change.context)) walk.contacts.set(contact.id, contact);
   takeChange(walk, change);
 }
 
@@ -55,7 +55,7 @@ function decidesAlone(walk: Walk, self: number): boolean {
 function walkCommitted(stored: Pick<StoredState, 'snapshot' | 'hardState' | 'entries'>, self: number): Walk {
   const { snapshot, hardState } = stored;
   const from = snapshot?.index ?? 0;
-  const contacts = snapshot === null ? [] : decodeContacts(snapshot.data);
+  const contacts = snapshot === null ? [] : decodePeerAddresses(snapshot.data);
   const walk: Walk = {
     state: restoreConfig(coreDefaults, from, snapshot?.config ?? EMPTY_CONFIG),
     commit: Math.max(from, hardState.commit),
@@ -73,7 +73,9 @@ function walkCommitted(stored: Pick<StoredState, 'snapshot' | 'hardState' | 'ent
 }
 
 /** The group as of the last entry that `stored` knows to be committed. */
-export function committedGroup(stored: Pick<StoredState, 'snapshot' | 'hardState' | 'entries'>): MemberTable {
+export function committedMembers(
+  stored: Pick<StoredState, 'snapshot' | 'hardState' | 'entries'>,
+): MemberTable {
   const nobody = 0;
   const walk = walkCommitted(stored, nobody);
   return new MemberTable(configOf(walk), [...walk.contacts.values()]);
@@ -111,12 +113,12 @@ function changesTo(walk: Walk, self: number, expelled: readonly number[]): Confi
   for (const id of idsOf(configOf(walk))) if (id !== self) step('remove', id);
   if (changes.length === 0) step('update', self);
   const rows = expelled.map(
-    (id): Contact => ({
+    (id): PeerAddress => ({
       ...(walk.contacts.get(id) ?? { id, nodeId: '', address: '' }),
       expelled: true,
     }),
   );
-  return changes.map((change, i) => (i === 0 ? { ...change, context: encodeContacts(rows) } : change));
+  return changes.map((change, i) => (i === 0 ? { ...change, context: encodePeerAddresses(rows) } : change));
 }
 
 /**

@@ -10,7 +10,7 @@ import type { ConfigState } from './core/types.ts';
 import type { RaftMember } from './types.ts';
 
 /** How to reach a member. */
-export interface Contact extends Pick<RaftMember, 'id' | 'nodeId' | 'address'> {
+export interface PeerAddress extends Pick<RaftMember, 'id' | 'nodeId' | 'address'> {
   /** The group was forced to go on without it: it is never listened to again. */
   readonly expelled?: true;
 }
@@ -23,15 +23,15 @@ export function isMemberId(id: unknown): id is number {
 }
 
 /** Encodes how to reach members. */
-export function encodeContacts(contacts: readonly Contact[]): Uint8Array {
+export function encodePeerAddresses(contacts: readonly PeerAddress[]): Uint8Array {
   const rows = contacts.map(({ id, nodeId, address, expelled }) =>
     expelled === true ? { id, nodeId, address, expelled } : { id, nodeId, address },
   );
   return new TextEncoder().encode(JSON.stringify(rows));
 }
 
-/** Decodes what {@link encodeContacts} wrote; null when it is something else. */
-export function parseContacts(bytes: Uint8Array): readonly Contact[] | null {
+/** Decodes what {@link encodePeerAddresses} wrote; null when it is something else. */
+export function parsePeerAddresses(bytes: Uint8Array): readonly PeerAddress[] | null {
   try {
     const rows = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as unknown;
     return Array.isArray(rows) && rows.every(isContact) ? rows : null;
@@ -41,9 +41,9 @@ export function parseContacts(bytes: Uint8Array): readonly Contact[] | null {
 }
 
 /** Decodes stored contacts; CORRUPT when that cannot be done. */
-export function decodeContacts(bytes: Uint8Array): readonly Contact[] {
+export function decodePeerAddresses(bytes: Uint8Array): readonly PeerAddress[] {
   if (bytes.length === 0) return [];
-  const contacts = parseContacts(bytes);
+  const contacts = parsePeerAddresses(bytes);
   if (contacts !== null) return contacts;
   throw new SwarmdError(
     'CORRUPT',
@@ -51,7 +51,7 @@ export function decodeContacts(bytes: Uint8Array): readonly Contact[] {
   );
 }
 
-function isContact(row: unknown): row is Contact {
+function isContact(row: unknown): row is PeerAddress {
   if (typeof row !== 'object' || row === null) return false;
   const { id, nodeId, address, expelled } = row as Record<string, unknown>;
   if (expelled !== undefined && expelled !== true) return false;
@@ -60,20 +60,20 @@ function isContact(row: unknown): row is Contact {
 
 /** The members and how to reach them. */
 export class MemberTable {
-  #contacts = new Map<number, Contact>();
-  readonly #expelled = new Map<number, Contact>();
+  #contacts = new Map<number, PeerAddress>();
+  readonly #expelled = new Map<number, PeerAddress>();
   #expelledIds: readonly number[] = [];
   /** Where members say they are by now; the log may not say so yet. */
   readonly #moved = new Map<number, string>();
   /** The entry that last changed the group, or stands for it: the table follows the log up to there. */
   #index = 0;
   /** What a leader or candidate says of a log that is further, until the own log is as far. */
-  #learned: { readonly index: number; readonly contacts: ReadonlyMap<number, Contact> } | null = null;
+  #learned: { readonly index: number; readonly contacts: ReadonlyMap<number, PeerAddress> } | null = null;
   #config: ConfigState;
   #list: readonly RaftMember[] = [];
   #reach: readonly RaftMember[] = [];
 
-  constructor(config: ConfigState, contacts: readonly Contact[]) {
+  constructor(config: ConfigState, contacts: readonly PeerAddress[]) {
     this.#config = config;
     this.#take(contacts);
     this.#rebuild();
@@ -133,7 +133,7 @@ export class MemberTable {
    * Takes what another member's log says up to `index`. Where that is further than the own log it counts instead: what
    * is still to be received may say that the leader moved, and could not be acknowledged at its old address.
    */
-  learn(contacts: readonly Contact[], index: number): void {
+  learn(contacts: readonly PeerAddress[], index: number): void {
     if (index <= Math.max(this.#index, this.#learned?.index ?? 0)) return;
     const rows = contacts.filter(({ id }) => !this.#expelled.has(id));
     const named = rows.map(({ id, nodeId, address }) => [id, { id, nodeId, address }] as const);
@@ -143,14 +143,14 @@ export class MemberTable {
 
   /** Takes the change at `index` that was applied, and the configuration it led to. */
   apply(change: ConfigChange, config: ConfigState, index: number): void {
-    this.#take(decodeContacts(change.context));
+    this.#take(decodePeerAddresses(change.context));
     this.#follow(config, index);
   }
 
   /** Replaces everything by what a snapshot of the state after entry `index` says. */
   restore(config: ConfigState, data: Uint8Array, index: number): void {
     this.#contacts = new Map();
-    this.#take(decodeContacts(data));
+    this.#take(decodePeerAddresses(data));
     this.#follow(config, index);
   }
 
@@ -163,10 +163,13 @@ export class MemberTable {
 
   /** The contacts of the present members, and who was expelled, for a snapshot. */
   encode(): Uint8Array {
-    return encodeContacts([...this.#list, ...this.expelled.map((id) => this.#expelled.get(id) as Contact)]);
+    return encodePeerAddresses([
+      ...this.#list,
+      ...this.expelled.map((id) => this.#expelled.get(id) as PeerAddress),
+    ]);
   }
 
-  #take(contacts: readonly Contact[]): void {
+  #take(contacts: readonly PeerAddress[]): void {
     for (const contact of contacts) {
       this.#moved.delete(contact.id);
       if (contact.expelled === true) {

@@ -8,13 +8,13 @@
  */
 import { assert, assertNever } from '../base/assert.ts';
 import { SwarmdError } from '../base/errors.ts';
-import { AbortWatch } from './abort-listeners.ts';
+import { AbortListeners } from './abort-listeners.ts';
 import { RaftDriver } from './driver.ts';
 import type {
   CommittedEntry,
   DriverStatus,
   FromDriver,
-  GroupCall,
+  MembershipCall,
   RefusedFrames,
   ToDriver,
 } from './transport/thread-messages.ts';
@@ -22,7 +22,7 @@ import { logFailed } from './proposals.ts';
 import { noLeader } from './reads.ts';
 import type {
   ProposeOutcome,
-  RaftFigures,
+  RaftMetrics,
   RaftMember,
   RaftNodeDependencies,
   RaftNodeEvents,
@@ -54,11 +54,11 @@ export class RaftNode {
   readonly #proposals = new Map<number, Proposal>();
   readonly #reads = new Map<number, Read>();
   readonly #calls = new Map<number, (error: Error | null) => void>();
-  readonly #measures = new Map<number, (figures: RaftFigures | null) => void>();
-  readonly #proposalAborts = new AbortWatch<Proposal>((proposal) => {
+  readonly #measures = new Map<number, (figures: RaftMetrics | null) => void>();
+  readonly #proposalAborts = new AbortListeners<Proposal>((proposal) => {
     this.#settle(proposal.id, { kind: 'unknown', reason: GAVE_UP });
   });
-  readonly #readAborts = new AbortWatch<Read>((read, reason) => {
+  readonly #readAborts = new AbortListeners<Read>((read, reason) => {
     this.#reads.delete(read.id);
     read.reject(reason as Error);
   });
@@ -228,11 +228,11 @@ export class RaftNode {
   }
 
   /** What the driver measured; null when it does not say so before the signal aborts. */
-  measure(signal: AbortSignal): Promise<RaftFigures | null> {
+  measure(signal: AbortSignal): Promise<RaftMetrics | null> {
     if (this.#life !== 'running' || signal.aborted) return Promise.resolve(null);
     return new Promise((resolve) => {
       const id = ++this.#lastId;
-      const settle = (figures: RaftFigures | null): void => {
+      const settle = (figures: RaftMetrics | null): void => {
         this.#measures.delete(id);
         signal.removeEventListener('abort', onAbort);
         resolve(figures);
@@ -332,7 +332,7 @@ export class RaftNode {
     proposal.resolve(outcome);
   }
 
-  #call(call: GroupCall, signal: AbortSignal): Promise<void> {
+  #call(call: MembershipCall, signal: AbortSignal): Promise<void> {
     if (this.#life !== 'running') return Promise.reject(new SwarmdError('CANCELLED', 'the node is stopping'));
     if (signal.aborted) return Promise.reject(signal.reason as Error);
     return new Promise((resolve, reject) => {

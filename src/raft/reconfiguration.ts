@@ -8,7 +8,7 @@ import { SwarmdError } from '../base/errors.ts';
 import type { ConfigChange, ConfigChangeStep } from './core/membership.ts';
 import type { Core } from './core/state.ts';
 import { NOBODY } from './core/types.ts';
-import { encodeContacts, isMemberId, type MemberTable } from './members.ts';
+import { encodePeerAddresses, isMemberId, type MemberTable } from './members.ts';
 import { noLeader } from './reads.ts';
 import type { ProposeOutcome, RaftMember } from './types.ts';
 
@@ -19,7 +19,7 @@ export interface PendingAdd {
 }
 
 /** What the operations need of the running node. */
-export interface GroupControl {
+export interface MembershipControl {
   readonly adding: Set<PendingAdd>;
   readonly state: Readonly<Core>;
   readonly members: MemberTable;
@@ -33,7 +33,7 @@ export interface GroupControl {
   transfer(to: number): void;
 }
 
-function assertLeader(control: GroupControl): void {
+function assertLeader(control: MembershipControl): void {
   control.assertRunning();
   const { role, leader } = control.state;
   if (role === 'leader') return;
@@ -45,7 +45,7 @@ function assertLeader(control: GroupControl): void {
 
 /** Adds `member`, or promotes it, or changes its address, until it is as given. A voter is never demoted. */
 export async function addMember(
-  control: GroupControl,
+  control: MembershipControl,
   member: RaftMember,
   lagEntries: number,
   signal: AbortSignal,
@@ -74,7 +74,7 @@ export async function addMember(
 
 /** Each step looks again at what became of the member meanwhile: a removal must not be undone by a late promotion. */
 async function addInSteps(
-  control: GroupControl,
+  control: MembershipControl,
   member: RaftMember,
   lagEntries: number,
   add: PendingAdd,
@@ -105,7 +105,7 @@ function removedMeanwhile(id: number): SwarmdError {
   );
 }
 
-function caughtUp(control: GroupControl, id: number, lagEntries: number): boolean {
+function caughtUp(control: MembershipControl, id: number, lagEntries: number): boolean {
   assertLeader(control);
   const progress = control.state.tracker.progress.get(id);
   if (progress === undefined) throw removedMeanwhile(id);
@@ -115,7 +115,11 @@ function caughtUp(control: GroupControl, id: number, lagEntries: number): boolea
 }
 
 /** Removes a member, also one whose addition is still under way. */
-export async function removeMember(control: GroupControl, id: number, signal: AbortSignal): Promise<void> {
+export async function removeMember(
+  control: MembershipControl,
+  id: number,
+  signal: AbortSignal,
+): Promise<void> {
   assertLeader(control);
   for (const add of control.adding) if (add.id === id) add.isWithdrawn = true;
   const isDue = (): boolean => {
@@ -133,13 +137,13 @@ export async function removeMember(control: GroupControl, id: number, signal: Ab
 
 /** Makes one change, unless `isDue` says at the moment it could be proposed that there is nothing to do. */
 async function change(
-  control: GroupControl,
+  control: MembershipControl,
   step: ConfigChangeStep,
   member: RaftMember | null,
   isDue: () => boolean,
   signal: AbortSignal,
 ): Promise<void> {
-  const context = encodeContacts(member === null ? [] : [member]);
+  const context = encodePeerAddresses(member === null ? [] : [member]);
   const wanted: ConfigChange = { transition: 'auto', steps: [step], context };
   const isFree = (): boolean => {
     assertLeader(control);
@@ -162,7 +166,7 @@ async function change(
   );
 }
 
-function refusedNow(control: GroupControl): never {
+function refusedNow(control: MembershipControl): never {
   assertLeader(control);
   throw new SwarmdError(
     'UNAVAILABLE',
@@ -172,7 +176,7 @@ function refusedNow(control: GroupControl): never {
 
 /** Hands leadership over. */
 export async function transferLeadership(
-  control: GroupControl,
+  control: MembershipControl,
   to: number | null,
   signal: AbortSignal,
 ): Promise<void> {
@@ -201,7 +205,7 @@ export async function transferLeadership(
 }
 
 /** A leader that is no voter any more hands over: it leads on until another can, so that nobody is left behind. */
-export function handOverWhenRemoved(control: GroupControl): void {
+export function transferWhenRemoved(control: MembershipControl): void {
   const { state, members } = control;
   if (state.role !== 'leader' || state.transferee !== NOBODY) return;
   if (members.get(state.config.id)?.voter === true) return;
@@ -210,7 +214,7 @@ export function handOverWhenRemoved(control: GroupControl): void {
 }
 
 /** The other voter that answered last round (a new leader knows of none) and has the longest log. */
-function furthestVoter(control: GroupControl): number | null {
+function furthestVoter(control: MembershipControl): number | null {
   let best: { readonly id: number; readonly rank: number } | null = null;
   for (const member of control.members.list) {
     const progress = control.state.tracker.progress.get(member.id);

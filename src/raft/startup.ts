@@ -9,7 +9,7 @@ import { encodeConfigChange } from './core/config-codec.ts';
 import { StableLog } from './core/stable-log.ts';
 import type { Entry, HardState } from './core/types.ts';
 import { forcedStart, withBatch } from './force-new-cluster.ts';
-import { encodeContacts, isMemberId, MemberTable } from './members.ts';
+import { encodePeerAddresses, isMemberId, MemberTable } from './members.ts';
 import { type LogBatch, readSnapshotState, type StoredState } from './storage/interface.ts';
 import type { RaftMember, RaftNodeOptions } from './types.ts';
 
@@ -81,7 +81,7 @@ function firstBatch(member: RaftMember, memberId: number): FirstBatch {
   const data = encodeConfigChange({
     transition: 'auto',
     steps: [{ kind: 'add-voter', id: member.id }],
-    context: encodeContacts([member]),
+    context: encodePeerAddresses([member]),
   });
   const entry: Entry = { term: 1, index: 1, kind: 'config', data };
   return { hardState: { term: 1, vote: 0, commit: 1 }, entries: [entry] };

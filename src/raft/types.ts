@@ -67,7 +67,7 @@ export interface RaftStatus {
 }
 
 /** What a member measured of its part in the group. */
-export interface RaftFigures {
+export interface RaftMetrics {
   /** Log entries that each other member lacks; empty unless this one leads. */
   readonly followers: readonly { readonly memberId: number; readonly lagEntries: number }[];
   /** Writes of log entries, synced. */

@@ -9,7 +9,7 @@ interface Condition {
 }
 
 /** The waiting callers of one node. */
-export class Conditions {
+export class Waiters {
   #waiting: Condition[] = [];
 
   /** Resolves when `check` returns true; rejects when it throws, or with the signal's reason. */

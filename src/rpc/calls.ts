@@ -11,7 +11,7 @@ import { ok, type Result, refuse } from '../base/result.ts';
 import { type EncodedRecord, encodeRecord, isMethodName, type RpcRecord, type WireError } from './frame.ts';
 import type { RpcCallHandler, RpcCallOptions, RpcConnection } from './types.ts';
 import {
-  boundReached,
+  limitReached,
   cancelled,
   escalateAssertion,
   fromWireError,
@@ -72,14 +72,14 @@ export class OutgoingCalls {
     if (signal.aborted) throw cancelled(signal, what);
     if (!isMethodName(method)) throw new SwarmdError('INVALID_ARGUMENT', `${what} has no usable method name`);
     if (this.#pending.size >= link.callsInFlightMax) {
-      throw boundReached(
+      throw limitReached(
         `${what} was not sent, too many calls are in flight`,
         'callsInFlightMax',
         link.callsInFlightMax,
       );
     }
     if (link.isFull()) {
-      throw boundReached(
+      throw limitReached(
         `${what} was not sent, too many bytes are unsent`,
         'sendBytesMax',
         link.sendBytesMax,
@@ -157,7 +157,7 @@ export class IncomingCalls {
     this.#lastId = id;
     const { callsInFlightMax } = this.#link;
     if (this.#running.size >= callsInFlightMax) {
-      this.#refuse(id, boundReached(`call "${method}" was not served`, 'callsInFlightMax', callsInFlightMax));
+      this.#refuse(id, limitReached(`call "${method}" was not served`, 'callsInFlightMax', callsInFlightMax));
       return true;
     }
     const handler = Object.hasOwn(this.#handlers, method) ? this.#handlers[method] : undefined;
@@ -203,7 +203,7 @@ export class IncomingCalls {
     if (link.isFull()) {
       this.#refuse(
         id,
-        boundReached(
+        limitReached(
           `the answer to "${method}" was not sent, too many bytes are unsent`,
           'sendBytesMax',
           link.sendBytesMax,

@@ -14,9 +14,9 @@ import { frameBytesMax, PeerConnection } from './connection.ts';
 import { createRpcCounters, type RpcCounters } from './counters.ts';
 import { connectTimeoutMs, defaultLimits, refusalBytesMax, type RpcLimits } from './limits.ts';
 import { verifyServer } from './peer-verification.ts';
-import { ticksOf } from './shared-timer.ts';
+import { sharedTimerOf } from './shared-timer.ts';
 import type { ClientCredentials, PeerIdentity, RpcConnection, RpcHandlers } from './types.ts';
-import { closeWhenUnanswered } from './tcp-keepalive.ts';
+import { enableTcpKeepalive } from './tcp-keepalive.ts';
 import { cancelled } from './wire-error.ts';
 
 /** The path of the upgrade request; a new protocol version gets a new one. */
@@ -136,7 +136,7 @@ function upgrade(
     });
     socket.once('open', () => {
       socket.off('error', reject);
-      if (limits.unansweredMs > 0) closeWhenUnanswered(transport, limits.unansweredMs);
+      if (limits.unansweredMs > 0) enableTcpKeepalive(transport, limits.unansweredMs);
       resolve(
         new PeerConnection({
           socket,
@@ -150,7 +150,7 @@ function upgrade(
           ),
           handlers: options.handlers,
           clock: options.clock,
-          ticks: ticksOf(options.clock, limits.pingIntervalMs),
+          ticks: sharedTimerOf(options.clock, limits.pingIntervalMs),
           log: options.log,
           limits,
           counters: options.counters ?? createRpcCounters(),

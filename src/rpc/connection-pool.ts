@@ -15,7 +15,7 @@ import { connect } from './client.ts';
 import { createRpcCounters, type RpcCounters } from './counters.ts';
 import type { RpcLimits } from './limits.ts';
 import type { ClientCredentials, RpcConnection, RpcHandlers } from './types.ts';
-import { boundReached, cancelled } from './wire-error.ts';
+import { limitReached, cancelled } from './wire-error.ts';
 
 /** Addresses a pool connects to. The next one is refused with RESOURCE_EXHAUSTED. */
 export const pooledPeersMax = 256;
@@ -162,7 +162,7 @@ export class ConnectionPool {
     const parsed = parseAddress(address);
     if (!parsed.ok) return new SwarmdError('INVALID_ARGUMENT', parsed.reason);
     if (this.#peers.size >= pooledPeersMax) {
-      return boundReached(`no connection to ${address} was opened`, 'pooledPeersMax', pooledPeersMax);
+      return limitReached(`no connection to ${address} was opened`, 'pooledPeersMax', pooledPeersMax);
     }
     const { host, port } = parsed.value;
     const peer: PooledPeer = {

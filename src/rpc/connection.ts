@@ -21,9 +21,9 @@ import {
   type RpcRecord,
 } from './frame.ts';
 import { anonymousLimits, batchBytes, type RpcLimits } from './limits.ts';
-import { Outbox } from './send-queue.ts';
+import { SendQueue } from './send-queue.ts';
 import { type StreamTableLink, StreamTable } from './streams.ts';
-import type { Ticks } from './shared-timer.ts';
+import type { SharedTimer } from './shared-timer.ts';
 import type {
   PeerIdentity,
   RpcCallOptions,
@@ -32,7 +32,7 @@ import type {
   RpcHandlers,
   RpcStream,
 } from './types.ts';
-import { closeWhenUnanswered } from './tcp-keepalive.ts';
+import { enableTcpKeepalive } from './tcp-keepalive.ts';
 import { escalateAssertion } from './wire-error.ts';
 
 /** What a connection is made of. */
@@ -49,7 +49,7 @@ export interface PeerConnectionOptions {
   readonly handlers: RpcHandlers;
   readonly clock: Clock;
   /** Every `pingIntervalMs`. */
-  readonly ticks: Ticks;
+  readonly ticks: SharedTimer;
   readonly log: Logger;
   readonly limits: RpcLimits;
   readonly counters: RpcCounters;
@@ -78,7 +78,7 @@ export class PeerConnection implements RpcConnection {
   readonly #peerName: string;
   readonly #receiveBytesMax: number;
   readonly #sendMessageBytesMax: number;
-  readonly #outbox: Outbox;
+  readonly #outbox: SendQueue;
   readonly #outgoing: OutgoingCalls;
   readonly #incoming: IncomingCalls;
   readonly #streams: StreamTable;
@@ -108,7 +108,7 @@ export class PeerConnection implements RpcConnection {
     const restricted = Math.min(anonymousLimits.messageBytesMax, limits.messageBytesMax);
     this.#receiveBytesMax = anonymousClient && side === 'server' ? restricted : limits.messageBytesMax;
     this.#sendMessageBytesMax = anonymousClient && side === 'client' ? restricted : limits.messageBytesMax;
-    this.#outbox = new Outbox(
+    this.#outbox = new SendQueue(
       (frame, done) => options.socket.send(frame, { binary: true }, done),
       () => this.#streams.pump(),
     );
@@ -182,7 +182,7 @@ export class PeerConnection implements RpcConnection {
   allowSilence(silenceMs: number): void {
     if (this.#closing !== null) return;
     const { limits, clock, ticks, transport } = this.#options;
-    if (silenceMs > limits.restUnansweredMs) closeWhenUnanswered(transport, limits.restUnansweredMs);
+    if (silenceMs > limits.restUnansweredMs) enableTcpKeepalive(transport, limits.restUnansweredMs);
     // The end of the certificate is seen at a tick, so no rest goes beyond it.
     const validMs = (this.peer?.certificateExpiresAtMs ?? Infinity) - clock.nowMs();
     const restTicks = Math.floor(Math.max(0, Math.min(silenceMs, validMs)) / limits.pingIntervalMs);

@@ -3,7 +3,7 @@
  *
  * The kernels at both ends ask each other once a second whether they are there, and close it when one question stays
  * without an answer for a second. So the loss of a machine, or of the way to it, shows within
- * {@link WATCH_SILENCE_MS}, and until then no process is woken. One lost packet does the same: a lost watch is a reason
+ * {@link KEEPALIVE_SILENCE_MS}, and until then no process is woken. One lost packet does the same: a lost watch is a reason
  * to ask, not a verdict.
  *
  * The end that opened the watch may ask whether the daemon at the other runs, a byte a question. Questions lie in the
@@ -17,31 +17,31 @@ import type { Clock } from '../base/clock.ts';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { parseAddress } from './address.ts';
 import { connectTimeoutMs } from './limits.ts';
-import { SO_RCVLOWAT, SOL_SOCKET, type SystemLibrary, systemLibrary } from '../system/libc.ts';
-import type { Watch } from './types.ts';
+import { SO_RCVLOWAT, SOL_SOCKET, type Libc, loadLibc } from '../system/libc.ts';
+import type { KeepaliveConnection } from './types.ts';
 import { cancelled } from './wire-error.ts';
 
 const IDLE_MS = 1_000;
 const ANSWER_MS = 1_000;
 /** Milliseconds from the last answer of the peer's machine until the watch is lost. */
-export const WATCH_SILENCE_MS = IDLE_MS + ANSWER_MS;
+export const KEEPALIVE_SILENCE_MS = IDLE_MS + ANSWER_MS;
 
 const GREETING = 'swarmd-watch/1 ';
 const greetingPattern = /^swarmd-watch\/1 ([\w.-]{1,200})\n$/;
 
 /** The token that a new connection begins with, if it is to be a watch. */
-export function watchTokenOf(head: Buffer): string | null {
+export function keepaliveTokenOf(head: Buffer): string | null {
   if (head[0] !== GREETING.charCodeAt(0)) return null;
   return greetingPattern.exec(head.toString('latin1', 0, 256))?.[1] ?? null;
 }
 
 /** Leaves the socket to the kernel. */
-function leave(socket: Socket): Watch {
+function leave(socket: Socket): KeepaliveConnection {
   const lost = new Promise<number>((resolve) => {
     let silentMs = 0;
     socket.on('error', (error) => {
       // Whoever resets a connection is there; any other failure is that of a question nobody answered.
-      silentMs = systemErrorCode(error) === 'ECONNRESET' ? 0 : WATCH_SILENCE_MS;
+      silentMs = systemErrorCode(error) === 'ECONNRESET' ? 0 : KEEPALIVE_SILENCE_MS;
     });
     socket.once('close', () => resolve(silentMs));
   });
@@ -50,7 +50,7 @@ function leave(socket: Socket): Watch {
 }
 
 /** The watch that a peer opened. */
-export function takeWatch(socket: Socket, library = systemLibrary()): Watch {
+export function acceptKeepalive(socket: Socket, library = loadLibc()): KeepaliveConnection {
   const watch = leave(socket);
   // More than a peer may ask.
   socket.on('data', () => socket.destroy());
@@ -62,7 +62,7 @@ export function takeWatch(socket: Socket, library = systemLibrary()): Watch {
 const QUESTIONS_BYTES = 64;
 const questions = Buffer.alloc(QUESTIONS_BYTES);
 
-function answerTo(socket: Socket, { functions, addressOf }: SystemLibrary): (() => boolean) | null {
+function answerTo(socket: Socket, { functions, addressOf }: Libc): (() => boolean) | null {
   const { fd = -1 } = (socket as unknown as { readonly _handle?: { readonly fd?: number } })._handle ?? {};
   const least = new Int32Array([QUESTIONS_BYTES]);
   if (fd < 0 || functions.setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, addressOf(least), 4) !== 0) return null;
@@ -75,7 +75,7 @@ function answerTo(socket: Socket, { functions, addressOf }: SystemLibrary): (() 
 }
 
 /** The watch that this end opened. */
-function askingWatch(socket: Socket): Watch {
+function askingWatch(socket: Socket): KeepaliveConnection {
   let number = 0;
   let onAnswer = (): void => {};
   socket.on('data', (answers: Buffer) => {
@@ -90,7 +90,12 @@ function askingWatch(socket: Socket): Watch {
 }
 
 /** Opens a watch to `HOST:PORT` with the token that was given there. Rejects with UNAVAILABLE or CANCELLED. */
-export function openWatch(address: string, token: string, clock: Clock, signal: AbortSignal): Promise<Watch> {
+export function openKeepalive(
+  address: string,
+  token: string,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<KeepaliveConnection> {
   return new Promise((resolve, reject) => {
     const target = parseAddress(address);
     if (!target.ok) return reject(new SwarmdError('INVALID_ARGUMENT', target.reason));

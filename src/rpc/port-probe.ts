@@ -15,7 +15,7 @@ export const ACCEPT_TIMEOUT_MS = 1_500;
  * Whether the machine at `HOST:PORT` says that nobody listens there. False where somebody does, and where nothing is said:
  * the machine may be lost, or the way to it.
  */
-export async function isDeserted(address: string, clock: Clock, signal: AbortSignal): Promise<boolean> {
+export async function isPortClosed(address: string, clock: Clock, signal: AbortSignal): Promise<boolean> {
   for (let look = 0; look < LOOKS; look++) {
     const outcome = await tryOut(address, ANSWER_MS, clock, signal);
     if (outcome !== 'connected') return outcome === 'refused';

@@ -13,7 +13,7 @@ import { batchBytes } from './limits.ts';
 export type SendFrame = (frame: Buffer, done: () => void) => void;
 
 /** Packs records into frames for one socket. */
-export class Outbox {
+export class SendQueue {
   readonly #sendFrame: SendFrame;
   readonly #onProgress: () => void;
   #records: EncodedRecord[] = [];

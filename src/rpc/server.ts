@@ -33,9 +33,15 @@ import {
   type ServerLimits,
 } from './limits.ts';
 import { verifyClient } from './peer-verification.ts';
-import { type Ticks, ticksOf } from './shared-timer.ts';
-import type { PeerIdentity, RpcConnection, RpcHandlers, ServerCredentials, Watch } from './types.ts';
-import { takeWatch, watchTokenOf } from './keepalive-connection.ts';
+import { type SharedTimer, sharedTimerOf } from './shared-timer.ts';
+import type {
+  PeerIdentity,
+  RpcConnection,
+  RpcHandlers,
+  ServerCredentials,
+  KeepaliveConnection,
+} from './types.ts';
+import { acceptKeepalive, keepaliveTokenOf } from './keepalive-connection.ts';
 
 /** Where to listen, as whom, and what to serve. */
 export interface ListenOptions {
@@ -49,7 +55,7 @@ export interface ListenOptions {
   /** Whether to let a member in, or why not (a removed node): it is told, as PERMISSION_DENIED. */
   readonly admit?: (peer: PeerIdentity) => Result<PeerIdentity>;
   /** Takes a watch that was opened with a token of this node's; false: it knows no such token. */
-  readonly onWatch?: (token: string, watch: Watch) => boolean;
+  readonly onWatch?: (token: string, watch: KeepaliveConnection) => boolean;
   /** Called for each connection before anything it sent is served. */
   readonly onConnection?: (connection: RpcConnection) => void;
   readonly limits?: Partial<RpcLimits>;
@@ -67,7 +73,7 @@ interface Arrival {
 export class RpcServer {
   readonly #options: ListenOptions;
   readonly #limits: RpcLimits;
-  readonly #ticks: Ticks;
+  readonly #ticks: SharedTimer;
   readonly #serverLimits: ServerLimits;
   readonly #counters: RpcCounters;
   readonly #net: NetServer;
@@ -95,7 +101,7 @@ export class RpcServer {
   private constructor(options: ListenOptions) {
     this.#options = options;
     this.#limits = { ...defaultLimits, ...options.limits };
-    this.#ticks = ticksOf(options.clock, this.#limits.pingIntervalMs);
+    this.#ticks = sharedTimerOf(options.clock, this.#limits.pingIntervalMs);
     this.#serverLimits = { ...defaultServerLimits, ...options.serverLimits };
     this.#counters = options.counters ?? createRpcCounters();
     this.#rootPem = options.credentials.rootPem;
@@ -190,13 +196,13 @@ export class RpcServer {
   /** Everything but a watch speaks TLS. */
   #onFirstBytes(socket: Socket, key: string): void {
     const head = socket.read() as Buffer | null;
-    const token = head === null ? null : watchTokenOf(head);
+    const token = head === null ? null : keepaliveTokenOf(head);
     if (token === null) {
       if (head !== null) socket.unshift(head);
       this.#https.emit('connection', socket);
       return;
     }
-    const watch = takeWatch(socket);
+    const watch = acceptKeepalive(socket);
     if (this.#options.onWatch?.(token, watch) !== true) return watch.close();
     this.#arrived(key, true);
   }

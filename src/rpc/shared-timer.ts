@@ -5,19 +5,19 @@
  */
 import type { Clock, Timer } from '../base/clock.ts';
 
-const shared = new WeakMap<Clock, Map<number, Ticks>>();
+const shared = new WeakMap<Clock, Map<number, SharedTimer>>();
 
 /** The ticks of this interval that all who have the clock follow together. */
-export function ticksOf(clock: Clock, intervalMs: number): Ticks {
+export function sharedTimerOf(clock: Clock, intervalMs: number): SharedTimer {
   let ofClock = shared.get(clock);
   if (ofClock === undefined) shared.set(clock, (ofClock = new Map()));
   let ticks = ofClock.get(intervalMs);
-  if (ticks === undefined) ofClock.set(intervalMs, (ticks = new Ticks(clock, intervalMs)));
+  if (ticks === undefined) ofClock.set(intervalMs, (ticks = new SharedTimer(clock, intervalMs)));
   return ticks;
 }
 
 /** Calls all its followers, one after another, every `intervalMs`. */
-export class Ticks {
+export class SharedTimer {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #followers = new Set<() => void>();

@@ -13,7 +13,7 @@ import { type EncodedRecord, encodeRecord, type WireError } from './frame.ts';
 import { streamMessageOverheadBytes } from './limits.ts';
 import { decodeValue, encodeValue } from './message-pack.ts';
 import type { RpcStream } from './types.ts';
-import { boundReached, cancelled, fromWireError, toWireError } from './wire-error.ts';
+import { limitReached, cancelled, fromWireError, toWireError } from './wire-error.ts';
 
 /** What a stream needs of its connection. */
 export interface StreamLink {
@@ -83,7 +83,7 @@ export class PeerStream implements RpcStream {
     const encoded = this.#encode(message);
     if (!encoded.ok) throw encoded.reason;
     if (this.#writes.length >= writesWaitingMax) {
-      throw boundReached(`a write to ${name} was refused`, 'streamWritesWaitingMax', writesWaitingMax);
+      throw limitReached(`a write to ${name} was refused`, 'streamWritesWaitingMax', writesWaitingMax);
     }
     await new Promise<void>((resolve, reject) => {
       const onAbort = (): void => {

@@ -12,7 +12,7 @@ import { type EncodedRecord, encodeRecord, isMethodName, type RpcRecord } from '
 import type { RpcLimits } from './limits.ts';
 import { PeerStream, type StreamLink } from './stream.ts';
 import type { RpcConnection, RpcStream, RpcStreamHandler } from './types.ts';
-import { boundReached, cancelled, escalateAssertion, toWireError } from './wire-error.ts';
+import { limitReached, cancelled, escalateAssertion, toWireError } from './wire-error.ts';
 
 /** What the stream table needs of its connection. */
 export interface StreamTableLink {
@@ -77,7 +77,7 @@ export class StreamTable {
       return refused(new SwarmdError('INVALID_ARGUMENT', `${name} has no usable method name`));
     }
     if (this.#openedHere >= limits.streamsOpenMax) {
-      return refused(boundReached(`${name} was not opened`, 'streamsOpenMax', limits.streamsOpenMax));
+      return refused(limitReached(`${name} was not opened`, 'streamsOpenMax', limits.streamsOpenMax));
     }
     const record: RpcRecord = { kind: 'open', id, method, params };
     const encoded = encodeWithin(record, `the request of ${name}`, this.#link.sendMessageBytesMax);
@@ -161,7 +161,7 @@ export class StreamTable {
     const { acceptMax } = this.#link;
     const handler = Object.hasOwn(this.#handlers, method) ? this.#handlers[method] : undefined;
     if (this.#openedByPeer >= acceptMax) {
-      this.#refuse(id, boundReached(`stream "${method}" was not accepted`, 'streamsOpenMax', acceptMax));
+      this.#refuse(id, limitReached(`stream "${method}" was not accepted`, 'streamsOpenMax', acceptMax));
     } else if (handler === undefined) {
       const message = `this node serves no stream "${method}"; it may run another version`;
       this.#refuse(id, new SwarmdError('INVALID_ARGUMENT', message));

@@ -5,7 +5,7 @@
  * connection, for as long as pings would wait. It cannot tell a process that hangs from one that is well.
  */
 import type { Socket } from 'node:net';
-import { IPPROTO_TCP, type SystemLibrary, systemLibrary, TCP_USER_TIMEOUT } from '../system/libc.ts';
+import { IPPROTO_TCP, type Libc, loadLibc, TCP_USER_TIMEOUT } from '../system/libc.ts';
 import { defaultLimits, type RpcLimits } from './limits.ts';
 
 const { pingIntervalMs: ASK_MS, pingTimeoutMs: SILENCE_MS } = defaultLimits;
@@ -13,7 +13,7 @@ const { pingIntervalMs: ASK_MS, pingTimeoutMs: SILENCE_MS } = defaultLimits;
 const RARER = 10;
 
 /** Bounds of connections that are left to the kernel; the usual ones where it cannot be asked to look after them. */
-export function kernelKeptLimits(library: SystemLibrary | null = systemLibrary()): Partial<RpcLimits> {
+export function tcpKeepaliveLimits(library: Libc | null = loadLibc()): Partial<RpcLimits> {
   if (library === null) return {};
   return {
     unansweredMs: SILENCE_MS,
@@ -26,8 +26,8 @@ export function kernelKeptLimits(library: SystemLibrary | null = systemLibrary()
  * Has the kernel close the connection once its peer's machine gave no answer for so long. It asks after a third of that, which
  * also keeps an idle connection in the tables of firewalls on its way.
  */
-export function closeWhenUnanswered(socket: Socket, unansweredMs: number): void {
-  const library = systemLibrary();
+export function enableTcpKeepalive(socket: Socket, unansweredMs: number): void {
+  const library = loadLibc();
   const { fd = -1 } = (socket as unknown as { readonly _handle?: { readonly fd?: number } })._handle ?? {};
   if (library === null || fd < 0) return;
   const { functions, addressOf } = library;

@@ -51,7 +51,7 @@ export interface RpcConnection {
 }
 
 /** A connection that the kernels at both ends keep an eye on (keepalive-connection.ts). */
-export interface Watch {
+export interface KeepaliveConnection {
   /** Resolves when it is over, with the milliseconds for which the peer's machine had not answered by then. */
   readonly lost: Promise<number>;
   /** Ends it. Idempotent. */

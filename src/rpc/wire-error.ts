@@ -49,7 +49,7 @@ export function tooLarge(what: string, bytes: number, bytesMax: number): SwarmdE
 }
 
 /** RESOURCE_EXHAUSTED for a count or a buffer at its bound. */
-export function boundReached(what: string, limit: string, max: number): SwarmdError {
+export function limitReached(what: string, limit: string, max: number): SwarmdError {
   return new SwarmdError(
     'RESOURCE_EXHAUSTED',
     `${what}: the limit of ${max} (${limit}) is reached; try again later`,

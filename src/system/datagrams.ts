@@ -17,8 +17,8 @@ import {
   SOCK_CLOEXEC,
   SOCK_DGRAM,
   SOCK_NONBLOCK,
-  type SystemLibrary,
-  systemLibrary,
+  type Libc,
+  loadLibc,
 } from './libc.ts';
 import { bindUdp } from './listeners.ts';
 
@@ -49,7 +49,7 @@ export async function openDatagramSocket(
   handler: DatagramHandler,
   name?: string,
 ): Promise<DatagramSocket> {
-  const library = systemLibrary();
+  const library = loadLibc();
   if (library === null) return await openPlain(host, port, handler, name);
   return new BatchSocket(library, inherit(name) ?? bindSocket(library, host, port), handler, name);
 }
@@ -121,7 +121,7 @@ class Batch {
   readonly #words: Uint32Array;
   readonly #bytes: Buffer;
 
-  constructor(library: SystemLibrary) {
+  constructor(library: Libc) {
     const memory = new ArrayBuffer(DATA_AT + BATCH * DATAGRAM_BYTES_MAX);
     this.pointer = library.addressOf(memory);
     this.#words = new Uint32Array(memory);
@@ -172,7 +172,7 @@ class Batch {
 
 let batches: { readonly questions: Batch; readonly answers: Batch } | undefined;
 
-function bindSocket(library: SystemLibrary, host: string, port: number): number {
+function bindSocket(library: Libc, host: string, port: number): number {
   const { functions } = library;
   const isSix = isIPv6(host);
   const address = Buffer.alloc(NAME_BYTES);
@@ -194,14 +194,14 @@ function bindSocket(library: SystemLibrary, host: string, port: number): number 
 
 class BatchSocket implements DatagramSocket {
   readonly port: number;
-  readonly #library: SystemLibrary;
+  readonly #library: Libc;
   readonly #handler: DatagramHandler;
   readonly #fd: number;
   readonly #leave: () => void;
   readonly #withdraw: () => void;
   #isClosed = false;
 
-  constructor(library: SystemLibrary, fd: number, handler: DatagramHandler, name: string | undefined) {
+  constructor(library: Libc, fd: number, handler: DatagramHandler, name: string | undefined) {
     const address = Buffer.alloc(NAME_BYTES);
     const length = Buffer.alloc(4);
     length.writeUInt32LE(NAME_BYTES);

@@ -1,12 +1,12 @@
 /**
  * An epoll instance of our own, which the event loop watches: for many descriptors at little cost each.
  *
- * Owns what it watches: {@link Watcher.release} alone closes a descriptor, once. Events name a slot and
+ * Owns what it watches: {@link Epoll.release} alone closes a descriptor, once. Events name a slot and
  * who had it, so one that was on its way when its descriptor was closed, and perhaps opened again for another, finds
  * nobody. One turn takes a bounded number of events.
  */
-import { Slots } from '../base/slab.ts';
-import type { SystemLibrary } from './libc.ts';
+import { Slab } from '../base/slab.ts';
+import type { Libc } from './libc.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.
 export const EPOLLIN = 0x1;
@@ -29,7 +29,7 @@ const NUMBER_MAX = 2 ** 31 - 1;
 const EVENTS_MAX = 64;
 
 /** A descriptor with who wants to know of it. */
-export interface Watched {
+export interface EpollTarget {
   /** -1 once it is closed; only the watcher says so. */
   fd: number;
   /** The watcher's own: where it is, and a number that the next one there has not; 0 while it is not watched. */
@@ -39,9 +39,9 @@ export interface Watched {
 }
 
 /** Watches descriptors, and closes them. */
-export class Watcher {
-  readonly #library: SystemLibrary;
-  readonly #watched = new Slots<Watched>();
+export class Epoll {
+  readonly #library: Libc;
+  readonly #watched = new Slab<EpollTarget>();
   readonly #events = new Uint32Array(EVENTS_MAX * EVENT_WORDS);
   readonly #eventsAt: bigint;
   /** For what is said to the kernel. */
@@ -51,14 +51,14 @@ export class Watcher {
   #leave: (() => void) | null = null;
   #lastNumber = 0;
 
-  constructor(library: SystemLibrary) {
+  constructor(library: Libc) {
     this.#library = library;
     this.#eventsAt = library.addressOf(this.#events);
     this.#eventAt = library.addressOf(this.#event);
   }
 
   /** Tells `watched` of events from now on; false where the kernel cannot. */
-  add(watched: Watched, flags: number): boolean {
+  add(watched: EpollTarget, flags: number): boolean {
     if (this.#epoll < 0 && !this.#open()) return false;
     this.#lastNumber = (this.#lastNumber % NUMBER_MAX) + 1;
     watched.watchNumber = this.#lastNumber;
@@ -69,12 +69,12 @@ export class Watcher {
   }
 
   /** Has `flags` told from now on, and once more those that hold already. */
-  again(watched: Watched, flags: number): void {
+  again(watched: EpollTarget, flags: number): void {
     this.#control(EPOLL_CTL_MOD, watched, flags);
   }
 
   /** Closes the descriptor; no event of it is told any more. */
-  release(watched: Watched): void {
+  release(watched: EpollTarget): void {
     const { fd } = watched;
     if (fd < 0) return;
     watched.fd = -1;
@@ -83,7 +83,7 @@ export class Watcher {
   }
 
   /** As {@link release}, for a descriptor that another process may share: closing alone leaves that one in the epoll set. */
-  releaseShared(watched: Watched): void {
+  releaseShared(watched: EpollTarget): void {
     if (watched.fd >= 0 && watched.watchNumber > 0) this.#control(EPOLL_CTL_DEL, watched, 0);
     this.release(watched);
   }
@@ -97,7 +97,7 @@ export class Watcher {
     this.#epoll = -1;
   }
 
-  #forget(watched: Watched): void {
+  #forget(watched: EpollTarget): void {
     if (watched.watchNumber > 0) this.#watched.remove(watched.watchSlot);
     watched.watchNumber = 0;
   }
@@ -110,7 +110,7 @@ export class Watcher {
     return true;
   }
 
-  #control(operation: number, watched: Watched, flags: number): boolean {
+  #control(operation: number, watched: EpollTarget, flags: number): boolean {
     this.#event[0] = flags;
     this.#event[SLOT_AT] = watched.watchSlot;
     this.#event[NUMBER_AT] = watched.watchNumber;

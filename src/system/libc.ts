@@ -1,7 +1,7 @@
 /**
  * Functions of the system's C library and of libuv, for what Node has no API: messages in batches, netlink.
  *
- * Invariants: where they cannot be had, `systemLibrary` gives null, and each caller has another way; every function here
+ * Invariants: where they cannot be had, `loadLibc` gives null, and each caller has another way; every function here
  * returns at once (sockets are opened with {@link SOCK_NONBLOCK}); memory that the kernel is told of is kept by its caller.
  */
 import type * as ForeignFunctions from 'node:ffi';
@@ -75,8 +75,8 @@ const definitions = {
   uv_close: { arguments: ['pointer', 'pointer'], return: 'void' },
 } as const;
 
-/** What {@link systemLibrary} gives. */
-export interface SystemLibrary {
+/** What {@link loadLibc} gives. */
+export interface Libc {
   readonly functions: WrappedFunctionsFromDefinitions<typeof definitions>;
   /** The error number of the call before, which must have failed. */
   errno(): number;
@@ -92,15 +92,15 @@ export interface SystemLibrary {
   onReadable(fd: number, listener: () => void): () => void;
 }
 
-let known: SystemLibrary | null | undefined;
+let known: Libc | null | undefined;
 
 /** The library of this thread; null where this Node, system or processor does not offer it. */
-export function systemLibrary(): SystemLibrary | null {
+export function loadLibc(): Libc | null {
   known ??= load();
   return known;
 }
 
-function load(): SystemLibrary | null {
+function load(): Libc | null {
   if (process.platform !== 'linux' || !PROCESSORS.includes(process.arch)) return null;
   const ffi = foreignFunctions();
   if (ffi === undefined) return null;
@@ -141,7 +141,7 @@ const listening = new Set<() => void>();
 
 function poll(
   library: DynamicLibrary,
-  functions: SystemLibrary['functions'],
+  functions: Libc['functions'],
   loop: bigint,
   fd: number,
   listener: () => void,

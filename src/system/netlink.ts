@@ -7,15 +7,7 @@
  * @see linux/Documentation/userspace-api/netlink/intro.rst
  */
 import { SwarmdError } from '../base/errors.ts';
-import {
-  EAGAIN,
-  EINTR,
-  SOCK_CLOEXEC,
-  SOCK_NONBLOCK,
-  SOCK_RAW,
-  SOL_SOCKET,
-  type SystemLibrary,
-} from './libc.ts';
+import { EAGAIN, EINTR, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW, SOL_SOCKET, type Libc } from './libc.ts';
 
 /** Protocols: routing with links and neighbours, and netfilter. */
 export const NETLINK_ROUTE = 0;
@@ -194,13 +186,13 @@ export function readText(value: Buffer | undefined): string {
 
 /** An open way to one part of the kernel. */
 export class NetlinkSocket {
-  readonly #library: SystemLibrary;
+  readonly #library: Libc;
   readonly #fd: number;
   readonly #part = Buffer.alloc(PART_BYTES_MAX);
   #sequence = 0;
 
   /** Throws UNAVAILABLE where the kernel does not let us. */
-  constructor(library: SystemLibrary, protocol: number) {
+  constructor(library: Libc, protocol: number) {
     const { functions } = library;
     this.#library = library;
     this.#fd = functions.socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol);

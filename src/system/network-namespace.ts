@@ -6,14 +6,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';
-import {
-  AF_INET,
-  SOCK_CLOEXEC,
-  SOCK_NONBLOCK,
-  SOCK_STREAM,
-  type SystemLibrary,
-  systemLibrary,
-} from './libc.ts';
+import { AF_INET, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, type Libc, loadLibc } from './libc.ts';
 
 const CLONE_NEWNET = 0x4000_0000n;
 const SYSCALLS = process.arch === 'arm64' ? { unshare: 97n, setns: 268n } : { unshare: 272n, setns: 308n };
@@ -22,12 +15,12 @@ const SOCKADDR_IN_BYTES = 16;
 
 /** One namespace; a new one starts with only a loopback device, which is down. */
 export class NetworkNamespace {
-  readonly #library: SystemLibrary;
+  readonly #library: Libc;
   readonly #fd: number;
 
   /** A new one, or the one at `path`. Throws an error with the system's `code` without the C library or CAP_SYS_ADMIN. */
   constructor(path?: string) {
-    const library = systemLibrary();
+    const library = loadLibc();
     if (library === null) throw Object.assign(new Error('unshare ENOSYS'), { code: 'ENOSYS' });
     this.#library = library;
     this.#fd =
@@ -105,5 +98,5 @@ export function canCreateNetworkNamespace(): boolean {
 
 /** Index of a device in the current namespace; 0 if it does not exist. A device that was recreated has a new one. */
 export function deviceIndex(name: string): number {
-  return systemLibrary()?.functions.if_nametoindex(name) ?? 0;
+  return loadLibc()?.functions.if_nametoindex(name) ?? 0;
 }

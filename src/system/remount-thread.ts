@@ -8,7 +8,7 @@
 import { openSync, readFileSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';
 import { workerData } from 'node:worker_threads';
-import { foreignFunctions, systemLibrary } from './libc.ts';
+import { foreignFunctions, loadLibc } from './libc.ts';
 import type { Remount } from './remount.ts';
 
 /** From the headers of Linux; the same on x86-64 and arm64. */
@@ -36,7 +36,7 @@ const definitions = {
 } as const;
 
 function run({ pid, containerId, source, targets }: Remount): void {
-  const [system, ffi] = [systemLibrary(), foreignFunctions()];
+  const [system, ffi] = [loadLibc(), foreignFunctions()];
   if (system === null || ffi === undefined) throw new Error('the C library cannot be called');
   const { unshare, setns, umount2, mount, syscall } = new ffi.DynamicLibrary(null).getFunctions(definitions);
   const check = (call: string, result: number | bigint): number => {

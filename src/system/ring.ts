@@ -8,8 +8,8 @@
  *
  * @see io_uring(7), io_uring_setup(2), io_uring_enter(2)
  */
-import { Slots } from '../base/slab.ts';
-import { MSG_DONTWAIT, type SystemLibrary } from './libc.ts';
+import { Slab } from '../base/slab.ts';
+import { MSG_DONTWAIT, type Libc } from './libc.ts';
 import { SOCKET_ADDRESS_BYTES } from './socket-address.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.
@@ -89,7 +89,7 @@ export interface RingSocket {
 }
 
 /** A new ring; null where the kernel has none, an older one, or does not let this process use it. */
-export function openRing(library: SystemLibrary): Ring | null {
+export function openRing(library: Libc): Ring | null {
   const { syscall, mmap, close } = library.functions;
   const params = new Uint32Array(PARAMS_WORDS);
   params[1] = RESULTS_MAX;
@@ -123,7 +123,7 @@ interface Map {
   readonly length: bigint;
 }
 
-function unmap(library: SystemLibrary, maps: readonly Map[]): void {
+function unmap(library: Libc, maps: readonly Map[]): void {
   for (const { at, length } of maps) library.functions.munmap(at, length);
 }
 
@@ -154,7 +154,7 @@ class ReceiveBuffers {
   /** `struct io_uring_buf_reg` */
   readonly registration = new BigUint64Array(5);
 
-  constructor(library: SystemLibrary) {
+  constructor(library: Libc) {
     this.#at = Number(library.addressOf(this.#bytes));
     const memory = new ArrayBuffer(BUFFERS * BUFFER_WORDS * WORD_BYTES + PAGE_BYTES);
     const at = library.addressOf(memory);
@@ -193,14 +193,14 @@ class ReceiveBuffers {
  * What can wait long has a name, for {@link Ring.cancel}; a descriptor is in use until that has ended, closed or not.
  */
 export class Ring {
-  readonly #library: SystemLibrary;
+  readonly #library: Libc;
   readonly #fd: number;
   readonly #layout: Layout;
   readonly #maps: readonly Map[];
   readonly #queues: Int32Array;
   readonly #entries: Int32Array;
   readonly #buffers: ReceiveBuffers;
-  readonly #users = new Slots<RingSocket>();
+  readonly #users = new Slab<RingSocket>();
   readonly #leave: () => void;
   readonly #submitAll = (): void => {
     if (this.#asked > 0) this.#submit();
@@ -218,13 +218,7 @@ export class Ring {
   readonly #addresses = Buffer.alloc(ASKED_MAX * SOCKET_ADDRESS_BYTES);
   readonly #addressesAt: number;
 
-  constructor(
-    library: SystemLibrary,
-    fd: number,
-    layout: Layout,
-    maps: readonly Map[],
-    buffers: ReceiveBuffers,
-  ) {
+  constructor(library: Libc, fd: number, layout: Layout, maps: readonly Map[], buffers: ReceiveBuffers) {
     this.#library = library;
     this.#fd = fd;
     this.#layout = layout;

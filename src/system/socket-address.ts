@@ -3,7 +3,7 @@
  *
  * Invariant: text is as Node writes it: `::ffff:10.0.0.1` for IPv4 on an IPv6 socket.
  */
-import { AF_INET, AF_INET6, type SystemLibrary } from './libc.ts';
+import { AF_INET, AF_INET6, type Libc } from './libc.ts';
 
 /** One end of a connection. */
 export interface SocketEnd {
@@ -20,7 +20,7 @@ const TEXT_BYTES = 46;
 
 /** Writes `address` and `port` into `target`; gives the family, or null where `address` is a name. */
 export function writeSocketAddress(
-  { functions }: SystemLibrary,
+  { functions }: Libc,
   target: Buffer,
   { address, port }: SocketEnd,
 ): AddressFamily | null {
@@ -36,7 +36,7 @@ export function socketAddressBytes(family: AddressFamily): number {
 }
 
 /** What `source` says; an empty address where it is of another family. */
-export function readSocketAddress({ functions }: SystemLibrary, source: Buffer): SocketEnd {
+export function readSocketAddress({ functions }: Libc, source: Buffer): SocketEnd {
   const text = Buffer.alloc(TEXT_BYTES);
   if (functions.uv_ip_name(source, text, BigInt(TEXT_BYTES)) !== 0) return { address: '', port: 0 };
   return { address: text.toString('latin1', 0, text.indexOf(0)), port: source.readUInt16BE(2) };

@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { foreignFunctions, systemLibrary } from './libc.ts';
+import { foreignFunctions, loadLibc } from './libc.ts';
 
 /** Time between two looks, milliseconds. */
 export const RELEASE_INTERVAL_MS = 300_000;
@@ -94,7 +94,7 @@ const MADV_DONTNEED = 4;
  * The kernel spares mapped code when memory is short, and a start touches far more of Node than a running daemon needs.
  */
 export function unmapProgramPages(): void {
-  const library = systemLibrary();
+  const library = loadLibc();
   if (library === null) return;
   for (const mapping of readFileSync('/proc/self/smaps', 'utf8').split(/\n(?=[\da-f]+-)/)) {
     const [, start, end, path] = /^([\da-f]+)-([\da-f]+) r-[x-]p \S+ \S+ \d+ +(.*)/.exec(mapping) ?? [];

@@ -12,14 +12,14 @@ import type { Random } from '../base/random.ts';
 import type { NodeDescription } from '../model/objects.ts';
 import type { TaskId } from '../model/ids.ts';
 import type { ManagerPeer, SessionMessage } from '../model/session/messages.ts';
-import type { RpcConnection, RpcHandlers, Watch } from '../rpc/types.ts';
+import type { RpcConnection, RpcHandlers, KeepaliveConnection } from '../rpc/types.ts';
 import { type Assignments, beginSession, needsOf, noAssignments, receive } from './core/assignments.ts';
 import type { LocalTask, Observation, WorkerEffect, WorkerEvent } from './core/local-task.ts';
-import { acknowledge, forget, nextReport, type Outbox, post } from './core/status-queue.ts';
+import { acknowledge, forget, nextReport, type StatusQueue, post } from './core/status-queue.ts';
 import { initialWorkerState, reconcile, runningContainers } from './core/reconcile.ts';
-import { backOnNetworks } from './tasks/detached-networks.ts';
+import { reattachNetworks } from './tasks/detached-networks.ts';
 import { ManagerLink } from './connection/manager-link.ts';
-import { ManagerVisits } from './connection/reverse-dialer.ts';
+import { ReverseDialer } from './connection/reverse-dialer.ts';
 import { OperationRunner } from './operations.ts';
 import { TaskProbes } from './tasks/probes.ts';
 import type { TaskSockets } from './tasks/listening-sockets.ts';
@@ -44,7 +44,7 @@ export interface AgentDependencies {
   readonly networks: TaskNetworkProvider;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
   /** Opens a watch to a manager; left out, heartbeats do without. */
-  openWatch?(address: string, token: string, signal: AbortSignal): Promise<Watch>;
+  openWatch?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -93,13 +93,13 @@ export class Agent {
   readonly #store: WorkerStore;
   readonly #operations: OperationRunner;
   readonly #probes: TaskProbes;
-  readonly #visits: ManagerVisits;
+  readonly #visits: ReverseDialer;
   readonly #abort = new AbortController();
   readonly #loops: Promise<void>[] = [];
   #link: ManagerLink | null = null;
   #state = initialWorkerState();
   #assignments: Assignments = noAssignments();
-  #outbox: Outbox = new Map();
+  #outbox: StatusQueue = new Map();
   #description: NodeDescription | null = null;
   #wakeTimer: Timer | null = null;
   #routingTimer: Timer | null = null;
@@ -124,7 +124,7 @@ export class Agent {
       judge: (runtime, taskId, seen) => this.#probes.judge(runtime, taskId, seen),
       dispatch: (event) => this.#dispatch(event),
     });
-    this.#visits = new ManagerVisits({
+    this.#visits = new ReverseDialer({
       connect: dependencies.connect,
       handlers: () => this.#handlers(),
       hostname: options.hostname,
@@ -417,7 +417,7 @@ export class Agent {
     const { task = null, assigned = false, busy = null } = this.#state.tasks.get(seen.taskId) ?? {};
     if (task === null || !assigned || busy !== null || seen.phase !== 'running') return seen;
     const { network } = this.#assignments.tables;
-    return await backOnNetworks(this.#dependencies, runtime, task, seen, network, this.#abort.signal);
+    return await reattachNetworks(this.#dependencies, runtime, task, seen, network, this.#abort.signal);
   }
 
   /** Only after a complete set of assignments is it known what nobody needs. */

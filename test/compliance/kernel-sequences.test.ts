@@ -12,7 +12,7 @@ import { after, before, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { callEngine } from '../../examples/voting/lib/engine-api.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { type KernelState, kernelStateOf } from '../support/kernel/state.ts';
 import type { RoutingLists } from '../support/network-agent.ts';
 import { routingStates } from '../support/fixtures/routing-states.ts';
@@ -20,7 +20,7 @@ import { waitFor } from '../support/wait.ts';
 
 const [RUNS = '2', SEED = '1'] = process.argv.slice(2);
 const ADDRESS = '192.0.2.1';
-const program = join(projectFolder, 'test/support/network-agent.ts');
+const program = join(projectRoot, 'test/support/network-agent.ts');
 
 /** What others may do to the kernel's network, and the kernel tells of. */
 const TOLD_HANDS = [

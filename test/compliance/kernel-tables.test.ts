@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 
-const program = join(projectFolder, 'test/support/kernel/tables.ts');
+const program = join(projectRoot, 'test/support/kernel/tables.ts');
 
 function load(...flags: string[]) {
   const argv = ['--net', process.execPath, ...flags, program];

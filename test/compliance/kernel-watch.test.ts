@@ -7,9 +7,9 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 
-const program = join(projectFolder, 'test/support/kernel/events.ts');
+const program = join(projectRoot, 'test/support/kernel/events.ts');
 const lost = ['lost'];
 const byNetlink = [
   ...[['task0 on sw9'], [], [], [], lost, [], [], lost, lost, []],

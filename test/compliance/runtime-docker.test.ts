@@ -13,7 +13,7 @@ import type { ConfigId, SecretId } from '../../src/model/ids.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { warningsOf } from '../../src/model/task-warnings.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
-import { SecretFolder } from '../../src/worker/runtime/docker/secrets.ts';
+import { SecretDirectory } from '../../src/worker/runtime/docker/secrets.ts';
 import type { TaskSetup } from '../../src/worker/types.ts';
 import { Engine } from '../e2e/lib/engine.ts';
 import { makeLocalBed, type TestBed } from '../e2e/lib/hosts.ts';
@@ -198,7 +198,7 @@ function engineTests(): void {
       const mounts = [{ type: 'bind', source: join(bed.folder, 'missing'), target: '/m', readOnly: false }];
       const task = shell('true', { mounts, configs: configsAt('/conf') });
       await assert.rejects(runtime.create(task, shipped, signal()), /does not exist/);
-      assert.equal((await (await SecretFolder.open(nodeId))?.tasks())?.includes(task.id), false);
+      assert.equal((await (await SecretDirectory.open(nodeId))?.tasks())?.includes(task.id), false);
     });
 
     test('an executable config runs', async () => {
@@ -211,7 +211,7 @@ function engineTests(): void {
     test('a container starts after a restart of the daemon, but not after its files were lost', async (t) => {
       const [kept, lost] = [0, 1].map(() => shell('true', { configs: configsAt('/conf') })) as [Task, Task];
       for (const task of [kept, lost]) await runtime.create(task, shipped, signal());
-      await (await SecretFolder.open(nodeId))?.remove(lost.id);
+      await (await SecretDirectory.open(nodeId))?.remove(lost.id);
       const restarted = openRuntime();
       t.after(() => restarted.close());
       await restarted.start(kept.id, signal());

@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { waitFor } from '../support/wait.ts';
 import { createCluster } from '../unit/rpc/cluster.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
@@ -34,7 +34,7 @@ before(async () => {
     const file = join(host.folder, 'credentials.json');
     const role = end === 'leader' ? 'manager' : 'worker';
     writeFileSync(file, JSON.stringify(await cluster.issue(nodeId, role)));
-    const program = join(projectFolder, 'test/e2e/lib/session-end.ts');
+    const program = join(projectRoot, 'test/e2e/lib/session-end.ts');
     return host.spawn([process.execPath, program, end, one.address, file], end);
   };
   leader = await start(one, 'leader', 'm1');

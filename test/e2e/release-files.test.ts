@@ -8,7 +8,7 @@ import { linkSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync 
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { version } from '../../src/system/program.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon } from './lib/daemon.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
@@ -25,7 +25,7 @@ let dist: string;
 before(async () => {
   bed = await makeTestBed({ hosts: 1 });
   dist = join(bed.folder, 'dist');
-  const build = [process.execPath, join(projectFolder, 'tools/dist/main.ts'), '--out', dist];
+  const build = [process.execPath, join(projectRoot, 'tools/dist/main.ts'), '--out', dist];
   await execChecked(build, { timeoutMs: 400_000 });
 });
 after(() => bed.remove());
@@ -50,7 +50,7 @@ for (const arch of ['x64', 'arm64'])
     const digest = hash('sha256', readFileSync(join(dist, `swarmd-linux-${arch}`)));
     assert.equal(sbom.metadata.component.hashes[0]?.content, digest);
     const names = sbom.components.map(({ name }) => name);
-    const { dependencies } = JSON.parse(readFileSync(join(projectFolder, 'package.json'), 'utf8'));
+    const { dependencies } = JSON.parse(readFileSync(join(projectRoot, 'package.json'), 'utf8'));
     for (const name of [...Object.keys(dependencies), 'node', 'leveldb', `@lydell/node-pty-linux-${arch}`])
       assert.ok(names.includes(name), `${name} is missing`);
     for (const name of ['ssh2', 'typescript', 'fast-check']) assert.ok(!names.includes(name), name);

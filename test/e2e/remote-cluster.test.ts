@@ -9,7 +9,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { buildVotingImages } from '../../examples/voting/build-images.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { builtBinary } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { Engine } from './lib/engine.ts';
@@ -81,7 +81,7 @@ test('the voting stack is deployed, scaled and updated, and a vote is counted', 
     'deploy',
     '--detach=false',
     '-c',
-    join(projectFolder, 'examples/voting/compose.yml'),
+    join(projectRoot, 'examples/voting/compose.yml'),
     'voting',
   );
   assert.equal(loginCount(servers[0]), logins + 1);

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { execCommand } from './lib/processes.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 
 test('every fault once: histories are linearizable, managers come back or are replaced', async () => {
   const argv = [
@@ -18,7 +18,7 @@ test('every fault once: histories are linearizable, managers come back or are re
     '--seed',
     '5',
   ];
-  const { code, stdout, stderr } = await execCommand(argv, { cwd: projectFolder, timeoutMs: 300_000 });
+  const { code, stdout, stderr } = await execCommand(argv, { cwd: projectRoot, timeoutMs: 300_000 });
   assert.equal(code, 0, `${argv.join(' ')}\n${stdout}${stderr}`);
   const notices = stdout.split('\n').filter((line) => line.startsWith('NOTICE'));
   if (notices.length > 0) process.stdout.write(`${notices.join('\n')}\n`);

@@ -6,13 +6,13 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { buildVotingImages } from '../../examples/voting/build-images.ts';
 import type { Task } from '../../src/model/objects.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { waitFor } from '../support/wait.ts';
 import { Daemon, describeTask } from './lib/daemon.ts';
 import { Engine } from './lib/engine.ts';
 import { type Host, makeTestBed, type TestBed } from './lib/hosts.ts';
 
-const COMPOSE = `${projectFolder}/examples/voting/compose.yml`;
+const COMPOSE = `${projectRoot}/examples/voting/compose.yml`;
 
 interface Node {
   readonly host: Host;
@@ -172,7 +172,7 @@ test('a rolling update and its rollback lose no request', async () => {
   const ports = ['net.ipv4.ip_local_port_range=32768 33767', 'net.ipv4.tcp_tw_reuse=1'];
   await bed.client.run(['sysctl', '-qw', ...ports]);
   const hammer = bed.client.spawn(
-    [process.execPath, `${projectFolder}/test/e2e/lib/hammer.ts`, '4', ...urls],
+    [process.execPath, `${projectRoot}/test/e2e/lib/hammer.ts`, '4', ...urls],
     'hammer',
   );
   try {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { runSwarmd } from '../e2e/lib/daemon.ts';
 import { execCommand } from '../e2e/lib/processes.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { LocalCluster } from './lib/cluster.ts';
 
 const cluster = new LocalCluster();
@@ -54,7 +54,7 @@ test('a client loads the YAML library only for a file with settings', async () =
     writeFileSync(file, content);
     const node = [process.execPath, '--import', `data:text/javascript,${encodeURIComponent(hook)}`];
     const args = ['--config', file, '--data-dir', directory, 'info'];
-    const { stderr } = await execCommand([...node, join(projectFolder, 'bin/swarmd.ts'), ...args]);
+    const { stderr } = await execCommand([...node, join(projectRoot, 'bin/swarmd.ts'), ...args]);
     assert.match(stderr, /cannot connect to the swarmd daemon/);
     return stderr.includes('js-yaml');
   };

@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Daemon } from '../e2e/lib/daemon.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { commandOf, editedCopy, releaseTree } from '../support/release.ts';
 import { swarmdCommand as current } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
@@ -20,7 +20,7 @@ after(() => cluster.remove());
 const NEW_FEATURE = `{ name: 'the label "next"', level: 3, isUsedBy: (action) => action.object?.spec.labels?.next !== undefined }`;
 const released = commandOf(releaseTree());
 const next = commandOf(
-  editedCopy(projectFolder, join(cluster.place.folder, 'next'), [
+  editedCopy(projectRoot, join(cluster.place.folder, 'next'), [
     ['SUPPORTED_FEATURE_LEVEL: number = 2', 'SUPPORTED_FEATURE_LEVEL: number = 3'],
     ['] as const satisfies TableName[]', "'novelty'] as const"],
     ['    volume: 1,', 'volume: 1, novelty: 3,'],

@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { connectApi } from '../../src/http/client.ts';
 import type { ChannelPurpose, TaskChannel } from '../../src/model/task-io.ts';
 import type { Daemon } from '../e2e/lib/daemon.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { waitFor } from '../support/wait.ts';
 import { LocalCluster } from './lib/cluster.ts';
 
@@ -23,7 +23,7 @@ const slow = { timeoutMs: 60_000 };
 const TALK = [
   process.execPath,
   '--disable-warning=ExperimentalWarning',
-  join(projectFolder, 'test/integration/lib/talk.ts'),
+  join(projectRoot, 'test/integration/lib/talk.ts'),
 ];
 
 test('output, commands and copies lead through any manager to the node of the task', async () => {

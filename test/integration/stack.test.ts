@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Daemon } from '../e2e/lib/daemon.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { swarmdCommand } from '../support/swarmd-command.ts';
 import { waitFor } from '../support/wait.ts';
 import { LocalCluster, publishedPort } from './lib/cluster.ts';
@@ -12,7 +12,7 @@ import { LocalCluster, publishedPort } from './lib/cluster.ts';
 /** A pattern for the name by which the quickstart refers to the program under test. */
 const PROGRAM = RegExp.escape(process.env['SWARMD_TEST_BINARY'] || 'npx swarmd');
 
-const HELLO = join(projectFolder, 'examples/hello/compose.yml');
+const HELLO = join(projectRoot, 'examples/hello/compose.yml');
 
 async function text(port: number): Promise<string> {
   const answer = await fetch(`http://127.0.0.1:${port}/`, { signal: AbortSignal.timeout(6_000) });
@@ -60,7 +60,7 @@ describe('stacks', () => {
 
   test('examples/packages/notice.yml installs and upgrades; an upgrade that the managers refuse is no revision', async () => {
     const own = await publishedPort();
-    const source = join(projectFolder, 'examples/packages/notice.yml');
+    const source = join(projectRoot, 'examples/packages/notice.yml');
     await manager.run(
       'package',
       'install',

@@ -2,7 +2,7 @@
 import { SUPPORTED_FEATURE_LEVEL } from '../../src/base/feature-level.ts';
 import type { Random } from '../../src/base/random.ts';
 import { type ClusterId, type ConfigId, newId, type NodeId } from '../../src/model/ids.ts';
-import { firstActions } from '../../src/manager/initial-state.ts';
+import { initialActions } from '../../src/manager/initial-state.ts';
 import { unknownDescription } from '../../src/manager/membership/join.ts';
 import type { Action } from '../../src/manager/state/actions.ts';
 import type { RaftMember } from '../../src/raft/types.ts';
@@ -16,7 +16,7 @@ const BALLAST_CONFIGS = 3;
 /** Cluster, first manager and ingress network. */
 export function clusterActions(first: ManagerHost, draws: Draws, random: Random): Action[] {
   const { member, name } = first;
-  return firstActions(
+  return initialActions(
     {
       clusterId: CLUSTER_ID as ClusterId,
       nodeId: member.nodeId as NodeId,

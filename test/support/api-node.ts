@@ -12,7 +12,7 @@ import { EventFeed } from '../../src/http/docker/event-feed.ts';
 import { HttpServer } from '../../src/http/server.ts';
 import { eventsOf } from '../../src/manager/api/events.ts';
 import { isLeaderMethod, runMethod } from '../../src/manager/api/methods.ts';
-import { firstActions } from '../../src/manager/initial-state.ts';
+import { initialActions } from '../../src/manager/initial-state.ts';
 import { planners } from '../../src/manager/forecast/planner-chain.ts';
 import { isForOwnContainers } from '../../src/manager/container-attachments.ts';
 import type { InfoView, ServiceLogBatch } from '../../src/model/api.ts';
@@ -66,7 +66,7 @@ export async function startApiNode(
     availability: 'active' as const,
     spec: {},
   };
-  log.apply(firstActions(first, random));
+  log.apply(initialActions(first, random));
   const [node] = log.store.all('node');
   if (node === undefined) throw new Error('the node is missing');
   const ready = {

@@ -2,7 +2,7 @@
 import { PassThrough, Readable } from 'node:stream';
 import { ManualClock } from '../../src/base/clock.ts';
 import { main } from '../../src/cli/main.ts';
-import type { Outside, Typing } from '../../src/cli/context.ts';
+import type { CliEnv, KeyboardInput } from '../../src/cli/context.ts';
 import { FakeApi } from './fakes/api.ts';
 
 export interface CliResult {
@@ -21,12 +21,12 @@ export class TestCli {
   isTty = false;
   color = false;
   executable: string | null = null;
-  startNode: Outside['startNode'] = () => Promise.reject(new Error('no daemon in this test'));
-  startBackground: Outside['startBackground'] = () => {
+  startNode: CliEnv['startNode'] = () => Promise.reject(new Error('no daemon in this test'));
+  startBackground: CliEnv['startBackground'] = () => {
     throw new Error('no daemon in this test');
   };
   /** What commands that talk to a task read. */
-  typing: Typing = {
+  typing: KeyboardInput = {
     input: (async function* () {})(),
     isTty: false,
     size: () => null,
@@ -45,7 +45,7 @@ export class TestCli {
     () => ({ status: 503, body: null });
 
   /** The outside world that commands see; `write` takes what they print. */
-  outside(write: (stream: 'stdout' | 'stderr', text: string | Uint8Array) => void = () => {}): Outside {
+  outside(write: (stream: 'stdout' | 'stderr', text: string | Uint8Array) => void = () => {}): CliEnv {
     return {
       terminal: {
         stdout: { write: (text) => write('stdout', text) },

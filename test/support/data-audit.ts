@@ -5,7 +5,7 @@
  * selected, a name filter, a skipped test, a file that registered no test.
  */
 import { join } from 'node:path';
-import { importsOf, projectFolder, readSources } from '../../tools/imports/check.ts';
+import { importsOf, projectRoot, readSources } from '../../tools/imports/check.ts';
 
 /** Whether the tests of the shared data must run. */
 export function isDataRequired(): boolean {
@@ -29,7 +29,7 @@ function dataTestFiles(): string[] {
 }
 
 function problemsOf(path: string, results: readonly TestResult[]): string[] {
-  const file = join(projectFolder, path);
+  const file = join(projectRoot, path);
   // The runner reports a file without tests as one passed test, named after the file.
   const own = results.filter((result) => result.file === file && !result.name.endsWith(path));
   const skipped = own.filter(({ skip, todo }) => skip !== undefined || todo !== undefined);

@@ -9,7 +9,7 @@ import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/m
 import {
   canonicalAddress,
   canonicalName,
-  type KnownAsker,
+  type KnownClient,
   type Names,
   type NameScope,
   type NameTarget,
@@ -46,7 +46,7 @@ export function buildNames(routing: RoutingState): Names {
   for (const service of routing.services.values()) {
     for (const virtual of service.virtualIps) addVirtual(networks.get(virtual.networkId), service, virtual);
   }
-  const askers = new Map<string, KnownAsker>();
+  const askers = new Map<string, KnownClient>();
   const unattached: EndpointRecord[] = [];
   for (const endpoint of routing.endpoints.values()) {
     const service = routing.services.get(endpoint.serviceId);

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 
 /** The commit of the last release, which the compatibility tests run. */
 export const RELEASE_COMMIT = 'f07da4c';
@@ -127,7 +127,7 @@ export const thisMachine: Machine = {
     }),
   hasFile: existsSync,
   hasCommit: (commit) =>
-    spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: projectFolder }).status === 0,
+    spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: projectRoot }).status === 0,
   canMakeNamespaces: () => spawnSync('unshare', ['--net', '--mount', 'true']).status === 0,
   canReachRegistry,
 };

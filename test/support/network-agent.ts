@@ -10,7 +10,7 @@ import { systemClock } from '../../src/base/clock.ts';
 import { errorMessage } from '../../src/base/errors.ts';
 import { createLogger } from '../../src/base/log.ts';
 import { systemRandom } from '../../src/base/random.ts';
-import { sameData } from '../../src/base/deep-equal.ts';
+import { deepEqual } from '../../src/base/deep-equal.ts';
 import { DnsServer } from '../../src/dns/server.ts';
 import { redirectsDns, TaskResolvers } from '../../src/network/task-resolvers.ts';
 import { IngressProxy } from '../../src/ingress/proxy.ts';
@@ -19,10 +19,10 @@ import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/m
 import { type CommandRunner, systemCommands } from '../../src/network/kernel/commands.ts';
 import { OverlayNetworks } from '../../src/network/driver.ts';
 import { kernelNetworks } from '../../src/network/kernel/bridges.ts';
-import { KernelWatch } from '../../src/network/kernel/monitor.ts';
+import { KernelMonitor } from '../../src/network/kernel/monitor.ts';
 import { kernelSession } from '../../src/network/kernel/session.ts';
 import { kernelView } from '../../src/network/kernel/netlink/view.ts';
-import { detectRung } from '../../src/network/capabilities.ts';
+import { detectCapabilities } from '../../src/network/capabilities.ts';
 import { dockerEngineNetworks } from '../../src/worker/runtime/docker/networks.ts';
 import { Wireguard } from '../../src/network/wireguard.ts';
 import { routing } from './fixtures/routing.ts';
@@ -58,7 +58,7 @@ function keeping<Value>(
   return new Map(
     [...after].map(([id, value]) => {
       const known = before.get(id);
-      return [id, known !== undefined && sameData(known, value) ? known : value];
+      return [id, known !== undefined && deepEqual(known, value) ? known : value];
     }),
   );
 }
@@ -88,7 +88,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
   const { commands } = kernel;
   const signal = new AbortController().signal;
   const facts = { isRoot: process.getuid?.() === 0, hasEngine, address, vxlanPort: 4790 };
-  const rung = await detectRung(facts, tools, signal);
+  const rung = await detectCapabilities(facts, tools, signal);
   const wireguard = await Wireguard.detect(commands, signal);
   const engine = hasEngine
     ? dockerEngineNetworks({ socketPath: engineSocket as string })
@@ -110,7 +110,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       view: kernelView(commands),
       nft: kernel,
       wireguard,
-      watch: (listener) => new KernelWatch(clock, listener),
+      watch: (listener) => new KernelMonitor(clock, listener),
       clock,
       logger,
       onChange: () => void publish(),

@@ -16,7 +16,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 import { RELEASE_COMMIT } from './needs.ts';
 
 interface Lockfile {
@@ -27,19 +27,19 @@ interface Lockfile {
 export function releaseTree(): string {
   const key = hash(
     'sha256',
-    `${projectFolder} ${readFileSync(join(projectFolder, 'package-lock.json'), 'utf8')}`,
+    `${projectRoot} ${readFileSync(join(projectRoot, 'package-lock.json'), 'utf8')}`,
   );
   const tree = join(tmpdir(), `swarmd-release-${process.getuid?.()}-${RELEASE_COMMIT}-${key.slice(0, 12)}`);
   if (existsSync(tree)) return tree;
   const partial = mkdtempSync(`${tree}.`);
   try {
     const input = execFileSync('git', ['archive', RELEASE_COMMIT], {
-      cwd: projectFolder,
+      cwd: projectRoot,
       maxBuffer: 2 ** 28,
     });
     execFileSync('tar', ['-x'], { cwd: partial, input });
     if (hasSameDependencies(partial))
-      symlinkSync(join(projectFolder, 'node_modules'), join(partial, 'node_modules'));
+      symlinkSync(join(projectRoot, 'node_modules'), join(partial, 'node_modules'));
     else execFileSync('npm', ['ci', '--omit=dev'], { cwd: partial });
     renameSync(partial, tree);
   } catch (error) {
@@ -52,7 +52,7 @@ export function releaseTree(): string {
 
 /** Whether this checkout locks every library that the tree needs at run time, in the same version. Node is the tests' own. */
 function hasSameDependencies(tree: string): boolean {
-  const [theirs, ours] = [tree, projectFolder].map(
+  const [theirs, ours] = [tree, projectRoot].map(
     (root) => (JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as Lockfile).packages,
   );
   return Object.entries(theirs ?? {})

@@ -2,10 +2,10 @@
 import { systemClock } from '../../src/base/clock.ts';
 import { Relay } from '../../src/ingress/relay/relay.ts';
 import { nodeSockets, type TcpSockets } from '../../src/ingress/tcp-sockets.ts';
-import { systemLibrary } from '../../src/system/libc.ts';
+import { loadLibc } from '../../src/system/libc.ts';
 import { openRing } from '../../src/system/ring.ts';
 
-const library = systemLibrary();
+const library = loadLibc();
 const clock = systemClock();
 
 function hasRing(): boolean {

@@ -1,12 +1,12 @@
 /** Which swarmd the tests of real daemons run: the executable that SWARMD_TEST_BINARY names, or else the checkout. */
 import { join } from 'node:path';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 
 const binary = process.env['SWARMD_TEST_BINARY'] ?? '';
 
 /** The command line that starts the swarmd under test. */
 export const swarmdCommand: readonly string[] =
-  binary === '' ? [process.execPath, join(projectFolder, 'bin/swarmd.ts')] : [binary];
+  binary === '' ? [process.execPath, join(projectRoot, 'bin/swarmd.ts')] : [binary];
 
 /** Path of the single executable, for tests that need that form. */
 export function builtBinary(): string {

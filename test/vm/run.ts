@@ -12,14 +12,10 @@ import { createInterface } from 'node:readline';
 import { Command } from 'commander';
 import { version } from '../../src/system/program.ts';
 import { buildDeb } from '../../tools/dist/deb.ts';
-import { projectFolder } from '../../tools/imports/check.ts';
+import { projectRoot } from '../../tools/imports/check.ts';
 
 const command = new Command('npm run test:vm --')
-  .option(
-    '--tool <path>',
-    'the tool that builds and boots the host',
-    join(projectFolder, '../shared/tools/vm'),
-  )
+  .option('--tool <path>', 'the tool that builds and boots the host', join(projectRoot, '../shared/tools/vm'))
   .option('--machine <directory>', 'where the host is kept between runs', '/var/cache/swarmd-test-vm')
   .parse();
 const { tool, machine } = command.opts<{ tool: string; machine: string }>();
@@ -29,7 +25,7 @@ if (process.getuid?.() !== 0) command.error('building the host needs root');
 /** Builds the project as `asVersion` into `payload`: the executable as `name`, and its package beside it. */
 async function build(payload: string, asVersion: string, name: string): Promise<void> {
   const flags = ['--arch', 'x64', '--only', 'binary', '--version', asVersion, '--out', payload];
-  execFileSync(process.execPath, [join(projectFolder, 'tools/dist/main.ts'), ...flags], { stdio: 'inherit' });
+  execFileSync(process.execPath, [join(projectRoot, 'tools/dist/main.ts'), ...flags], { stdio: 'inherit' });
   const binary = join(payload, name);
   renameSync(join(payload, 'swarmd-linux-x64'), binary);
   const deb = await buildDeb({ binary, arch: 'x64', version: asVersion, licenses: '', out: payload });

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { systemErrorCode } from '../../src/base/errors.ts';
 import { manPage } from '../../src/cli/output/man-page.ts';
-import { realOutside } from '../../src/cli/system-env.ts';
+import { systemEnv } from '../../src/cli/system-env.ts';
 import { makeProgram } from '../../src/cli/program.ts';
 import { completionFiles, configTemplate, unitFile } from '../../src/install/contents.ts';
 import { CONFIG_FILE, packageLayout } from '../../src/install/paths.ts';
@@ -94,7 +94,7 @@ function debianChangelog(version: string): string {
 }
 
 function generateManPage(version: string): string {
-  const real = realOutside();
+  const real = systemEnv();
   try {
     return manPage(makeProgram({ outside: real.outside, exitCode: 0 }), version);
   } finally {

@@ -7,10 +7,10 @@
 import { readFileSync, globSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { matchesGlob, posix } from 'node:path';
-import { type ImportRule, importRules, packageDoors, pureBuiltins } from './rules.ts';
+import { type ImportRule, importRules, packageAdapters, pureBuiltins } from './rules.ts';
 
 /** The project's folder, without a trailing slash. */
-export const projectFolder = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');
+export const projectRoot = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');
 
 /** One import of a file. `names` is null for a namespace, a default, a dynamic or a bare import. */
 export interface Import {
@@ -27,9 +27,9 @@ export interface SourceFile {
 
 /** Every file of the project that matches `globs`, in order of path. */
 export function readSources(...globs: readonly string[]): SourceFile[] {
-  return globSync(globs, { cwd: projectFolder, exclude: ['node_modules/**', '.git/**'] })
+  return globSync(globs, { cwd: projectRoot, exclude: ['node_modules/**', '.git/**'] })
     .toSorted()
-    .map((path) => ({ path, text: readFileSync(`${projectFolder}/${path}`, 'utf8') }));
+    .map((path) => ({ path, text: readFileSync(`${projectRoot}/${path}`, 'utf8') }));
 }
 
 const TOKENS = /\/\*[\s\S]*?\*\/|\/\/[^\n]*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"|`(?:\\.|[^`\\])*`/g;
@@ -98,7 +98,7 @@ function builtinViolation(rule: ImportRule, imported: Import): string | null {
 
 function packageViolation(path: string, imported: Import): string | null {
   const name = packageName(imported.specifier);
-  const doors = packageDoors[name];
+  const doors = packageAdapters[name];
   if (doors === undefined) return `${name} has no door: name the files that may import it in import-rules.ts`;
   return matchesAny(path, doors) ? null : `only ${doors.join(', ')} may import ${name}`;
 }

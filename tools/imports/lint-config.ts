@@ -7,9 +7,9 @@
  */
 import { matchesGlob } from 'node:path';
 import { writeFileSync } from 'node:fs';
-import { type ImportRule, impureGlobals, importRules, packageDoors } from './rules.ts';
+import { type ImportRule, impureGlobals, importRules, packageAdapters } from './rules.ts';
 
-const TOP_FOLDERS = [
+const TOP_DIRECTORIES = [
   ...new Set(importRules.flatMap((rule) => rule.files.map((glob) => glob.split('/')[0] as string))),
 ].toSorted();
 
@@ -18,10 +18,10 @@ interface RestrictedImports {
   readonly patterns: readonly { readonly regex: string; readonly message: string }[];
 }
 
-function forbiddenFolders(rule: ImportRule): string[] {
+function forbiddenDirectories(rule: ImportRule): string[] {
   const own = rule.files.map((glob) => glob.split('/')[0]);
   const allowed = [...rule.mayImport, ...(rule.mayImportTypes ?? [])];
-  return TOP_FOLDERS.filter(
+  return TOP_DIRECTORIES.filter(
     (folder) =>
       !own.includes(folder) &&
       !allowed.some((glob) => glob.startsWith(`${folder}/`) || matchesGlob(`${folder}/file.ts`, glob)),
@@ -29,18 +29,18 @@ function forbiddenFolders(rule: ImportRule): string[] {
 }
 
 /** Whether every file that `rule` speaks of is in a folder all of whose files are doors. */
-function inDoorFolder(rule: ImportRule, doors: readonly string[]): boolean {
+function inAdapterDirectory(rule: ImportRule, adapters: readonly string[]): boolean {
   return rule.files.every((glob) =>
-    doors.some((door) => door.endsWith('/**') && glob.startsWith(door.slice(0, -2))),
+    adapters.some((adapter) => adapter.endsWith('/**') && glob.startsWith(adapter.slice(0, -2))),
   );
 }
 
 function restrictedImports(rule: ImportRule, allowedPackages: readonly string[]): RestrictedImports {
-  const folders = forbiddenFolders(rule);
+  const folders = forbiddenDirectories(rule);
   return {
-    paths: Object.entries(packageDoors)
-      .filter(([name, doors]) => !allowedPackages.includes(name) && !inDoorFolder(rule, doors))
-      .map(([name, doors]) => ({ name, message: `only ${doors.join(', ')} may import it` })),
+    paths: Object.entries(packageAdapters)
+      .filter(([name, adapters]) => !allowedPackages.includes(name) && !inAdapterDirectory(rule, adapters))
+      .map(([name, adapters]) => ({ name, message: `only ${adapters.join(', ')} may import it` })),
     patterns: [
       {
         regex: '^(\\.\\./)+(test|bench|bin|examples)/',
@@ -73,16 +73,16 @@ function override(rule: ImportRule, files = rule.files, allowedPackages: readonl
 }
 
 /** An override for each door that is one file of a folder whose other files may not import the package. */
-function doorOverrides(): unknown[] {
-  return Object.entries(packageDoors).flatMap(([name, doors]) =>
-    doors
-      .filter((door) => !door.endsWith('/**'))
-      .map((door) => {
+function adapterOverrides(): unknown[] {
+  return Object.entries(packageAdapters).flatMap(([name, adapters]) =>
+    adapters
+      .filter((adapter) => !adapter.endsWith('/**'))
+      .map((adapter) => {
         const rule = importRules.findLast((candidate) =>
-          candidate.files.some((glob) => matchesGlob(door.replace('*', 'x'), glob)),
+          candidate.files.some((glob) => matchesGlob(adapter.replace('*', 'x'), glob)),
         );
-        if (rule === undefined) throw new Error(`no import rule speaks of ${door}, the door of ${name}`);
-        return override(rule, [door], [name]);
+        if (rule === undefined) throw new Error(`no import rule speaks of ${adapter}, the door of ${name}`);
+        return override(rule, [adapter], [name]);
       }),
   );
 }
@@ -118,7 +118,7 @@ export function lintConfig(): unknown {
       'typescript/no-misused-promises': ['error', { checksVoidReturn: false }],
       'typescript/switch-exhaustiveness-check': ['error', { considerDefaultExhaustiveForUnions: true }],
     },
-    overrides: [...importRules.map((rule) => override(rule)), ...doorOverrides()],
+    overrides: [...importRules.map((rule) => override(rule)), ...adapterOverrides()],
   };
 }
 

@@ -143,7 +143,7 @@ export const importRules: readonly ImportRule[] = [
 ];
 
 /** The only files of src that may import a package (an import of its subpaths counts). */
-export const packageDoors: Readonly<Record<string, readonly string[]>> = {
+export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   level: ['raft/storage/level-database.ts'],
   dockerode: ['worker/runtime/docker/**'],
   dns2: ['dns/codec.ts'],

@@ -4,7 +4,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import type { InfoView } from '../../model/api.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import { withConfigFile } from '../daemon/config-file.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { CLUSTER_PORT, parseAddress, withClusterFlags, withDaemonFlags } from '../flags/daemon.ts';
 import { runDaemon } from '../daemon/run.ts';
 import { configEntriesOf } from '../daemon/data-dir.ts';
@@ -115,7 +115,7 @@ export function registerDaemon(program: SwarmdCommand, run: Run): void {
 const POLL_MS = 100;
 
 /** Waits until the daemon has stopped its tasks and ended: what comes next may need its folder and its port. */
-async function untilGone(api: ApiConnection, nodeId: string, outside: Outside): Promise<void> {
+async function untilGone(api: ApiConnection, nodeId: string, outside: CliEnv): Promise<void> {
   const signal = outside.interrupt;
   try {
     // One that something started again is another: it is in no cluster.
@@ -237,7 +237,7 @@ export function registerJoinToken(program: SwarmdCommand, run: Run): void {
 }
 
 async function printJoinCommand(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   role: 'worker' | 'manager',
   address: string,
@@ -248,7 +248,7 @@ async function printJoinCommand(
 }
 
 /** The tokens, once the new manager leads. */
-async function tokensOf(outside: Outside, api: ApiConnection): Promise<{ worker: string; manager: string }> {
+async function tokensOf(outside: CliEnv, api: ApiConnection): Promise<{ worker: string; manager: string }> {
   try {
     return await api.call('cluster.tokens', { rotate: null }, { signal: outside.interrupt });
   } catch (error) {

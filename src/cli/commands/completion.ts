@@ -2,9 +2,9 @@
 import { readProgramFile } from '../../system/program.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { fullName, helpGroups, UsageError, type Run, type SwarmdCommand } from '../command.ts';
-import { type Candidate, type NameKind, wantedAt } from '../complete.ts';
+import { type Candidate, type NameKind, completionTargetAt } from '../complete.ts';
 import { DEFAULT_CONTEXT, readContexts } from '../connection/context-store.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { endpointOf } from '../connection/host.ts';
 import { listConfigs } from '../connection/lookup.ts';
 import { naturalCompare, printLine } from '../output/format.ts';
@@ -46,12 +46,12 @@ export function registerCompletion(program: SwarmdCommand, run: Run): void {
 }
 
 async function candidatesAt(
-  outside: Outside,
+  outside: CliEnv,
   program: SwarmdCommand,
   line: string,
 ): Promise<readonly Candidate[]> {
   takeConnection(program, line);
-  const wanted = wantedAt(program, line);
+  const wanted = completionTargetAt(program, line);
   if (wanted.kind === 'files') return [{ value: ':files', text: '' }];
   const current = /\S*$/.exec(line)?.[0] ?? '';
   const candidates = wanted.kind === 'words' ? wanted.candidates : await namesOf(outside, program, wanted);
@@ -69,7 +69,7 @@ function takeConnection(program: SwarmdCommand, line: string): void {
 }
 
 async function namesOf(
-  outside: Outside,
+  outside: CliEnv,
   program: SwarmdCommand,
   { of, prefix, suffix }: { readonly of: NameKind; readonly prefix: string; readonly suffix: string },
 ): Promise<readonly Candidate[]> {
@@ -91,12 +91,12 @@ async function namesOf(
 
 type ClusterKind = Exclude<NameKind, 'context'>;
 
-function contextNames(outside: Outside): string[] {
+function contextNames(outside: CliEnv): string[] {
   return [DEFAULT_CONTEXT, ...readContexts(outside).contexts.map(({ name }) => name)];
 }
 
 async function clusterNames(
-  outside: Outside,
+  outside: CliEnv,
   program: SwarmdCommand,
   kind: ClusterKind,
   signal: AbortSignal,

@@ -13,7 +13,7 @@ import {
   readContexts,
   writeContexts,
 } from '../connection/context-store.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 import { selectionOf } from '../connection/host.ts';
 import { forEachRef } from '../connection/lookup.ts';
@@ -40,7 +40,7 @@ interface Fields {
   readonly description?: string;
 }
 
-export function create(outside: Outside, command: SwarmdCommand, [name = '']: readonly string[]): number {
+export function create(outside: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
   if (!NAME.test(name)) {
     const rule = 'use up to 64 letters, digits and "_.+-", beginning with a letter or digit';
     throw new SwarmdError('INVALID_ARGUMENT', `invalid context name "${printable(name)}": ${rule}`);
@@ -62,7 +62,7 @@ export function create(outside: Outside, command: SwarmdCommand, [name = '']: re
   return 0;
 }
 
-export function update(outside: Outside, command: SwarmdCommand, [name = '']: readonly string[]): number {
+export function update(outside: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
   rejectDefault(name, 'changed');
   const fields = command.opts<Fields>();
   if ((fields.host ?? fields.certPath ?? fields.description) === undefined)
@@ -79,7 +79,7 @@ export function update(outside: Outside, command: SwarmdCommand, [name = '']: re
   return 0;
 }
 
-export function list(outside: Outside, command: SwarmdCommand): number {
+export function list(outside: CliEnv, command: SwarmdCommand): number {
   const current = nameInEffect(outside, command);
   const stored = readContexts(outside).contexts.toSorted((a, b) => naturalCompare(a.name, b.name));
   const rows = [contextNamed(outside, command, DEFAULT_CONTEXT), ...stored].map(
@@ -95,7 +95,7 @@ export function list(outside: Outside, command: SwarmdCommand): number {
   return 0;
 }
 
-export function use(outside: Outside, command: SwarmdCommand, [name = '']: readonly string[]): number {
+export function use(outside: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
   const store = readContexts(outside);
   if (name !== DEFAULT_CONTEXT) findContext(store, name);
   writeContexts(outside, { ...store, current: name });
@@ -105,13 +105,13 @@ export function use(outside: Outside, command: SwarmdCommand, [name = '']: reado
   return 0;
 }
 
-export function show(outside: Outside, command: SwarmdCommand): number {
+export function show(outside: CliEnv, command: SwarmdCommand): number {
   printLine(outside, nameInEffect(outside, command));
   return 0;
 }
 
 export async function inspect(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   names: readonly string[],
 ): Promise<number> {
@@ -125,7 +125,7 @@ export async function inspect(
   return exitCode;
 }
 
-export function remove(outside: Outside, command: SwarmdCommand, names: readonly string[]): Promise<number> {
+export function remove(outside: CliEnv, command: SwarmdCommand, names: readonly string[]): Promise<number> {
   const removeOne = async (name: string): Promise<void> => {
     rejectDefault(name, 'removed');
     const store = readContexts(outside);
@@ -143,7 +143,7 @@ export function remove(outside: Outside, command: SwarmdCommand, names: readonly
   return forEachRef(names, removeOne, (error) => printError(outside, `Error: ${error.message}`));
 }
 
-function contextNamed(outside: Outside, command: SwarmdCommand, name: string): NamedContext {
+function contextNamed(outside: CliEnv, command: SwarmdCommand, name: string): NamedContext {
   if (name !== DEFAULT_CONTEXT) return findContext(readContexts(outside), name);
   return {
     name,
@@ -152,12 +152,12 @@ function contextNamed(outside: Outside, command: SwarmdCommand, name: string): N
   };
 }
 
-function nameInEffect(outside: Outside, command: SwarmdCommand): string {
+function nameInEffect(outside: CliEnv, command: SwarmdCommand): string {
   const selection = selectionOf(command, outside);
   return 'context' in selection ? selection.context : DEFAULT_CONTEXT;
 }
 
-function warnIfOverridden(outside: Outside, command: SwarmdCommand): void {
+function warnIfOverridden(outside: CliEnv, command: SwarmdCommand): void {
   const { source } = selectionOf(command, outside);
   if (source === 'current' || source.startsWith('--')) return;
   const setting = source === 'local' ? 'the data directory or configuration file that you named' : source;
@@ -170,7 +170,7 @@ function rejectDefault(name: string, verb: string): void {
 }
 
 /** Validates the changes. Paths become absolute, because a context is used from any directory. */
-function withChanges(outside: Outside, before: NamedContext, fields: Fields): NamedContext {
+function withChanges(outside: CliEnv, before: NamedContext, fields: Fields): NamedContext {
   const host = fields.host === undefined ? before.host : checkedHost(outside, fields.host);
   const context = { name: before.name, description: fields.description ?? before.description, host };
   const isTcp = host.startsWith('tcp://');
@@ -182,7 +182,7 @@ function withChanges(outside: Outside, before: NamedContext, fields: Fields): Na
   return { ...context, certPath };
 }
 
-function checkedHost(outside: Outside, host: string): string {
+function checkedHost(outside: CliEnv, host: string): string {
   if (isSshUrl(host)) return parseSshAddress(host).url;
   const target = parseTarget(host);
   return 'socketPath' in target ? `unix://${resolve(outside.cwd, target.socketPath)}` : host;

@@ -7,7 +7,7 @@ import type { Headers } from 'tar-fs';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ChannelFrame, TaskChannel } from '../../model/task-io.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 
 /** One end of a copy: a path of a task, or of this machine. `-` is an archive on standard input or output. */
@@ -82,7 +82,7 @@ async function isFolder(path: string): Promise<boolean | null> {
 }
 
 async function copyOut(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   ref: string,
   path: string,
@@ -114,7 +114,7 @@ async function copyOut(
 }
 
 async function copyIn(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   source: string,
   ref: string,
@@ -147,7 +147,7 @@ async function copyIn(
 
 /** Into a folder that is there, or under a new name in the folder above. */
 async function targetIn(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   ref: string,
   path: string,

@@ -1,6 +1,6 @@
 /** `dashboard`: the cluster in a browser, while the command runs. */
 import type { Run, SwarmdCommand } from '../command.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { FlagReader } from '../flags/values.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { printLine } from '../output/format.ts';
@@ -16,7 +16,7 @@ export function registerDashboard(program: SwarmdCommand, run: Run): void {
 }
 
 /** Serves until it is interrupted. */
-async function dashboard(outside: Outside, command: SwarmdCommand): Promise<number> {
+async function dashboard(outside: CliEnv, command: SwarmdCommand): Promise<number> {
   const { interrupt: signal, clock } = outside;
   const asked = new FlagReader(command.opts()).integer('port', 0, 65_535);
   const port = asked ?? ((await outside.isPortFree(PORT)) ? PORT : 0);

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { CONFIG_FILE, DEFAULT_DATA_DIR } from '../../install/paths.ts';
 import { NO_PERMISSION, probeSocket, serveTunnel } from '../../remote/tunnel-server.ts';
 import type { SwarmdCommand } from '../command.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 
 /**
@@ -11,7 +11,7 @@ import { localSocketOf } from '../daemon/data-dir.ts';
  * NO_PERMISSION where only root can reach the daemon, so that the caller can try sudo.
  */
 export async function dialStdio(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   path: string | undefined,
 ): Promise<number> {

@@ -3,8 +3,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { TaskChannel } from '../../model/task-io.ts';
 import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.ts';
-import type { ApiConnection, Outside } from '../context.ts';
-import { converse } from '../terminal-session.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
+import { runTerminalSession } from '../terminal-session.ts';
 import { parseDetachKeys } from '../flags/detach-keys.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { printError, printLine } from '../output/format.ts';
@@ -50,7 +50,7 @@ function detachKeysOf(command: SwarmdCommand, text: string): Uint8Array {
 }
 
 async function exec(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   ref: string,
   words: readonly string[],
@@ -82,7 +82,7 @@ async function exec(
     detachKeys: detachKeysOf(command, detachKeys),
   };
   return withApi(command, outside, (api) =>
-    converse(
+    runTerminalSession(
       outside,
       (size) => {
         const sized = size === null ? purpose : { ...purpose, size };
@@ -108,7 +108,7 @@ export function registerAttach(program: SwarmdCommand, run: Run): void {
       const purpose = { kind: 'attach', stdin: interactive } as const;
       try {
         const open = (): TaskChannel => api.openChannel({ ref, purpose }, { signal: outside.interrupt });
-        return await converse(outside, open, options);
+        return await runTerminalSession(outside, open, options);
       } catch (error) {
         // Ctrl-C is how one leaves a task that is only listened to.
         if (outside.interrupt.aborted) return 0;
@@ -152,7 +152,7 @@ export function registerPortForward(program: SwarmdCommand, run: Run): void {
 
 /** Listens until it is interrupted. */
 async function forwardPorts(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   ref: string,
   forwards: readonly Forward[],

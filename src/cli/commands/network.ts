@@ -7,7 +7,7 @@ import type { NetworkSpec } from '../../model/spec.ts';
 import { FlagReader, keyValues, unwrap } from '../flags/values.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
-import type { ApiConnection, Endpoint, Outside } from '../context.ts';
+import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
 import { compact } from '../../compose/yaml/reader.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
@@ -173,7 +173,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
   );
 }
 
-async function inspectNetwork(outside: Outside, api: ApiConnection, ref: string): Promise<Network> {
+async function inspectNetwork(outside: CliEnv, api: ApiConnection, ref: string): Promise<Network> {
   try {
     return await api.call('network.inspect', { ref }, { signal: outside.interrupt });
   } catch (error) {
@@ -187,7 +187,7 @@ async function inspectNetwork(outside: Outside, api: ApiConnection, ref: string)
 }
 
 /** The services on a network, each with the addresses of its tasks there. */
-async function usersOf(outside: Outside, api: ApiConnection, network: Network): Promise<object> {
+async function usersOf(outside: CliEnv, api: ApiConnection, network: Network): Promise<object> {
   const options = { signal: outside.interrupt };
   const [services, tasks] = await Promise.all([
     api.call('service.list', { stack: null }, options),
@@ -291,7 +291,7 @@ function pruneFilter(values: readonly string[], nowMs: number): (network: Networ
     ages.every((age) => nowMs - meta.createdAt >= age);
 }
 
-async function confirmed(outside: Outside, question: string): Promise<boolean> {
+async function confirmed(outside: CliEnv, question: string): Promise<boolean> {
   outside.terminal.stderr.write(`${question}.\nAre you sure you want to continue? [y/N] `);
   return /^y(es)?$/i.test((await outside.readLine()).trim());
 }
@@ -342,7 +342,7 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
 
 /** A container of the daemon's engine, by name or the beginning of its id. */
 async function inspectContainer(
-  outside: Outside,
+  outside: CliEnv,
   endpoint: Endpoint,
   ref: string,
 ): Promise<InspectedContainer> {

@@ -13,11 +13,11 @@ import type { NodeOptions, RunningNode } from '../../daemon/types.ts';
 import type { StackPlan } from '../../compose/load-stack.ts';
 import { readProgramFile } from '../../system/program.ts';
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { engineHostFrom } from '../flags/daemon.ts';
-import { untilEnded } from '../daemon/run.ts';
+import { waitForExit } from '../daemon/run.ts';
 import { deployStack } from './stack/apply.ts';
-import { onLatest } from '../connection/conflict-retry.ts';
+import { retryOnConflict } from '../connection/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { loadSources, readSources } from './stack/compose-files.ts';
 import { reportOutcome, waitForService } from '../wait.ts';
@@ -51,7 +51,7 @@ interface QuickstartFlags {
   readonly logLevel: NodeOptions['logLevel'];
 }
 
-async function quickstart(outside: Outside, command: SwarmdCommand): Promise<number> {
+async function quickstart(outside: CliEnv, command: SwarmdCommand): Promise<number> {
   const flags = command.opts<QuickstartFlags>();
   const dataDir = resolve(outside.cwd, flags.dataDir);
   const isNew = !existsSync(join(dataDir, 'identity.json'));
@@ -71,7 +71,7 @@ async function quickstart(outside: Outside, command: SwarmdCommand): Promise<num
     exitCode = await waitAndShow(outside, api, node, dataDir);
     if (exitCode === 0 && flags.exit !== true && !outside.interrupt.aborted) {
       printLine(outside, '\nStop with Ctrl-C. The next start finds everything again.');
-      exitCode = await untilEnded(outside, node, { stopTasks: true });
+      exitCode = await waitForExit(outside, node, { stopTasks: true });
     }
   } finally {
     api.close();
@@ -80,7 +80,7 @@ async function quickstart(outside: Outside, command: SwarmdCommand): Promise<num
   return exitCode;
 }
 
-function optionsOf(outside: Outside, dataDir: string, logLevel: NodeOptions['logLevel']): NodeOptions {
+function optionsOf(outside: CliEnv, dataDir: string, logLevel: NodeOptions['logLevel']): NodeOptions {
   const engineHost = engineThatIsThere(outside);
   return {
     dataDir,
@@ -99,14 +99,14 @@ function optionsOf(outside: Outside, dataDir: string, logLevel: NodeOptions['log
 }
 
 /** The sample runs without an engine, so one that is not installed is not worth a warning. */
-function engineThatIsThere(outside: Outside): string | null {
+function engineThatIsThere(outside: CliEnv): string | null {
   const host = engineHostFrom(undefined, outside);
   const socket = host?.startsWith('unix://') === true ? host.slice('unix://'.length) : null;
   return socket !== null && !existsSync(socket) ? null : host;
 }
 
 async function deploySample(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   plan: StackPlan,
   foreign: ReadonlySet<number>,
@@ -139,7 +139,7 @@ async function deploySample(
 
 /** Publishes a service that runs already at other ports where programs took its own. */
 async function leaveForeignPorts(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   { id, spec }: ServiceView,
   foreign: ReadonlySet<number>,
@@ -148,7 +148,7 @@ async function leaveForeignPorts(
   const before = spec.endpoint.ports;
   const ports = await withFreePorts(outside, before, before, foreign);
   if (ports.every((port, i) => port === before[i])) return;
-  await onLatest(async () => {
+  await retryOnConflict(async () => {
     const { meta, spec: latest } = await api.call('service.inspect', { ref: id }, call);
     const moved = { ...latest, endpoint: { ...latest.endpoint, ports } };
     await api.call('service.update', { ref: id, version: meta.version, spec: moved }, call);
@@ -156,7 +156,7 @@ async function leaveForeignPorts(
 }
 
 async function waitAndShow(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   node: RunningNode,
   dataDir: string,
@@ -180,7 +180,7 @@ async function waitAndShow(
   return 0;
 }
 
-async function readSample(outside: Outside): Promise<StackPlan> {
+async function readSample(outside: CliEnv): Promise<StackPlan> {
   const text = readProgramFile(SAMPLE_FILE);
   const files = { composeFile: [] };
   const input = { ...(await readSources(outside, STACK, files)), sources: [{ file: SAMPLE_FILE, text }] };
@@ -217,7 +217,7 @@ function isDeployed(plan: StackPlan, existing: readonly ServiceView[]): boolean 
 }
 
 /** Waits until the published port takes connections: the tasks run a moment before the way to them is open. */
-async function untilOpen(outside: Outside, port: number): Promise<void> {
+async function untilOpen(outside: CliEnv, port: number): Promise<void> {
   const deadline = outside.clock.monotonicMs() + OPEN_MS;
   while (!(await outside.isPortOpen(port))) {
     if (outside.clock.monotonicMs() > deadline) {
@@ -232,7 +232,7 @@ async function untilOpen(outside: Outside, port: number): Promise<void> {
  * Ports that the sample may come to and other programs hold. To be asked before the node starts: later its own are among
  * them.
  */
-async function foreignPorts(outside: Outside, plan: StackPlan): Promise<ReadonlySet<number>> {
+async function foreignPorts(outside: CliEnv, plan: StackPlan): Promise<ReadonlySet<number>> {
   const foreign = new Set<number>();
   for (const { publishedPort: first } of plan.services.flatMap((spec) => spec.endpoint.ports)) {
     for (let port = first; port < first + PORTS_TRIED; port++)
@@ -246,7 +246,7 @@ async function foreignPorts(outside: Outside, plan: StackPlan): Promise<Readonly
  * next free one.
  */
 async function withFreePorts(
-  outside: Outside,
+  outside: CliEnv,
   ports: readonly PortConfig[],
   before: readonly PortConfig[],
   foreign: ReadonlySet<number>,
@@ -264,7 +264,7 @@ async function withFreePorts(
 }
 
 /** `first` or the next port that can be listened on. */
-async function freePort(outside: Outside, first: number): Promise<number> {
+async function freePort(outside: CliEnv, first: number): Promise<number> {
   for (let port = first; port < first + PORTS_TRIED; port++) {
     if (await outside.isPortFree(port)) return port;
   }
@@ -272,13 +272,13 @@ async function freePort(outside: Outside, first: number): Promise<number> {
 }
 
 /** What a user types to run this program. */
-function commandName({ executable, env }: Outside): string {
+function commandName({ executable, env }: CliEnv): string {
   if (executable === null) return 'npx swarmd';
   const isInPath = (env['PATH'] ?? '').split(delimiter).includes(dirname(executable));
   return isInPath ? basename(executable) : executable;
 }
 
-function printNext(outside: Outside, port: number | undefined, node: RunningNode, dataDir: string): void {
+function printNext(outside: CliEnv, port: number | undefined, node: RunningNode, dataDir: string): void {
   const say = (line: string): void => printLine(outside, line);
   const swarmd = `${commandName(outside)} --data-dir ${dataDir}`;
   say('');

@@ -7,12 +7,12 @@ import { CONFIG_BYTES_MAX, SECRET_BYTES_MAX } from '../../model/defaults.ts';
 import type { Config, Secret } from '../../model/objects.ts';
 import { FlagReader, keyValues } from '../flags/values.ts';
 import { UsageError, type Run, type SwarmdCommand } from '../command.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { forEachRef, listConfigs } from '../connection/lookup.ts';
 import {
-  durationWords,
+  humanDuration,
   labelsText,
   naturalCompare,
   printError,
@@ -43,7 +43,7 @@ export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind
   registerRemove(parent, run, kind);
 }
 
-async function readContent(outside: Outside, file: string, kind: Kind): Promise<Uint8Array> {
+async function readContent(outside: CliEnv, file: string, kind: Kind): Promise<Uint8Array> {
   if (file === '-') return outside.readStdin();
   try {
     return readFileSync(resolve(outside.cwd, file));
@@ -95,7 +95,7 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
   });
 }
 
-function list(outside: Outside, api: ApiConnection, kind: Kind): Promise<readonly (Secret | Config)[]> {
+function list(outside: CliEnv, api: ApiConnection, kind: Kind): Promise<readonly (Secret | Config)[]> {
   const options = { signal: outside.interrupt };
   return kind === 'secret'
     ? api.call('secret.list', { stack: null }, options)
@@ -109,7 +109,7 @@ function registerList(parent: SwarmdCommand, run: Run, kind: Kind): void {
       const options = self.opts<{ filter: string[]; format?: string; quiet?: boolean }>();
       const filters = parseFilters(options.filter, ['id', 'label', 'name']);
       const now = outside.clock.nowMs();
-      const ago = (at: number): string => `${durationWords(now - at)} ago`;
+      const ago = (at: number): string => `${humanDuration(now - at)} ago`;
       const rows = (await list(outside, api, kind))
         .filter(
           ({ id, spec }) =>

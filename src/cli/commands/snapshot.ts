@@ -3,8 +3,8 @@ import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
 import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
 import { fullName, helpGroups, type Run, type SwarmdCommand, UsageError } from '../command.ts';
-import type { Outside } from '../context.ts';
-import { nodeOptionsOf, withPlaceFlags } from '../flags/daemon.ts';
+import type { CliEnv } from '../context.ts';
+import { nodeOptionsOf, withLocationFlags } from '../flags/daemon.ts';
 import { dataDirOf } from '../daemon/data-dir.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import { formatTable, printInspect, printLine } from '../output/format.ts';
@@ -97,7 +97,7 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
   const command = group
     .sub('restore', 'make the folder of a new one-manager cluster from a saved file')
     .argument('<file>', 'a file of `snapshot save`');
-  const placed = withPlaceFlags(command as SwarmdCommand)
+  const placed = withLocationFlags(command as SwarmdCommand)
     .list('--label <name=value>', 'label of the manager')
     .oneOf('--availability <state>', 'may the manager run tasks?', ['active', 'pause', 'drain']);
   placed.run(run, async (args, self) => {
@@ -131,8 +131,8 @@ export function registerLog(program: SwarmdCommand, run: Run): void {
     .run(run, async (_args, self) => {
       const { entries, format } = self.opts<{ entries?: string; format?: string }>();
       const range = entries === undefined ? null : rangeOf(self, entries);
-      const { inspectFolder } = await import('../../daemon/recovery/inspect.ts');
-      const report = await inspectFolder(dataDirOf(self, outside), range);
+      const { inspectDataDir } = await import('../../daemon/recovery/inspect.ts');
+      const report = await inspectDataDir(dataDirOf(self, outside), range);
       if (format === undefined) printLog(outside, report);
       else printInspect(outside, [report], format);
       return report.damage.length === 0 ? 0 : 1;
@@ -152,7 +152,7 @@ function rangeOf(command: SwarmdCommand, text: string): { from: number; to: numb
 /** Entries listed when the range has no end. */
 const OPEN_RANGE = 1_000;
 
-function printLog(outside: Outside, report: LogReport): void {
+function printLog(outside: CliEnv, report: LogReport): void {
   const { hardState, snapshot, counts, members, damage } = report;
   const total = counts.normal + counts.config + counts.empty + counts.damaged;
   outside.terminal.stdout.write(

@@ -2,10 +2,10 @@
 import { sleep } from '../../base/clock.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 import {
-  bytesText,
+  formatBytes,
   type Column,
   printError,
   printList,
@@ -46,7 +46,7 @@ export function registerStats(program: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, (args, self) => stats(run.outside, self, args[0] ?? null));
 }
 
-async function stats(outside: Outside, command: SwarmdCommand, service: string | null): Promise<number> {
+async function stats(outside: CliEnv, command: SwarmdCommand, service: string | null): Promise<number> {
   const flags = command.opts<StatsFlags>();
   const isLive = flags.stream !== false && outside.terminal.isTty && flags.format === undefined;
   const { interrupt, clock } = outside;
@@ -85,16 +85,19 @@ export function statsRows(before: TaskStatsView, now: TaskStatsView, full = fals
     const cpu = elapsedMs > 0 ? (task.cpuNanos - (first?.cpuNanos ?? 0)) / (elapsedMs * 1e4) : 0;
     const place = task.slot > 0 ? String(task.slot) : shortId(task.nodeId, full);
     const { network, disk, memoryBytes, memoryLimitBytes } = task;
-    const limit = memoryLimitBytes === 0 ? 'none' : bytesText(memoryLimitBytes);
+    const limit = memoryLimitBytes === 0 ? 'none' : formatBytes(memoryLimitBytes);
     return {
       ID: shortId(task.taskId, full),
       Name: `${task.serviceName}.${place}`,
       Node: task.hostname,
       CPUPerc: `${Math.max(0, cpu).toFixed(2)}%`,
-      MemUsage: `${bytesText(memoryBytes)} / ${limit}`,
+      MemUsage: `${formatBytes(memoryBytes)} / ${limit}`,
       NetIO:
-        network === undefined ? '-' : `${bytesText(network.receivedBytes)} / ${bytesText(network.sentBytes)}`,
-      BlockIO: disk === undefined ? '-' : `${bytesText(disk.readBytes)} / ${bytesText(disk.writtenBytes)}`,
+        network === undefined
+          ? '-'
+          : `${formatBytes(network.receivedBytes)} / ${formatBytes(network.sentBytes)}`,
+      BlockIO:
+        disk === undefined ? '-' : `${formatBytes(disk.readBytes)} / ${formatBytes(disk.writtenBytes)}`,
       PIDs: String(task.pids),
     };
   });

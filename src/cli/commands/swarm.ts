@@ -3,11 +3,11 @@ import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { compact } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, helpGroups, type Run, type SwarmdCommand } from '../command.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { settingsOf, withSettingsFlags } from '../flags/daemon.ts';
 import { FlagReader } from '../flags/values.ts';
 import { hostOf, withApi, withConnectionFlags } from '../connection/host.ts';
-import { onLatest } from '../connection/conflict-retry.ts';
+import { retryOnConflict } from '../connection/conflict-retry.ts';
 import { printError, printLine } from '../output/format.ts';
 import { readGiven } from './stack/compose-files.ts';
 import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
@@ -47,7 +47,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     }
     return withApi(self, outside, async (api) => {
       const options = { signal: outside.interrupt };
-      const before = await onLatest(async () => {
+      const before = await retryOnConflict(async () => {
         const { meta, spec } = await api.call('cluster.inspect', {}, options);
         const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
         const changed = compact({ ...spec, ...settings, defaultProcessUser });
@@ -116,7 +116,7 @@ function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
 }
 
 function newRoot(
-  outside: Outside,
+  outside: CliEnv,
   { caCert, caKey }: AuthorityFlags,
 ): { certificatePem?: string; keyPem?: string } {
   return {
@@ -126,7 +126,7 @@ function newRoot(
 }
 
 /** Waits until no node needs the old root any more; false when interrupted. */
-async function waitForRenewal(outside: Outside, api: ApiConnection, quiet: boolean): Promise<boolean> {
+async function waitForRenewal(outside: CliEnv, api: ApiConnection, quiet: boolean): Promise<boolean> {
   let told = '';
   while (!outside.interrupt.aborted) {
     const { rootRotation } = await api.call('cluster.inspect', {}, { signal: outside.interrupt });
@@ -141,7 +141,7 @@ async function waitForRenewal(outside: Outside, api: ApiConnection, quiet: boole
 }
 
 /** A client with a certificate of the old root never sees the rotation finish: it is disconnected at that moment. */
-async function untilDisconnected(outside: Outside, waiting: Promise<boolean>): Promise<boolean> {
+async function untilDisconnected(outside: CliEnv, waiting: Promise<boolean>): Promise<boolean> {
   try {
     return await waiting;
   } catch (error) {

@@ -2,16 +2,16 @@
 import { SwarmdError } from '../../base/errors.ts';
 
 /** Times a change is made anew at most when each time somebody else was faster. */
-export const OVERTAKEN_MAX = 10;
+export const CONFLICT_RETRIES_MAX = 10;
 
 /** Runs `change`, which reads and then writes, until what it read is still the latest. */
-export async function onLatest<T>(change: () => Promise<T>): Promise<T> {
+export async function retryOnConflict<T>(change: () => Promise<T>): Promise<T> {
   for (let overtaken = 0; ; overtaken++) {
     try {
       return await change();
     } catch (error) {
       const isOvertaken = error instanceof SwarmdError && error.code === 'CONFLICT';
-      if (!isOvertaken || overtaken === OVERTAKEN_MAX) throw error;
+      if (!isOvertaken || overtaken === CONFLICT_RETRIES_MAX) throw error;
     }
   }
 }

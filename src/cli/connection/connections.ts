@@ -5,7 +5,7 @@ import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
 import { type SshSettings, sshLauncher } from '../../remote/ssh.ts';
 import type { Tunnel } from '../../remote/tunnel.ts';
 import { readClientCertificates } from './client-certificates.ts';
-import type { ApiConnection, Endpoint, Outside } from '../context.ts';
+import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { retryChanges } from './idempotent-retry.ts';
 
 /** Opens connections on demand; `close` ends the ssh processes behind them. */
@@ -17,7 +17,7 @@ export class Connections {
     this.#sshSettings = sshSettings;
   }
 
-  readonly connect: Outside['connect'] = (target): ApiConnection => {
+  readonly connect: CliEnv['connect'] = (target): ApiConnection => {
     const endpoint = typeof target === 'string' ? { host: target } : target;
     const client = connectApi(endpoint.host, this.#transport(endpoint));
     const api = retryChanges(client, { clock: systemClock(), newKey: () => crypto.randomUUID() });
@@ -25,7 +25,7 @@ export class Connections {
     return { ...api, logIn: async (signal) => await (await this.#tunnel(endpoint)).open(signal) };
   };
 
-  readonly askEngine: Outside['askEngine'] = (endpoint, path, headers, signal) =>
+  readonly askEngine: CliEnv['askEngine'] = (endpoint, path, headers, signal) =>
     askEngine(endpoint.host, path, headers, signal, this.#transport(endpoint));
 
   close(): void {

@@ -11,7 +11,7 @@ import {
 import { dirname, isAbsolute, join } from 'node:path';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 
 const FORMAT = 1;
 
@@ -34,13 +34,13 @@ export interface ContextStore {
   readonly contexts: readonly NamedContext[];
 }
 
-function storePath({ env, home }: Outside): string {
+function storePath({ env, home }: CliEnv): string {
   const configHome = env['XDG_CONFIG_HOME'] ?? '';
   return join(isAbsolute(configHome) ? configHome : join(home, '.config'), 'swarmd', 'contexts.json');
 }
 
 /** Throws CORRUPT for a damaged file: falling back to the local daemon would send commands to the wrong cluster. */
-export function readContexts(outside: Outside): ContextStore {
+export function readContexts(outside: CliEnv): ContextStore {
   const path = storePath(outside);
   const damaged = (reason: string): SwarmdError =>
     new SwarmdError('CORRUPT', `cannot read the contexts in ${path}: ${reason}; repair or delete the file`);
@@ -70,7 +70,7 @@ function isContext(value: unknown): value is NamedContext {
 }
 
 /** Replaces the file atomically; a symbolic link to it stays one. */
-export function writeContexts(outside: Outside, store: ContextStore): void {
+export function writeContexts(outside: CliEnv, store: ContextStore): void {
   const named = storePath(outside);
   const path = existsSync(named) ? realpathSync(named) : named;
   const temporary = `${path}.${crypto.randomUUID()}`;

@@ -4,7 +4,7 @@
  */
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import { DEFAULT_CONTEXT, findContext, readContexts } from './context-store.ts';
-import type { ApiConnection, Endpoint, Outside } from '../context.ts';
+import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
 
@@ -22,7 +22,7 @@ export type Selection =
   | { readonly source: '--context' | 'SWARMD_CONTEXT' | 'current' | 'local'; readonly context: string };
 
 /** Finds the setting that decides; reads the stored contexts only if no flag or variable does. */
-export function selectionOf(command: SwarmdCommand, outside: Outside): Selection {
+export function selectionOf(command: SwarmdCommand, outside: CliEnv): Selection {
   const given = inheritedFlags(command);
   const host = given['host'] ?? given['H'] ?? '';
   const context = given['context'] ?? '';
@@ -40,7 +40,7 @@ export function selectionOf(command: SwarmdCommand, outside: Outside): Selection
 }
 
 /** The daemon that a command talks to. */
-export function endpointOf(command: SwarmdCommand, outside: Outside): Endpoint {
+export function endpointOf(command: SwarmdCommand, outside: CliEnv): Endpoint {
   const selection = selectionOf(command, outside);
   if ('host' in selection) {
     const { host } = selection;
@@ -53,7 +53,7 @@ export function endpointOf(command: SwarmdCommand, outside: Outside): Endpoint {
 }
 
 /** The address of the daemon's API. */
-export function hostOf(command: SwarmdCommand, outside: Outside): string {
+export function hostOf(command: SwarmdCommand, outside: CliEnv): string {
   return endpointOf(command, outside).host;
 }
 
@@ -65,7 +65,7 @@ export function isRemote({ host }: Endpoint): boolean {
 /** Calls `work` with a connection to the daemon and closes it. */
 export async function withApi<T>(
   command: SwarmdCommand,
-  outside: Outside,
+  outside: CliEnv,
   work: (api: ApiConnection) => Promise<T>,
 ): Promise<T> {
   const api = outside.connect(endpointOf(command, outside));

@@ -1,7 +1,7 @@
 /** Keeps commands that act on this machine from running while the user addresses another one. */
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
 import { DEFAULT_CONTEXT } from './context-store.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { endpointOf, isRemote, selectionOf } from './host.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
 import { printError } from '../output/format.ts';
@@ -12,7 +12,7 @@ const LOCAL_ONLY = new Set([
 ]);
 
 /** Throws a UsageError if `command` acts only on this machine and a remote daemon is selected. */
-export function rejectRemoteDaemon(command: SwarmdCommand, outside: Outside): void {
+export function rejectRemoteDaemon(command: SwarmdCommand, outside: CliEnv): void {
   const name = fullName(command).replace(/^swarmd /, '');
   if (!LOCAL_ONLY.has(name)) return;
   // A service must start at boot whichever context root last selected, and quickstart has a daemon of its own.

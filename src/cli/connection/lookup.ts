@@ -1,10 +1,10 @@
 /** Names of the cluster's objects to ids, and the choice of the right list call. */
 import { SwarmdError } from '../../base/errors.ts';
-import { nodeNetwork } from '../../model/network/predefined-networks.ts';
+import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
 import { didYouMean } from '../../compose/compose-error.ts';
 import type { IdsByName } from '../../compose/resolve.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 
 function byName<T extends { readonly id: string; readonly spec: { readonly name: string } }>(
   objects: readonly T[],
@@ -40,7 +40,7 @@ export async function listConfigs(
  * them yet.
  */
 export async function fetchIds(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   used: readonly string[] = [],
 ): Promise<IdsByName> {
@@ -52,7 +52,7 @@ export async function fetchIds(
   ]);
   const made: Network[] = [];
   for (const name of new Set(used)) {
-    const spec = nodeNetwork(name);
+    const spec = predefinedNetwork(name);
     if (spec === null || networks.some((network) => network.spec.name === name)) continue;
     made.push(await api.call('network.create', { spec }, options));
   }

@@ -10,7 +10,7 @@ import { parseEndpoint } from '../../rpc/address.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
 import { configError } from './config-file.ts';
 import { COMMAND_LINE_ONLY, type FlagValue, flagValueOf } from './config-file-values.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { configKeys, resolveOptions } from '../flags/daemon.ts';
 import { configEntriesOf } from './data-dir.ts';
 import { FlagReader } from '../flags/values.ts';
@@ -18,7 +18,7 @@ import { FlagReader } from '../flags/values.ts';
 const ENGINE_HOST = /^(none|unix:\/\/.+|(tcp|http):\/\/.+:\d+\/?)$/;
 
 /** Throws UsageError with file and line at the first unknown key or invalid value, even one that a flag overrides. */
-export function checkConfigFile(command: SwarmdCommand, outside: Outside): void {
+export function checkConfigFile(command: SwarmdCommand, outside: CliEnv): void {
   const keys = configKeys();
   const entries = [...configEntriesOf(command, outside)];
   // Values accumulate, and the pool comes last: whether it is large enough depends on the mask length.
@@ -58,7 +58,7 @@ function addressProblem(name: string, value: FlagValue): string | null {
 }
 
 /** Why these values would be rejected as flags, without the name of the flag or field. */
-function flagProblem(command: SwarmdCommand, outside: Outside, flags: FlagReader): string | null {
+function flagProblem(command: SwarmdCommand, outside: CliEnv, flags: FlagReader): string | null {
   try {
     const { clusterSpec } = resolveOptions(command, outside, {
       dataDir: '/',

@@ -10,7 +10,7 @@ import { assert } from '../../base/assert.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import type { MappingEntry, Mark, parseYaml, YamlNode } from '../../compose/yaml/tree.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
 
 /** A parsed configuration file; its keys and values are not validated yet. */
@@ -28,7 +28,7 @@ export function withConfigFlag(command: SwarmdCommand): SwarmdCommand {
 }
 
 /** Lets every command of the program read the configuration file. */
-export function withConfigFile(program: SwarmdCommand, outside: Outside): void {
+export function withConfigFile(program: SwarmdCommand, outside: CliEnv): void {
   withConfigFlag(program).hook('preAction', async (_program, command) => {
     // `install` reads the default file whatever the environment names.
     const paths = [namedConfigPath(command as SwarmdCommand, outside), defaultConfigPath(outside)];
@@ -38,12 +38,12 @@ export function withConfigFile(program: SwarmdCommand, outside: Outside): void {
 }
 
 /** The absolute path that `--config` or SWARMD_CONFIG names. */
-export function namedConfigPath(command: SwarmdCommand, outside: Outside): string | undefined {
+export function namedConfigPath(command: SwarmdCommand, outside: CliEnv): string | undefined {
   const named = inheritedFlags(command)['config'] || outside.env['SWARMD_CONFIG'];
   return named ? resolve(outside.cwd, named) : undefined;
 }
 
-function defaultConfigPath({ isRoot, env, home }: Outside): string {
+function defaultConfigPath({ isRoot, env, home }: CliEnv): string {
   if (isRoot) return '/etc/swarmd/swarmd.yml';
   const base = env['XDG_CONFIG_HOME'] ?? '';
   // The XDG specification calls a relative path invalid.
@@ -51,7 +51,7 @@ function defaultConfigPath({ isRoot, env, home }: Outside): string {
 }
 
 /** Reads the named file, or else the default one, which may be missing. Throws UsageError. */
-export function readConfigFile(command: SwarmdCommand, outside: Outside): ConfigFile {
+export function readConfigFile(command: SwarmdCommand, outside: CliEnv): ConfigFile {
   const named = namedConfigPath(command, outside);
   const path = named ?? defaultConfigPath(outside);
   const isNamed = named !== undefined;

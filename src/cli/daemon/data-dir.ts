@@ -3,21 +3,21 @@ import { realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { SwarmdCommand } from '../command.ts';
 import { type ConfigFile, pathOf, readConfigFile } from './config-file.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
 import { readSavedOptions } from './saved-options.ts';
 
 /** The data directory, absolute: flag, environment, configuration file, or the default for the user. */
-export function dataDirOf(command: SwarmdCommand, outside: Outside): string {
+export function dataDirOf(command: SwarmdCommand, outside: CliEnv): string {
   return givenDataDir(command, outside) ?? configuredDataDir(readConfigFile(command, outside), outside);
 }
 
-function givenDataDir(command: SwarmdCommand, outside: Outside): string | undefined {
+function givenDataDir(command: SwarmdCommand, outside: CliEnv): string | undefined {
   const given = inheritedFlags(command)['dataDir'] ?? outside.env['SWARMD_DATA_DIR'];
   return given === undefined || given === '' ? undefined : resolve(outside.cwd, given);
 }
 
-function configuredDataDir({ entries }: ConfigFile, outside: Outside): string {
+function configuredDataDir({ entries }: ConfigFile, outside: CliEnv): string {
   const entry = entries.get('data-dir');
   if (entry !== undefined) return pathOf('data-dir', entry.value, outside.home);
   return outside.isRoot ? '/var/lib/swarmd' : join(outside.home, '.local', 'share', 'swarmd');
@@ -27,7 +27,7 @@ function configuredDataDir({ entries }: ConfigFile, outside: Outside): string {
  * The entries of the configuration file that apply to this command's daemon. The default file describes one daemon: a
  * second one with another data directory must not take its socket and ports.
  */
-export function configEntriesOf(command: SwarmdCommand, outside: Outside): ConfigFile['entries'] {
+export function configEntriesOf(command: SwarmdCommand, outside: CliEnv): ConfigFile['entries'] {
   const file = readConfigFile(command, outside);
   const given = givenDataDir(command, outside);
   if (file.isNamed || given === undefined) return file.entries;
@@ -43,7 +43,7 @@ function realPath(path: string): string {
 }
 
 /** Path of the API socket of this machine's daemon: where it last listened, even if the file has changed since. */
-export function localSocketOf(command: SwarmdCommand, outside: Outside): string {
+export function localSocketOf(command: SwarmdCommand, outside: CliEnv): string {
   const dataDir = dataDirOf(command, outside);
   const { socket } = readSavedOptions(dataDir);
   if (socket !== undefined) return socket;

@@ -8,10 +8,10 @@ import { liveOwner } from '../../daemon/data-dir/lock.ts';
 import type { NodeOptions, StartMode } from '../../daemon/types.ts';
 import { formatAddress } from '../../rpc/address.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { daemonSettingsOf } from '../flags/daemon.ts';
 import { localSocketOf } from './data-dir.ts';
-import { onLatest } from '../connection/conflict-retry.ts';
+import { retryOnConflict } from '../connection/conflict-retry.ts';
 
 /** Flags that say how a daemon itself runs: one that does already was given its own. */
 const ITS_OWN = [
@@ -28,7 +28,7 @@ const POLL_MS = 100;
  * directory before it answers, so one that is still starting is waited for.
  */
 export async function findIdleDaemon(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   { dataDir, socketPath }: NodeOptions,
 ): Promise<string | null> {
@@ -45,7 +45,7 @@ export async function findIdleDaemon(
   }
 }
 
-async function infoAt(outside: Outside, socket: string): Promise<InfoView | null> {
+async function infoAt(outside: CliEnv, socket: string): Promise<InfoView | null> {
   const api = outside.connect(`unix://${socket}`);
   try {
     return await api.call('info', {}, { signal: outside.interrupt });
@@ -58,12 +58,12 @@ async function infoAt(outside: Outside, socket: string): Promise<InfoView | null
 }
 
 /** Has the daemon at `api` do as `mode` says. Usage error for flags that it was started without. */
-export async function enterBy(
+export async function startMembership(
   api: ApiConnection,
   command: SwarmdCommand,
   options: NodeOptions,
   mode: Extract<StartMode, { readonly kind: 'init' | 'join' }>,
-  outside: Outside,
+  outside: CliEnv,
 ): Promise<InfoView> {
   const signal = outside.interrupt;
   const isGiven = (name: string): boolean => {
@@ -106,7 +106,7 @@ async function setLabels(
   labels: NodeOptions['labels'],
   signal: AbortSignal,
 ): Promise<void> {
-  await onLatest(async () => {
+  await retryOnConflict(async () => {
     const { meta, spec } = await api.call('node.inspect', { ref }, { signal });
     await api.call('node.update', { ref, version: meta.version, spec: { ...spec, labels } }, { signal });
   });

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
 import type { SwarmdCommand } from '../command.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { nodeOptionsOf } from '../flags/daemon.ts';
 import { dataDirOf, localSocketOf } from './data-dir.ts';
 import { hostOf } from '../connection/host.ts';
@@ -11,11 +11,7 @@ import { inheritedFlags } from '../flags/inherited.ts';
 import { printError, printLine } from '../output/format.ts';
 
 /** Removes the local node where `error` says that its daemon did not respond; throws `error` otherwise. */
-export async function leaveOffline(
-  command: SwarmdCommand,
-  outside: Outside,
-  error: unknown,
-): Promise<number> {
+export async function leaveOffline(command: SwarmdCommand, outside: CliEnv, error: unknown): Promise<number> {
   const isSilent = error instanceof SwarmdError && error.code === 'UNAVAILABLE';
   const dataDir = isSilent ? directoryOf(command, outside) : null;
   if (dataDir === null || !existsSync(join(dataDir, 'identity.json'))) throw error;
@@ -31,7 +27,7 @@ export async function leaveOffline(
 }
 
 /** The data directory of the daemon that the command addresses; null if that is not known, or on another machine. */
-function directoryOf(command: SwarmdCommand, outside: Outside): string | null {
+function directoryOf(command: SwarmdCommand, outside: CliEnv): string | null {
   const host = hostOf(command, outside);
   if (host === `unix://${localSocketOf(command, outside)}`) return dataDirOf(command, outside);
   // A --data-dir that names another daemon than the socket leaves it unclear which one is meant.

@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import { isOpen, OPEN_METRICS } from '../../daemon/metrics/exposure-warning.ts';
+import { isExposed, EXPOSED_METRICS_WARNING } from '../../daemon/metrics/exposure-warning.ts';
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../../daemon/types.ts';
 import { fullName, type SwarmdCommand } from '../command.ts';
 import { namedConfigPath } from './config-file.ts';
-import type { ApiConnection, BackgroundDaemon, Outside } from '../context.ts';
-import { daemonSettingsOf, moveOf, nodeOptionsOf } from '../flags/daemon.ts';
+import type { ApiConnection, BackgroundDaemon, CliEnv } from '../context.ts';
+import { daemonSettingsOf, addressChangeOf, nodeOptionsOf } from '../flags/daemon.ts';
 import { printError, printLine } from '../output/format.ts';
 import { saveOptions } from './saved-options.ts';
 
@@ -33,7 +33,7 @@ type Announce = (
 
 /** Starts a daemon as the flags say and tells about it with `announce`; returns when it has ended or is detached. */
 export async function runDaemon(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   mode: StartMode,
   announce: Announce,
@@ -42,14 +42,26 @@ export async function runDaemon(
   checkConfigFile(command, outside);
   const options = nodeOptionsOf(command, outside);
   if (mode.kind === 'resume' || mode.kind === 'force-new-cluster')
-    return await start(outside, command, { ...options, move: moveOf(command, outside) }, mode, announce);
-  const { enterBy, findIdleDaemon } = await import('./idle.ts');
+    return await start(
+      outside,
+      command,
+      { ...options, move: addressChangeOf(command, outside) },
+      mode,
+      announce,
+    );
+  const { startMembership, findIdleDaemon } = await import('./idle.ts');
   const enterIdleDaemon = async (): Promise<boolean> => {
     const socketPath = await findIdleDaemon(outside, command, options);
     if (socketPath === null) return false;
     const api = outside.connect(`unix://${socketPath}`);
     try {
-      const { nodeId, advertiseAddress: advertised } = await enterBy(api, command, options, mode, outside);
+      const { nodeId, advertiseAddress: advertised } = await startMembership(
+        api,
+        command,
+        options,
+        mode,
+        outside,
+      );
       await announce(api, { nodeId, advertised, socketPath });
       return true;
     } finally {
@@ -72,7 +84,7 @@ function isDetached(command: SwarmdCommand): boolean {
 }
 
 function start(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   options: NodeOptions,
   mode: StartMode,
@@ -83,7 +95,7 @@ function start(
 
 /** Who makes or enters a cluster where the daemon is in one looks for this rather than for its folder. */
 async function memberError(
-  outside: Outside,
+  outside: CliEnv,
   { socketPath }: NodeOptions,
   error: SwarmdError,
 ): Promise<SwarmdError> {
@@ -104,7 +116,7 @@ async function memberError(
 }
 
 async function runHere(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   options: NodeOptions,
   mode: StartMode,
@@ -114,7 +126,7 @@ async function runHere(
   const node = await outside.startNode(options, mode);
   saveOptions(options, fromFile);
   // The command that started this one in the background tells; what it tells (a token) is not for the log.
-  if (outside.env[BACKGROUND] !== undefined) return untilEnded(outside, node);
+  if (outside.env[BACKGROUND] !== undefined) return waitForExit(outside, node);
   const api = outside.connect(`unix://${node.socketPath}`);
   try {
     await announce(api, node);
@@ -128,18 +140,18 @@ async function runHere(
     outside,
     `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: swarmd daemon ${placeArgs(command, outside, options).join(' ')}`,
   );
-  return untilEnded(outside, node);
+  return waitForExit(outside, node);
 }
 
 /** The flags that make another process use the same data directory and configuration file. */
-function placeArgs(command: SwarmdCommand, outside: Outside, { dataDir }: NodeOptions): string[] {
+function placeArgs(command: SwarmdCommand, outside: CliEnv, { dataDir }: NodeOptions): string[] {
   const config = namedConfigPath(command, outside);
   return ['--data-dir', dataDir, ...(config === undefined ? [] : ['--config', config])];
 }
 
 /** Waits for the daemon to end; a signal stops it in order. */
-export async function untilEnded(
-  outside: Outside,
+export async function waitForExit(
+  outside: CliEnv,
   node: RunningNode,
   stopOptions: StopOptions = {},
 ): Promise<number> {
@@ -159,7 +171,7 @@ export async function untilEnded(
 }
 
 /** The command line of this command without --detach. */
-function backgroundArgs(command: SwarmdCommand, outside: Outside, options: NodeOptions): string[] {
+function backgroundArgs(command: SwarmdCommand, outside: CliEnv, options: NodeOptions): string[] {
   const args: string[] = [];
   for (const option of command.options) {
     const value: unknown = command.opts()[option.attributeName()];
@@ -175,7 +187,7 @@ function backgroundArgs(command: SwarmdCommand, outside: Outside, options: NodeO
 }
 
 async function runInBackground(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   options: NodeOptions,
   mode: StartMode,
@@ -194,15 +206,15 @@ async function runInBackground(
     printLine(outside, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
     // In the foreground its log says so.
     const { metrics } = options;
-    if (metrics !== undefined && !metrics.isKnown && isOpen(metrics))
-      printError(outside, `warning: ${OPEN_METRICS}`);
+    if (metrics !== undefined && !metrics.isKnown && isExposed(metrics))
+      printError(outside, `warning: ${EXPOSED_METRICS_WARNING}`);
     return 0;
   } finally {
     api.close();
   }
 }
 
-async function answers(outside: Outside, api: ApiConnection): Promise<boolean> {
+async function answers(outside: CliEnv, api: ApiConnection): Promise<boolean> {
   try {
     await api.call('info', {}, { signal: outside.interrupt });
     return true;
@@ -213,7 +225,7 @@ async function answers(outside: Outside, api: ApiConnection): Promise<boolean> {
 }
 
 async function untilAnswer(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   daemon: BackgroundDaemon,
   logFile: string,

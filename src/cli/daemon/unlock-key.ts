@@ -1,10 +1,10 @@
 /** The key of locked managers, shown and asked for. */
 import { SwarmdError } from '../../base/errors.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import { printLine } from '../output/format.ts';
 
 /** Shows what `swarm unlock` will ask for. */
-export async function printUnlockKey(outside: Outside, api: ApiConnection): Promise<void> {
+export async function printUnlockKey(outside: CliEnv, api: ApiConnection): Promise<void> {
   const { unlockKey } = await api.call(
     'cluster.unlock-key',
     { rotate: false },
@@ -23,7 +23,7 @@ export async function printUnlockKey(outside: Outside, api: ApiConnection): Prom
 }
 
 /** One line of standard input; what is typed at a terminal is not shown. */
-export async function readUnlockKey(outside: Outside): Promise<string> {
+export async function readUnlockKey(outside: CliEnv): Promise<string> {
   const typing = outside.openTyping();
   if (typing.isTty) {
     outside.terminal.stderr.write('Please enter unlock key: ');

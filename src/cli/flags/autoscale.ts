@@ -2,7 +2,12 @@
 import { withinBounds } from '../../model/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../model/defaults.ts';
 import type { AutoscaleConfig, ServiceMode, UseTarget } from '../../model/spec.ts';
-import { parseBytes, parseDurationMs, parseNanoCpus, parseUseTarget } from '../../model/quantities.ts';
+import {
+  parseBytes,
+  parseDurationMs,
+  parseNanoCpus,
+  parseUtilizationTarget,
+} from '../../model/quantities.ts';
 import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 
@@ -37,9 +42,9 @@ function changeOf(part: string): Change {
     case 'max':
       return { max: count(part, value) };
     case 'cpu':
-      return { cpu: isOff ? undefined : unwrap(FLAG, parseUseTarget(value, parseNanoCpus)) };
+      return { cpu: isOff ? undefined : unwrap(FLAG, parseUtilizationTarget(value, parseNanoCpus)) };
     case 'memory':
-      return { memory: isOff ? undefined : unwrap(FLAG, parseUseTarget(value, parseBytes)) };
+      return { memory: isOff ? undefined : unwrap(FLAG, parseUtilizationTarget(value, parseBytes)) };
     case 'grow-max':
       return { growMax: isOff ? undefined : count(part, value) };
     case 'shrink-max':

@@ -10,7 +10,7 @@ import { compact } from '../../compose/yaml/reader.ts';
 import { UsageError, fullName, SwarmdCommand } from '../command.ts';
 import { withConfigFlag } from '../daemon/config-file.ts';
 import { type ConfigKey, configKeysOf, flagValueOf } from '../daemon/config-file-values.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { FlagReader, keyValues, unwrap } from './values.ts';
 import { configEntriesOf, dataDirOf } from '../daemon/data-dir.ts';
 import { readSavedOptions, type SavedOptions, savedDefaults } from '../daemon/saved-options.ts';
@@ -19,7 +19,7 @@ import { readSavedOptions, type SavedOptions, savedDefaults } from '../daemon/sa
 export const CLUSTER_PORT = 2377;
 
 /** Adds the flags that say where a node is: its folder and addresses. */
-export function withPlaceFlags(command: SwarmdCommand): SwarmdCommand {
+export function withLocationFlags(command: SwarmdCommand): SwarmdCommand {
   return withConfigFlag(command)
     .value('--data-dir <folder>', 'folder of identity, state and tasks (env SWARMD_DATA_DIR)')
     .value('--listen-addr <host:port>', `where other nodes connect (default: 0.0.0.0:${CLUSTER_PORT})`)
@@ -29,7 +29,7 @@ export function withPlaceFlags(command: SwarmdCommand): SwarmdCommand {
 
 /** Adds the flags every daemon command has. */
 export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
-  return withPlaceFlags(command)
+  return withLocationFlags(command)
     .value('--socket <path>', 'socket of the API (default: swarmd.sock in the data folder)')
     .value('--api-addr <host:port>', 'also serve the API here, for clients with a certificate (port: 2376)')
     .value(
@@ -130,7 +130,7 @@ export interface DaemonSettings {
 }
 
 /** Merges the command line, the environment and the configuration file. */
-export function daemonSettingsOf(command: SwarmdCommand, outside: Outside): DaemonSettings {
+export function daemonSettingsOf(command: SwarmdCommand, outside: CliEnv): DaemonSettings {
   const entries = configEntriesOf(command, outside);
   const given = new FlagReader(command.opts());
   const values: Record<string, unknown> = { ...command.opts() };
@@ -151,7 +151,7 @@ export function daemonSettingsOf(command: SwarmdCommand, outside: Outside): Daem
 }
 
 /** The options of the daemon that a command starts. */
-export function nodeOptionsOf(command: SwarmdCommand, outside: Outside): NodeOptions {
+export function nodeOptionsOf(command: SwarmdCommand, outside: CliEnv): NodeOptions {
   const dataDir = dataDirOf(command, outside);
   const { flags, fromFile } = daemonSettingsOf(command, outside);
   const last = readSavedOptions(dataDir);
@@ -165,7 +165,7 @@ export function nodeOptionsOf(command: SwarmdCommand, outside: Outside): NodeOpt
 /** Parses the settings, with what was saved and then the defaults for the rest. Throws UsageError. */
 export function resolveOptions(
   command: SwarmdCommand,
-  outside: Outside,
+  outside: CliEnv,
   {
     dataDir,
     flags,
@@ -229,7 +229,7 @@ export const API_PORT = 2376;
 
 function apiAddressOf(
   command: SwarmdCommand,
-  outside: Outside,
+  outside: CliEnv,
   flags: FlagReader,
   saved: SavedOptions,
 ): NodeOptions['api'] {
@@ -265,7 +265,7 @@ function metricsAddressOf(
 }
 
 /** The addresses that were given to a node that has some already. */
-export function moveOf(command: SwarmdCommand, outside: Outside): NonNullable<NodeOptions['move']> {
+export function addressChangeOf(command: SwarmdCommand, outside: CliEnv): NonNullable<NodeOptions['move']> {
   const { flags } = daemonSettingsOf(command, outside);
   const listen = flags.text('listen-addr');
   const advertise = flags.text('advertise-addr');
@@ -285,7 +285,7 @@ function listenOf(command: SwarmdCommand, text: string | undefined): NodeOptions
 /** The engine's address as given, else of the environment, as saved, the usual socket; null for "none". */
 export function engineHostFrom(
   given: string | undefined,
-  outside: Outside,
+  outside: CliEnv,
   saved?: string,
   socketPath = '',
 ): string | null {

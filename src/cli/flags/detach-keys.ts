@@ -26,7 +26,7 @@ export function parseDetachKeys(text: string): Uint8Array | null {
 }
 
 /** Looks for a sequence in what is typed, which may come byte by byte. */
-export class KeyWatch {
+export class DetachKeyScanner {
   readonly #sequence: Uint8Array;
   #matched = 0;
 

@@ -30,7 +30,7 @@ export const placementLists: readonly (readonly [name: string, value: string, te
 ];
 
 /** The placement with what the flags say; lists are added to, and on update also taken from. */
-export function changeWishes(flags: FlagReader, before: Placement): Placement {
+export function changePreferences(flags: FlagReader, before: Placement): Placement {
   const { affinities = [], preferredConstraints = [], ...rest } = before;
   const removed = new Set(flags.list('prefer-rm'));
   const constraints = [

@@ -1,6 +1,6 @@
 /** What the command line sets and reports for services of the process runtime. */
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
-import type { ApiConnection, Outside } from '../context.ts';
+import type { ApiConnection, CliEnv } from '../context.ts';
 import type { FlagReader } from './values.ts';
 import { printError } from '../output/format.ts';
 
@@ -12,7 +12,7 @@ export function withApiAccess(flags: FlagReader, task: TaskSpec): TaskSpec {
 
 /** Warns about each of these services whose processes would run as root. */
 export async function warnOfRootProcesses(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   services: readonly ServiceSpec[],
 ): Promise<void> {

@@ -26,7 +26,7 @@ import {
   sessionAffinityOf,
   type FlagReader,
 } from './values.ts';
-import { changeWishes, whenCutOffOf } from './placement.ts';
+import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
@@ -138,7 +138,7 @@ function changePlacement(flags: FlagReader, placement: Placement): Placement {
     .list('placement-pref-rm')
     .map((text) => parsePreference('placement-pref-rm', text).spread);
   return {
-    ...changeWishes(flags, placement),
+    ...changePreferences(flags, placement),
     constraints: changedList(flags, 'constraint', placement.constraints),
     preferences: [
       ...placement.preferences.filter((preference) => !removedPreferences.includes(preference.spread)),

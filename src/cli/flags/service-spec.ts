@@ -29,7 +29,7 @@ import { notFound, SwarmdError } from '../../base/errors.ts';
 import { parseArtifact } from './artifact.ts';
 import { autoscaleOf, withinAutoscale } from './autoscale.ts';
 import { UsageError } from '../command.ts';
-import { changeWishes, whenCutOffOf } from './placement.ts';
+import { changePreferences, whenCutOffOf } from './placement.ts';
 import { withApiAccess } from './process.ts';
 import { probesOf } from './probe.ts';
 import { rebalanceOf } from './rebalance.ts';
@@ -95,7 +95,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
       networks: flags.list('network').map((text) => networkOf('network', text, input.ids)),
       ...whenCutOffOf(flags),
       placement: {
-        ...changeWishes(flags, defaultPlacement),
+        ...changePreferences(flags, defaultPlacement),
         constraints: [...flags.list('constraint')],
         preferences: flags.list('placement-pref').map((text) => parsePreference('placement-pref', text)),
         maxReplicasPerNode: flags.count('replicas-max-per-node') ?? 0,

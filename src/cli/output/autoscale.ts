@@ -1,8 +1,8 @@
 /** How people are told of a service that finds its number of tasks: bounds, figures, the last change, what holds it up. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient, AutoscaleView, ServiceView } from '../../model/api.ts';
-import { scaledResources, targetText, useText } from '../../model/autoscale.ts';
-import { durationWords } from './format.ts';
+import { scaledResources, targetText, usageText } from '../../model/autoscale.ts';
+import { humanDuration } from './format.ts';
 
 /** A service with what its tasks need, where it scales itself and the leader has looked. */
 export interface ScaledView extends ServiceView {
@@ -40,7 +40,9 @@ export function autoscaleText({ spec, autoscaling }: Scaled): string {
     const target = autoscale[resource];
     if (target === undefined) return [];
     const now = used[resource];
-    return now === undefined ? targetText(resource, target) : useText(resource, now, target, task.resources);
+    return now === undefined
+      ? targetText(resource, target)
+      : usageText(resource, now, target, task.resources);
   });
   return [`${autoscale.min} to ${autoscale.max}`, ...uses].join(', ');
 }
@@ -61,7 +63,7 @@ export function autoscaleFacts(service: Scaled, nowMs: number): readonly (readon
       : [
           [
             'Last scaled:',
-            `${durationWords(nowMs - last.at)} ago from ${last.from} to ${last.to}: ${last.reason}`,
+            `${humanDuration(nowMs - last.at)} ago from ${last.from} to ${last.to}: ${last.reason}`,
           ] as const,
         ]),
     ...(autoscaling === undefined || autoscaling.held === ''

@@ -25,7 +25,7 @@ const MODES: Readonly<Record<string, string>> = {
 };
 
 /** The member that docker calls `name`; undefined when the object has none such. */
-export function dockerMember(object: object, name: string): unknown {
+export function dockerField(object: object, name: string): unknown {
   const members = object as Members;
   const lower = name.toLowerCase();
   const alias = ALIASES[lower];

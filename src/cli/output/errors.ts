@@ -1,7 +1,7 @@
 /** How failures are shown: one `Error:` line, and a hint for those that people meet first. */
 import { SwarmdError, errorMessage, type ErrorCode } from '../../base/errors.ts';
 import { UsageError } from '../command.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { printError, printErrorLines } from './format.ts';
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
@@ -14,7 +14,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 };
 
 /** Prints a failure and returns the exit code. */
-export function reportFailure(outside: Outside, error: unknown): number {
+export function reportFailure(outside: CliEnv, error: unknown): number {
   if (error instanceof UsageError) {
     printError(outside, `Error: ${error.message}`);
     if (error.command !== '') printError(outside, `See '${error.command} --help'.`);

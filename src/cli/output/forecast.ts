@@ -1,6 +1,6 @@
 /** Printing forecasts: what a change would create, move, remove and leave without a place. */
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { printLine, printList, type Column, type Row } from './format.ts';
 
 const moveColumns: readonly Column[] = [
@@ -16,7 +16,7 @@ function moveRow({ kind, service, name, from, to, reason }: ForecastMove): Row {
 }
 
 /** Prints a forecast: a table with a summary, one JSON object, or a template for each task. */
-export function printForecast(outside: Outside, forecast: Forecast, format: string | undefined): void {
+export function printForecast(outside: CliEnv, forecast: Forecast, format: string | undefined): void {
   if (format === 'json') {
     printLine(outside, JSON.stringify(forecast));
     return;

@@ -1,7 +1,7 @@
 /** Printing: tables, `--format`, ids, times and the other small forms every listing shares. */
 import { styleText } from 'node:util';
 import { escapeText, escapeValue } from '../../base/control-characters.ts';
-import type { Outside, Terminal } from '../context.ts';
+import type { CliEnv, Terminal } from '../context.ts';
 import { renderTemplate, templateFields } from './template.ts';
 
 /** A row of a listing by field name, such as `{ID: '…', Name: 'web'}`. */
@@ -17,7 +17,7 @@ export interface ListOptions {
 }
 
 /** `outside` with a terminal that escapes the control characters in all text. Commands only ever get this one. */
-export function withEscapedOutput(outside: Outside): Outside {
+export function withEscapedOutput(outside: CliEnv): CliEnv {
   const { terminal } = outside;
   const escaping = (stream: Terminal['stdout']): Terminal['stdout'] => ({
     write: (text) => stream.write(typeof text === 'string' ? escapeText(text) : text),
@@ -29,28 +29,28 @@ export function withEscapedOutput(outside: Outside): Outside {
 }
 
 /** Prints without escaping: for our own colors and cursor movements, and for data that must stay exact. */
-export function printRaw(outside: Outside, text: string, stream: 'stdout' | 'stderr' = 'stdout'): void {
+export function printRaw(outside: CliEnv, text: string, stream: 'stdout' | 'stderr' = 'stdout'): void {
   outside.terminal[stream].write(Buffer.from(text));
 }
 
-export function printLine(outside: Outside, line: string): void {
+export function printLine(outside: CliEnv, line: string): void {
   outside.terminal.stdout.write(`${line}\n`);
 }
 
 /** Prints one line: a line feed in `line` is escaped. */
-export function printError(outside: Outside, line: string): void {
+export function printError(outside: CliEnv, line: string): void {
   outside.terminal.stderr.write(`${escapeValue(line)}\n`);
 }
 
 /** Prints text that may have several lines. Whoever joins them escapes the values in each. */
-export function printErrorLines(outside: Outside, text: string): void {
+export function printErrorLines(outside: CliEnv, text: string): void {
   outside.terminal.stderr.write(`${text}\n`);
 }
 
 type Style = 'bold' | 'green' | 'red' | 'yellow';
 
 /** `text` in colour, where the terminal shows any. To be printed with {@link printRaw}. */
-export function styled({ terminal }: Outside, style: Style, text: string): string {
+export function styled({ terminal }: CliEnv, style: Style, text: string): string {
   return terminal.color ? styleText(style, text, { validateStream: false }) : text;
 }
 
@@ -76,7 +76,7 @@ function alignColumns(headers: readonly string[], rows: readonly (readonly strin
 
 /** Prints a listing as `--format` and `--quiet` ask. `quietField` is what `-q` prints. */
 export function printList(
-  outside: Outside,
+  outside: CliEnv,
   rows: readonly Row[],
   columns: readonly Column[],
   options: ListOptions,
@@ -113,7 +113,7 @@ function renderRow(template: string, row: Row): string {
 }
 
 function printTemplateTable(
-  outside: Outside,
+  outside: CliEnv,
   rows: readonly Row[],
   columns: readonly Column[],
   template: string,
@@ -132,11 +132,7 @@ function printTemplateTable(
  * Prints objects as `inspect` does: a JSON list, one JSON object a line, or a template for each. A template is how scripts
  * extract a value, so its output is escaped only on a terminal.
  */
-export function printInspect(
-  outside: Outside,
-  objects: readonly unknown[],
-  format: string | undefined,
-): void {
+export function printInspect(outside: CliEnv, objects: readonly unknown[], format: string | undefined): void {
   if (format === undefined || format === '') printLine(outside, JSON.stringify(objects, null, 4));
   else if (format === 'json') for (const object of objects) printLine(outside, JSON.stringify(object));
   else if (outside.terminal.isTty)
@@ -152,7 +148,7 @@ export function shortId(id: string, full = false): string {
 }
 
 /** `3 minutes`, `about an hour`: how long, in words. */
-export function durationWords(ms: number): string {
+export function humanDuration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   if (seconds < 1) return 'less than a second';
   if (seconds === 1) return '1 second';
@@ -170,7 +166,7 @@ export function durationWords(ms: number): string {
 }
 
 /** `64MiB`: a size in the unit that fits. */
-export function bytesText(bytes: number): string {
+export function formatBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
   let value = bytes;
   let unit = 0;

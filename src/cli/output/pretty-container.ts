@@ -1,6 +1,6 @@
 /** The settings of a task's main container as labelled lines, for `service inspect --pretty`. Pure. */
 import type { ContainerSpec, HealthCheck, Labels, Probe } from '../../model/spec.ts';
-import { durationText } from '../../model/quantities.ts';
+import { formatDuration } from '../../model/quantities.ts';
 
 /** A label and its value; one that is absent or empty is not shown. */
 export type Line = readonly [label: string, value: string | number | undefined];
@@ -19,7 +19,7 @@ export function withDetails(name: string, details: readonly (string | false | un
 }
 
 function duration(name: string, ms: number | undefined): string | undefined {
-  return ms === undefined ? undefined : `${name} ${durationText(ms)}`;
+  return ms === undefined ? undefined : `${name} ${formatDuration(ms)}`;
 }
 
 function healthText(check: HealthCheck | undefined): string {

@@ -4,9 +4,9 @@ import type { NodeView } from '../../model/api.ts';
 import type { Network } from '../../model/objects.ts';
 import type { PodContainer, ResourceAmount, ServiceMode, TaskSpec, UpdateConfig } from '../../model/spec.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
-import { durationText } from '../../model/quantities.ts';
+import { formatDuration } from '../../model/quantities.ts';
 import { autoscaleFacts, type ScaledView } from './autoscale.ts';
-import { bytesText } from './format.ts';
+import { formatBytes } from './format.ts';
 import { containerLines, type Line, pairsText, withDetails } from './pretty-container.ts';
 import { workOf } from './rows.ts';
 import { scheduleFacts } from './schedule.ts';
@@ -30,11 +30,11 @@ function render(lines: ToldLines): string {
 
 function updateLines(title: string, config: UpdateConfig): Lines {
   const parallelism = config.parallelism === 0 ? 'all at once' : `${config.parallelism} at a time`;
-  const delay = config.delayMs === 0 ? '' : `, ${durationText(config.delayMs)} between`;
+  const delay = config.delayMs === 0 ? '' : `, ${formatDuration(config.delayMs)} between`;
   return [
     [
       title,
-      `${parallelism}${delay}, ${config.order}, monitor ${durationText(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
+      `${parallelism}${delay}, ${config.order}, monitor ${formatDuration(config.monitorMs)}, on failure ${config.failureAction} (ratio ${config.maxFailureRatio})`,
     ],
   ];
 }
@@ -45,7 +45,7 @@ const podText = ({ name, container, sidecar }: PodContainer): string =>
 function amounts(amount: ResourceAmount | undefined): string {
   return [
     amount?.nanoCpus === undefined ? '' : `${amount.nanoCpus / 1e9} CPU`,
-    amount?.memoryBytes === undefined ? '' : bytesText(amount.memoryBytes),
+    amount?.memoryBytes === undefined ? '' : formatBytes(amount.memoryBytes),
     amount?.pids === undefined ? '' : `${amount.pids} processes`,
     ...Object.entries(amount?.generic ?? {}).map(([kind, count]) => `${kind}=${count}`),
   ]
@@ -122,7 +122,7 @@ export function serviceLines(service: ScaledView, networks: readonly Network[], 
     ['Placement:', placement.constraints.join(', ')],
     ['Preferences:', placement.preferences.map(({ spread }) => `spread=${spread}`).join(', ')],
     ['Max per node:', placement.maxReplicasPerNode || ''],
-    ['Restart:', `${task.restart.condition}, after ${durationText(task.restart.delayMs)}`],
+    ['Restart:', `${task.restart.condition}, after ${formatDuration(task.restart.delayMs)}`],
     ...updateLines('Update config:', spec.update),
     ...updateLines('Rollback config:', spec.rollback),
     ['Endpoint mode:', spec.endpoint.mode],
@@ -173,7 +173,7 @@ export function nodeLines(node: NodeView): ToldLines {
     ],
     ['Platform:', `${description.platform.os}/${description.platform.architecture}`],
     ['CPUs:', description.resources.nanoCpus / 1e9],
-    ['Memory:', bytesText(description.resources.memoryBytes)],
+    ['Memory:', formatBytes(description.resources.memoryBytes)],
     ['Runtimes:', description.runtimes.join(', ')],
     ['Engine:', description.engineVersion],
     ['Engine labels:', pairsText(description.engineLabels)],

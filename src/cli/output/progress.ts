@@ -5,7 +5,7 @@
  */
 import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
-import { isMadeFrom } from '../../model/task-currency.ts';
+import { isUpToDate } from '../../model/task-currency.ts';
 import { publishedPortName } from '../../model/validation/names.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { warningsOf } from '../../model/task-warnings.ts';
@@ -86,7 +86,7 @@ function updateMessage(service: ServiceView, tasks: readonly Task[]): string {
   const { state, message = '' } = service.updateStatus ?? {};
   const isCause = (task: Task): boolean =>
     state === 'rollback_completed'
-      ? endOf(task) !== '' && !isMadeFrom(service, task)
+      ? endOf(task) !== '' && !isUpToDate(service, task)
       : message.includes(task.id);
   const [cause] = tasks.filter(isCause).toSorted(newestFirst);
   const end = cause === undefined ? '' : endOf(cause);
@@ -137,7 +137,7 @@ function updateOutcome(service: ServiceView): ProgressView['state'] | null {
 function isDone(service: ServiceView, task: Task): boolean {
   const isOver = task.status.state === 'complete' && task.finished === true;
   if (!isOver && (task.status.state !== 'running' || task.desiredState !== 'running')) return false;
-  return isMadeFrom(service, task);
+  return isUpToDate(service, task);
 }
 
 function newestFirst(a: Task, b: Task): number {

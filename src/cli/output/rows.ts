@@ -6,7 +6,7 @@ import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { warningsOf } from '../../model/task-warnings.ts';
 import { autoscaleText, type ScaledView } from './autoscale.ts';
-import { durationWords, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
+import { humanDuration, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';
 
 export const serviceColumns: readonly Column[] = [
@@ -136,7 +136,7 @@ export function taskRows(
       Image: workOf(task.spec),
       Node: options.raw ? task.nodeId : (hostname ?? task.nodeId),
       DesiredState: titled(task.desiredState),
-      CurrentState: `${titled(task.status.state)} ${durationWords(options.nowMs - task.status.at)} ago`,
+      CurrentState: `${titled(task.status.state)} ${humanDuration(options.nowMs - task.status.at)} ago`,
       Error: taskError(task, options.full),
       Ports: taskPorts(task),
     };

@@ -2,8 +2,8 @@
 import type { ServiceView } from '../../model/api.ts';
 import type { JobRun, ScheduleStatus, Service } from '../../model/objects.ts';
 import type { ScheduleConfig } from '../../model/spec.ts';
-import { durationText } from '../../model/quantities.ts';
-import { durationWords } from './format.ts';
+import { formatDuration } from '../../model/quantities.ts';
+import { humanDuration } from './format.ts';
 
 /** Time between the moment a run is due and its start that needs no explanation, milliseconds. */
 const PROMPT_MS = 10_000;
@@ -17,8 +17,8 @@ export function lastRunText({ scheduleStatus, taskCounts }: Counted, nowMs: numb
   if (lastRun === undefined) return '';
   const { startedAt, endedAt, outcome } = lastRun;
   return endedAt === undefined
-    ? `${taskCounts.running === 0 ? 'waiting' : 'running'} for ${durationWords(nowMs - startedAt)}`
-    : `${outcome} ${durationWords(nowMs - endedAt)} ago`;
+    ? `${taskCounts.running === 0 ? 'waiting' : 'running'} for ${humanDuration(nowMs - startedAt)}`
+    : `${outcome} ${humanDuration(nowMs - endedAt)} ago`;
 }
 
 /** `in 3 hours`, `due for 2 minutes` (no manager that knows schedules leads), `suspended`; '' without a schedule. */
@@ -27,12 +27,12 @@ export function nextRunText({ spec, scheduleStatus }: Scheduled, nowMs: number):
   const { nextAt } = scheduleStatus ?? {};
   if (nextAt === undefined) return '';
   const lateMs = nowMs - nextAt;
-  return lateMs < PROMPT_MS ? `in ${durationWords(-lateMs)}` : `due for ${durationWords(lateMs)}`;
+  return lateMs < PROMPT_MS ? `in ${humanDuration(-lateMs)}` : `due for ${humanDuration(lateMs)}`;
 }
 
 /** `0 3 * * * in Europe/Paris`, with what differs from the defaults. */
 export function scheduleText({ cron, timeZone, whenRunning, startDeadlineMs }: ScheduleConfig): string {
-  const deadline = startDeadlineMs === undefined ? '' : `, at most ${durationText(startDeadlineMs)} late`;
+  const deadline = startDeadlineMs === undefined ? '' : `, at most ${formatDuration(startDeadlineMs)} late`;
   return `${cron} in ${timeZone}${whenRunning === 'replace' ? ', replacing a run that goes on' : ''}${deadline}`;
 }
 
@@ -87,6 +87,6 @@ function leftOutText(
 function startText({ dueAt, startedAt }: JobRun, at: (ms: number) => string): string {
   if (dueAt === undefined) return `asked for at ${at(startedAt)}`;
   const lateMs = startedAt - dueAt;
-  const late = lateMs < PROMPT_MS ? '' : `; it began ${durationWords(lateMs)} late, as no manager led before`;
+  const late = lateMs < PROMPT_MS ? '' : `; it began ${humanDuration(lateMs)} late, as no manager led before`;
   return `due at ${at(dueAt)}${late}`;
 }

@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import { parseTemplate, templateTokens } from '../../base/template-parse.ts';
 import { runTemplate } from '../../base/template.ts';
-import { dockerMember } from './docker-fields.ts';
+import { dockerField } from './docker-fields.ts';
 
 function templateError(template: string, why: string): SwarmdError {
   return new SwarmdError('INVALID_ARGUMENT', `the template "${template}" cannot be used: ${why}`);
@@ -22,7 +22,7 @@ export function renderTemplate(template: string, data: unknown): string {
     member(value, name) {
       const found = memberKey(value, name);
       if (found !== undefined) return (value as Record<string, unknown>)[found];
-      const docker = dockerMember(value, name);
+      const docker = dockerField(value, name);
       if (docker !== undefined) return docker;
       // A listing's fields are all there, so that a missing one is a typing mistake.
       const known = value === data && Object.values(value).every((member) => typeof member !== 'object');

@@ -1,7 +1,7 @@
 /** Warns once, when a service gains a local volume, that its tasks may leave the data behind. */
 import { volumeAffinityWarning } from '../../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import type { Outside } from '../context.ts';
+import type { CliEnv } from '../context.ts';
 import { printError } from './format.ts';
 
 const SETTINGS = {
@@ -11,7 +11,7 @@ const SETTINGS = {
 
 /** @param previous the services as they were before this command. */
 export function warnOfLocalVolumes(
-  outside: Outside,
+  outside: CliEnv,
   source: keyof typeof SETTINGS,
   specs: readonly ServiceSpec[],
   previous: readonly { readonly spec: ServiceSpec }[] = [],

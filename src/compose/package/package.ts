@@ -162,7 +162,7 @@ export function checkValues(from: Package, values: OptionValues): void {
     if (value !== undefined && !fits(option, value))
       problems.push(`${name} must be ${rangeOf(option)}, but is "${value}"`);
   }
-  refuseValues(from, problems);
+  rejectValues(from, problems);
 }
 
 /** An option that becomes a secret, or ends being one, must be given anew: its value is known to all, or cannot be read. */
@@ -174,7 +174,7 @@ export function checkSecrecy(before: Package, after: Package, given: OptionValue
       `${name} is a secret in only one of the two versions; upgrade to this one with --set ${name}=VALUE`,
     ];
   });
-  refuseValues(after, problems);
+  rejectValues(after, problems);
 }
 
 /** Says how to give an option that has no value. */
@@ -183,7 +183,7 @@ export function missing(name: string, option: PackageOption): string {
 }
 
 /** Throws INVALID_ARGUMENT where there are problems. */
-export function refuseValues({ name, version }: Package, problems: readonly string[]): void {
+export function rejectValues({ name, version }: Package, problems: readonly string[]): void {
   if (problems.length > 0)
     throw new SwarmdError(
       'INVALID_ARGUMENT',

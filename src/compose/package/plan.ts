@@ -11,7 +11,7 @@ import { refuse } from '../../base/result.ts';
 import type { ExistingObjects } from '../diff.ts';
 import { fileIdsOf, versionsOf, withFileName } from '../file-versions.ts';
 import { loadStack, type StackPlan } from '../load-stack.ts';
-import { checkValues, missing, type OptionValues, type Package, refuseValues } from './package.ts';
+import { checkValues, missing, type OptionValues, type Package, rejectValues } from './package.ts';
 import { substitute } from '../substitute.ts';
 
 /** Characters of a secret that is made up: 165 bits. */
@@ -76,7 +76,7 @@ export function planPackage(
         secrets: plan.secrets.map((spec) => (spec.name === secret ? { ...spec, data: base64(value) } : spec)),
       };
   }
-  refuseValues(from, problems);
+  rejectValues(from, problems);
   return plan;
 }
 

@@ -44,7 +44,7 @@ import {
   warn,
   wrongKind,
 } from '../yaml/reader.ts';
-import { parseBytes, parseNanoCpus, parseUseTarget } from '../../model/quantities.ts';
+import { parseBytes, parseNanoCpus, parseUtilizationTarget } from '../../model/quantities.ts';
 import { readSwap } from './engine.ts';
 import {
   deployKeys,
@@ -206,7 +206,7 @@ export function readAutoscale(
 
 function useTarget(parseAmount: (text: string) => Result<number>) {
   return (node: YamlNode, path: string): UseTarget => {
-    const target = parseUseTarget(text(node, path), parseAmount);
+    const target = parseUtilizationTarget(text(node, path), parseAmount);
     if (target.ok) return target.value;
     throw composeError(node.mark, `${path}: ${target.reason}`);
   };

@@ -1,6 +1,6 @@
 /** The networks of a service: `networks`, and what `network_mode` can mean in a cluster. */
 import type { NetworkId } from '../../model/ids.ts';
-import { nodeNetwork } from '../../model/network/predefined-networks.ts';
+import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { NetworkAttachmentConfig, PortConfig, RuntimeKind } from '../../model/spec.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
@@ -98,7 +98,7 @@ export function readNetworkMode(
   if (mode === undefined) return null;
   const mark = service.entries.get('network_mode')?.mark ?? service.mark;
   const at = `${path}.network_mode`;
-  if (nodeNetwork(mode) === null) {
+  if (predefinedNetwork(mode) === null) {
     const reason = modeWarnings.find(([pattern]) => pattern.test(mode))?.[1] ?? '';
     warn(context.warnings, mark, at, `"${mode}" has no effect in a cluster: ${reason}`);
     return null;

@@ -8,7 +8,7 @@ import { nearestName } from '../../base/nearest-name.ts';
 import type { Result } from '../../base/result.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
 import { extensionWarning } from '../extension-keys.ts';
-import { isFaulty } from '../collect-errors.ts';
+import { containsError } from '../collect-errors.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantities.ts';
 import { splitShellWords } from '../service/shell-words.ts';
 import type { MappingNode, Mark, ScalarNode, YamlNode } from './tree.ts';
@@ -119,7 +119,7 @@ export function mapping(node: YamlNode, path: string): MappingNode {
 /** The items of a list, each with its path. */
 export function itemsOf(node: YamlNode, path: string): readonly (readonly [item: YamlNode, path: string])[] {
   if (node.kind !== 'sequence') throw wrongKind(node, path, 'a list');
-  return node.items.flatMap((item, i) => (isFaulty(item) ? [] : [[item, `${path}[${i}]`] as const]));
+  return node.items.flatMap((item, i) => (containsError(item) ? [] : [[item, `${path}[${i}]`] as const]));
 }
 
 function scalar(node: YamlNode, path: string, wanted: string): ScalarNode {

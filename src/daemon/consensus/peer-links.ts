@@ -15,9 +15,9 @@ import type { RaftMember } from '../../raft/types.ts';
 import { formatAddress, parseAddress } from '../../rpc/address.ts';
 import { Backoff } from '../../rpc/backoff.ts';
 import { ConnectionPool } from '../../rpc/connection-pool.ts';
-import { isDeserted } from '../../rpc/port-probe.ts';
+import { isPortClosed } from '../../rpc/port-probe.ts';
 import type { ClientCredentials, RpcConnection } from '../../rpc/types.ts';
-import { kernelKeptLimits } from '../../rpc/tcp-keepalive.ts';
+import { tcpKeepaliveLimits } from '../../rpc/tcp-keepalive.ts';
 
 /** Notification with a frame of consensus. */
 export const RAFT_METHOD = 'raft';
@@ -59,7 +59,7 @@ export class PeerLinks {
     const pool = { ...options, handlers: { calls: {}, streams: {}, notifications: {} } };
     this.#managers = new ConnectionPool(pool);
     // Consensus says itself when a process hangs.
-    this.#threads = new ConnectionPool({ ...pool, limits: kernelKeptLimits() });
+    this.#threads = new ConnectionPool({ ...pool, limits: tcpKeepaliveLimits() });
   }
 
   /** Keeps connections to these members, and to no others. */
@@ -123,7 +123,7 @@ export class PeerLinks {
   /** A process that was killed says nothing any more, but its machine does. */
   async #lookWhy({ to, straight, stop }: Link): Promise<void> {
     const { clock, onEnded } = this.#options;
-    if (straight !== null && (await isDeserted(straight, clock, stop.signal))) onEnded?.(to.id);
+    if (straight !== null && (await isPortClosed(straight, clock, stop.signal))) onEnded?.(to.id);
   }
 
   /**

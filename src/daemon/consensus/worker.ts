@@ -20,7 +20,7 @@ import type { FromDriver, ToDriver } from '../../raft/transport/thread-messages.
 import type { LogKeys } from '../../raft/storage/encryption.ts';
 import { RpcServer } from '../../rpc/server.ts';
 import type { PeerIdentity, RpcHandlers } from '../../rpc/types.ts';
-import { kernelKeptLimits } from '../../rpc/tcp-keepalive.ts';
+import { tcpKeepaliveLimits } from '../../rpc/tcp-keepalive.ts';
 import type { ConsensusSettings, FromConsensus, ToConsensus } from './messages.ts';
 import { PeerLinks, RAFT_METHOD } from './peer-links.ts';
 
@@ -74,7 +74,7 @@ async function listenForPeers(
         log,
         handlers,
         admit,
-        limits: kernelKeptLimits(),
+        limits: tcpKeepaliveLimits(),
       });
     } catch (error) {
       if (!(error instanceof SwarmdError) || error.code !== 'PORT_IN_USE') throw error;

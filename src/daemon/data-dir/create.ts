@@ -7,7 +7,7 @@ import { dirname } from 'node:path';
 import { systemErrorCode } from '../../base/errors.ts';
 
 /** Makes `path` with `mode`, its missing parents too; one that is there is left as it is. Throws the system's error. */
-export function makeFolder(path: string, mode: number): void {
+export function createDirectory(path: string, mode: number): void {
   try {
     mkdirSync(path, { mode });
   } catch (error) {
@@ -16,7 +16,7 @@ export function makeFolder(path: string, mode: number): void {
     if (code === 'EEXIST') return;
     const parent = dirname(path);
     if (code !== 'ENOENT' || parent === path) throw error;
-    makeFolder(parent, mode);
+    createDirectory(parent, mode);
     mkdirSync(path, { mode });
   }
 }

@@ -2,7 +2,7 @@
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 
 /** Wraps a system error about the data folder with what to do. */
-export function folderError(dataDir: string, error: unknown): SwarmdError {
+export function dataDirError(dataDir: string, error: unknown): SwarmdError {
   if (error instanceof SwarmdError) return error;
   const cause = { cause: error };
   switch (systemErrorCode(error)) {

@@ -14,11 +14,11 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
-import { folderError } from './errors.ts';
-import { makeFolder } from './create.ts';
+import { dataDirError } from './errors.ts';
+import { createDirectory } from './create.ts';
 
 /** A held lock. */
-export interface FolderLock {
+export interface DataDirLock {
   release(): Promise<void>;
 }
 
@@ -31,18 +31,18 @@ const ATTEMPTS_MAX = 50;
 const GUARD_WAIT_MS = 10;
 
 /** Makes the data folder (mode 0700; tasks of other users make it 0711) and locks it. Throws LOCKED while another process has it. */
-export async function lockFolder(dataDir: string): Promise<FolderLock> {
+export async function lockDataDir(dataDir: string): Promise<DataDirLock> {
   const path = join(dataDir, 'swarmd.pid');
   const own = `${path}.${process.pid}.${attempts++}`;
   const held: Held = { fd: null, guard: null };
   try {
-    makeFolder(dataDir, 0o700);
+    createDirectory(dataDir, 0o700);
     held.fd = openSync(own, 'w', 0o644);
     writeFileSync(held.fd, `${process.pid}\n`);
     await acquire(dataDir, own, path, held);
   } catch (error) {
     await close(held);
-    throw folderError(dataDir, error);
+    throw dataDirError(dataDir, error);
   } finally {
     await rm(own, { force: true }).catch(() => {});
   }

@@ -1,7 +1,7 @@
 /** The identity of a node that returns with other addresses. */
 import { resolveAdvertiseHost } from '../addresses.ts';
 import type { Identity } from './identity.ts';
-import type { Move } from '../types.ts';
+import type { AddressChange } from '../types.ts';
 
 const EVERYWHERE: readonly string[] = ['', '0.0.0.0', '::'];
 
@@ -10,7 +10,7 @@ const EVERYWHERE: readonly string[] = ['', '0.0.0.0', '::'];
  * recorded. What followed another address (the advertised port that of the listener, the address of the data path the
  * advertised one) follows it again.
  */
-export function movedIdentity(identity: Identity, move: Move): Identity {
+export function movedIdentity(identity: Identity, move: AddressChange): Identity {
   const listen =
     move.listen === undefined
       ? identity.listen
@@ -30,7 +30,7 @@ export function movedIdentity(identity: Identity, move: Move): Identity {
   return isSame ? identity : { ...identity, listen, advertise, dataPathAddress };
 }
 
-function advertisedHost(identity: Identity, move: Move, listenHost: string): string {
+function advertisedHost(identity: Identity, move: AddressChange, listenHost: string): string {
   const given = move.advertise?.host ?? '';
   if (given !== '') return resolveAdvertiseHost(given, listenHost);
   const followsListener = identity.advertise.host === identity.listen.host;

@@ -48,7 +48,7 @@ export function withIdentityCalls(
 }
 
 /** Throws ALREADY_EXISTS when the node is running elsewhere: at its recorded address, or as the leader knows. */
-export async function refuseCopy(
+export async function rejectCopy(
   dataDir: string,
   known: Known,
   isMoved: boolean,

@@ -21,19 +21,19 @@ import { logKeysOf } from './key-file.ts';
 const OWN_LIFE_MS = 3_600_000;
 
 /** Whether the node's certificate has ended: nobody in the cluster hears it any more. */
-export function hasEnded({ credentials }: Known, nowMs: number): boolean {
+export function hasExpired({ credentials }: Known, nowMs: number): boolean {
   const now = verifyNodeCertificate(credentials.certificatePem, credentials.rootPem, nowMs);
   return !now.ok && now.reason.kind === 'expired';
 }
 
 /** `known` with a certificate that is valid at `nowMs`, where this manager can make one; else as it is. */
-export async function renewEnded(
+export async function renewExpired(
   dataDir: string,
   known: Known,
   { nowMs, log }: { readonly nowMs: number; readonly log: Logger },
 ): Promise<Known> {
   const { identity, credentials } = known;
-  if (identity.role !== 'manager' || !hasEnded(known, nowMs)) return known;
+  if (identity.role !== 'manager' || !hasExpired(known, nowMs)) return known;
   const state = await readState(dataDir, known, log);
   const [cluster] = state.all('cluster');
   const isManager = state.get('node', identity.nodeId)?.spec.role === 'manager';

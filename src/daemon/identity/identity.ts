@@ -8,7 +8,7 @@ import { open, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
 import { rejectNewerFormat } from '../../base/stored-format.ts';
-import { folderError } from '../data-dir/errors.ts';
+import { dataDirError } from '../data-dir/errors.ts';
 import { decodeKeys, encodeKeys, type KeyLock, rejectNewerKeys, UNLOCKED } from './key-file.ts';
 
 /** Format of `identity.json`. It also covers the certificates, which are plain PEM. */
@@ -54,7 +54,7 @@ export interface Known {
 }
 
 /** Whether an error of {@link readIdentity} says that the keys are locked. */
-export function saysLocked(error: unknown): boolean {
+export function isLocked(error: unknown): boolean {
   return error instanceof SwarmdError && error.details['isLocked'] === true;
 }
 
@@ -70,7 +70,7 @@ export async function readIdentity(dataDir: string, unlockKey: string | null = n
   } catch (error) {
     const code = systemErrorCode(error);
     if (code === 'ENOENT' || code === 'ENOTDIR') return null;
-    throw folderError(dataDir, error);
+    throw dataDirError(dataDir, error);
   }
   try {
     const identity = parseIdentity(dataDir, text);
@@ -85,7 +85,7 @@ export async function readIdentity(dataDir: string, unlockKey: string | null = n
     return { identity, credentials: { rootPem, certificatePem, keyPem: keys.keyPem }, lock: keys.lock };
   } catch (error) {
     if (error instanceof SwarmdError) throw error;
-    if (systemErrorCode(error) === 'EACCES') throw folderError(dataDir, error);
+    if (systemErrorCode(error) === 'EACCES') throw dataDirError(dataDir, error);
     throw new SwarmdError(
       'CORRUPT',
       `the identity in ${dataDir} cannot be read (${(error as Error).message}); restore the folder, or run "swarmd leave --force" and join again`,
@@ -148,12 +148,12 @@ export async function writeIdentity(
     await writeDurably(join(dataDir, files.identity), `${JSON.stringify(identity, null, 2)}\n`, 0o600);
     await syncFolder(dataDir);
   } catch (error) {
-    throw folderError(dataDir, error);
+    throw dataDirError(dataDir, error);
   }
 }
 
 /** Removes what makes the folder a member, and everything kept for the cluster. What the daemon was started with stays. */
-export async function forgetIdentity(dataDir: string): Promise<void> {
+export async function removeIdentity(dataDir: string): Promise<void> {
   for (const name of [files.identity, files.key, files.certificate, files.root, 'raft', 'worker', 'tasks']) {
     await rm(join(dataDir, name), { recursive: true, force: true });
   }

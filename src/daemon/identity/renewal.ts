@@ -33,7 +33,7 @@ export interface RenewalDependencies {
 }
 
 /** What a certificate must say; absent: anything. */
-export interface WantedCertificate {
+export interface DesiredCertificate {
   readonly role?: 'manager' | 'worker';
   /** Digest of the root that signs it. */
   readonly authority?: string;
@@ -112,7 +112,7 @@ export class CertificateRenewal {
    * Renews at once, until the certificate is as `wanted`: managers may hear of a change a moment later than the node.
    * Rejects with the last failure after ten seconds.
    */
-  async renewAs(wanted: WantedCertificate): Promise<void> {
+  async renewAs(wanted: DesiredCertificate): Promise<void> {
     const { clock } = this.#dependencies;
     const until = clock.monotonicMs() + RENEW_AS_MS;
     for (;;) {
@@ -130,7 +130,7 @@ export class CertificateRenewal {
     }
   }
 
-  async #renew(wanted: WantedCertificate = {}): Promise<void> {
+  async #renew(wanted: DesiredCertificate = {}): Promise<void> {
     const { managers, connect, current, replace, clock } = this.#dependencies;
     const credentials = current();
     const csrPem = await createSigningRequest(credentials.keyPem);

@@ -9,7 +9,7 @@ import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts
 import type { Logger } from '../../base/log.ts';
 import { MetricsServer } from '../../http/metrics-server.ts';
 import { formatAddress } from '../../rpc/address.ts';
-import { isOpen, OPEN_METRICS } from './exposure-warning.ts';
+import { isExposed, EXPOSED_METRICS_WARNING } from './exposure-warning.ts';
 import { portOwner } from '../port-owner.ts';
 import type { MetricsAddress } from '../types.ts';
 
@@ -67,7 +67,7 @@ export class MetricsListener {
     const { host, port } = address;
     this.#server = await MetricsServer.listen({ host, port, ...others });
     others.log.info('metrics are served', { host, port });
-    if (isOpen(address)) others.log.warn(OPEN_METRICS, { host, port });
+    if (isExposed(address)) others.log.warn(EXPOSED_METRICS_WARNING, { host, port });
   }
 }
 

@@ -9,12 +9,12 @@ import { systemClock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { createLogger, type Logger } from '../../base/log.ts';
 import { systemRandom } from '../../base/random.ts';
-import { forgetIdentity, type Identity, readLockedIdentity } from '../identity/identity.ts';
+import { removeIdentity, type Identity, readLockedIdentity } from '../identity/identity.ts';
 import { liveNodes } from './live-nodes.ts';
-import { lockFolder } from '../data-dir/lock.ts';
+import { lockDataDir } from '../data-dir/lock.ts';
 import { rejectNewerData } from '../data-dir/newer-data.ts';
 import type { NodeOptions } from '../types.ts';
-import { WorkerSide } from '../worker-assembly.ts';
+import { WorkerAssembly } from '../worker-assembly.ts';
 
 const ALONE = 'the node leaves its cluster';
 
@@ -26,12 +26,12 @@ export async function abandonMembership(options: NodeOptions, log: Logger): Prom
   // If this directory is a copy, the tasks belong to the original.
   if (identity !== null && (await liveNodes([identity.nodeId])).size === 0)
     await removeTasks(options, identity, log);
-  await forgetIdentity(options.dataDir);
+  await removeIdentity(options.dataDir);
 }
 
 /** `leave --force` where no daemon runs. Throws LOCKED while one does. */
 export async function leaveWithoutDaemon(options: NodeOptions, write: (line: string) => void): Promise<void> {
-  const lock = await lockFolder(options.dataDir);
+  const lock = await lockDataDir(options.dataDir);
   try {
     const nowMs = (): number => systemClock().nowMs();
     // It dials no manager, so warnings of that would mislead.
@@ -50,7 +50,7 @@ export async function leaveWithoutDaemon(options: NodeOptions, write: (line: str
 
 async function removeTasks(options: NodeOptions, identity: Identity, log: Logger): Promise<void> {
   const alone = new SwarmdError('UNAVAILABLE', ALONE);
-  const worker = await WorkerSide.create(
+  const worker = await WorkerAssembly.create(
     options,
     { ...identity, managers: [] },
     {

@@ -11,7 +11,7 @@ import { decodeBatch, decodeCheckpoint } from '../../manager/state/codec.ts';
 import { type TableName, tableNames, type Tables } from '../../model/objects.ts';
 import { type InspectedEntry, inspectLog, type LogInspection } from '../../raft/storage/log-inspection.ts';
 import { readIdentity } from '../identity/identity.ts';
-import { lockFolder } from '../data-dir/lock.ts';
+import { lockDataDir } from '../data-dir/lock.ts';
 import { rejectNewerData } from '../data-dir/newer-data.ts';
 import { readSnapshotFile, type SnapshotHeader } from './snapshot-file.ts';
 
@@ -65,7 +65,7 @@ export const LOG_LINES_MAX = 10_000;
  * Reads the log of a manager that does not run. LOCKED while its daemon does, NOT_FOUND where there is no log.
  * `range`: entries to list, both ends included.
  */
-export async function inspectFolder(
+export async function inspectDataDir(
   dataDir: string,
   range: { readonly from: number; readonly to: number } | null,
 ): Promise<LogReport> {
@@ -86,7 +86,7 @@ export async function inspectFolder(
       `there is no raft log in ${dataDir}; name the folder of a manager with --data-dir`,
     );
   }
-  const lock = await lockFolder(dataDir);
+  const lock = await lockDataDir(dataDir);
   try {
     await rejectNewerData(dataDir);
     const identity = (await readIdentity(dataDir).catch(() => null))?.identity;

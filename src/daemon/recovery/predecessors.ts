@@ -13,9 +13,9 @@ import type { RuntimeKind } from '../../model/spec.ts';
 import type { EngineNetworks } from '../../network/engine-networks.ts';
 import { formatAddress } from '../../rpc/address.ts';
 import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';
-import { formerNodes, type Remnant } from '../../worker/core/former-nodes.ts';
-import { containerRemnants, type TaskRemnant } from '../../worker/runtime/docker/orphans.ts';
-import { processRemnants } from '../../worker/runtime/process/orphans.ts';
+import { formerNodes, type Orphan } from '../../worker/core/former-nodes.ts';
+import { orphanedContainers, type OrphanedTask } from '../../worker/runtime/docker/orphans.ts';
+import { orphanedProcesses } from '../../worker/runtime/process/orphans.ts';
 import type { TaskNetworkProvider } from '../../worker/types.ts';
 import { readManagers } from '../../worker/store.ts';
 import { NO_HANDLERS } from '../manager-client.ts';
@@ -142,15 +142,15 @@ export class Predecessors {
   async #find(
     kind: RuntimeKind,
     signal: AbortSignal,
-  ): Promise<{ tasks: TaskRemnant[]; networks: Remnant[] }> {
+  ): Promise<{ tasks: OrphanedTask[]; networks: Orphan[] }> {
     const { dataDir, runtimes, hasDelegatedCgroup } = this.#options;
     const { nodeId } = this.#identity;
     const engineHost = runtimes.includes('docker') ? this.#options.engineHost : null;
-    let tasks: TaskRemnant[] = [];
+    let tasks: OrphanedTask[] = [];
     if (kind === 'process')
-      tasks = await processRemnants({ nodeId, dataDir, hasDelegatedCgroup }, this.#dependencies.clock);
+      tasks = await orphanedProcesses({ nodeId, dataDir, hasDelegatedCgroup }, this.#dependencies.clock);
     else if (engineHost !== null)
-      tasks = await containerRemnants({ engineHost, nodeId, dataDir }, this.#dependencies, signal);
+      tasks = await orphanedContainers({ engineHost, nodeId, dataDir }, this.#dependencies, signal);
     const hasNetworks = (kind === 'docker') === (engineHost !== null);
     const found = hasNetworks ? ((await this.#engineNetworks?.list(signal)) ?? []) : [];
     const networks = found.flatMap((one) =>
@@ -159,7 +159,7 @@ export class Predecessors {
     return { tasks, networks };
   }
 
-  async #judge(remnants: readonly Remnant[], signal: AbortSignal): Promise<Set<string>> {
+  async #judge(remnants: readonly Orphan[], signal: AbortSignal): Promise<Set<string>> {
     if (remnants.length === 0) return new Set();
     const { clusterId } = this.#identity;
     const owners = [...new Set(remnants.map(({ nodeId }) => nodeId))];

@@ -24,11 +24,11 @@ import { createSigningRequest } from '../../pki/signing-request.ts';
 import { EMPTY_CONFIG } from '../../raft/core/types.ts';
 import { FORCED_TERM_LEAP } from '../../raft/force-new-cluster.ts';
 import { LevelStorage } from '../../raft/storage/level-storage.ts';
-import { encodeContacts } from '../../raft/members.ts';
+import { encodePeerAddresses } from '../../raft/members.ts';
 import { formatAddress } from '../../rpc/address.ts';
 import { reservePort, resolveAdvertiseHost } from '../addresses.ts';
-import { forgetIdentity, type Identity, readIdentity, writeIdentity } from '../identity/identity.ts';
-import { lockFolder } from '../data-dir/lock.ts';
+import { removeIdentity, type Identity, readIdentity, writeIdentity } from '../identity/identity.ts';
+import { lockDataDir } from '../data-dir/lock.ts';
 import { rejectNewerData } from '../data-dir/newer-data.ts';
 import type { SnapshotFile } from './snapshot-file.ts';
 import type { NodeOptions } from '../types.ts';
@@ -56,7 +56,7 @@ export async function restoreSnapshot(
   random: Random,
 ): Promise<Restored> {
   const contents = readable(file);
-  const lock = await lockFolder(options.dataDir);
+  const lock = await lockDataDir(options.dataDir);
   try {
     await rejectNewerData(options.dataDir);
     const known = await readIdentity(options.dataDir);
@@ -66,11 +66,11 @@ export async function restoreSnapshot(
         `the data folder ${options.dataDir} belongs to node ${known.identity.nodeId} already; run "swarmd leave --force" to give that node up, or restore into another directory with --data-dir`,
       );
     }
-    await forgetIdentity(options.dataDir);
+    await removeIdentity(options.dataDir);
     try {
       return await restore(file, contents, options, random);
     } catch (error) {
-      await forgetIdentity(options.dataDir);
+      await removeIdentity(options.dataDir);
       throw error;
     }
   } finally {
@@ -182,7 +182,7 @@ async function writeLog(
   try {
     await storage.load();
     await storage.initialise(raftId, { hardState: null, entries: [] });
-    const data = encodeContacts([{ id: raftId, nodeId, address }]);
+    const data = encodePeerAddresses([{ id: raftId, nodeId, address }]);
     const snapshot = { index, term, config: { ...EMPTY_CONFIG, voters: [raftId] }, data };
     await storage.installSnapshot(snapshot, state, { term, vote: 0, commit: index });
   } finally {

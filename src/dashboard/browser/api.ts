@@ -4,7 +4,7 @@
  * Data owned: the token. It came with the address, behind the `#`, which browsers send to nobody; kept for this address, it
  * lets further tabs and reloads work.
  */
-import type { LogPiece, Page, Plan, Wish } from '../views.ts';
+import type { LogPiece, Page, Plan, ActionRequest } from '../views.ts';
 
 const TOKEN = 'token';
 
@@ -37,15 +37,15 @@ export async function readPage<T>(path: string, seen: string, signal: AbortSigna
 }
 
 /** What `wish` would do. */
-export async function planWish(wish: Wish): Promise<Plan> {
+export async function planAction(wish: ActionRequest): Promise<Plan> {
   return (await (await sendWish('plan', wish)).json()) as Plan;
 }
 
-export async function makeWish(wish: Wish): Promise<void> {
+export async function applyAction(wish: ActionRequest): Promise<void> {
   await sendWish('make', wish);
 }
 
-function sendWish(path: string, wish: Wish): Promise<Response> {
+function sendWish(path: string, wish: ActionRequest): Promise<Response> {
   return ask(`/api/wish/${path}`, { method: 'POST', body: JSON.stringify(wish) });
 }
 

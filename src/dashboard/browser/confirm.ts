@@ -1,19 +1,19 @@
 /** The question before something is changed: says what would happen, and waits for a yes. */
 import { h, type JSX, type TargetedEvent } from 'preact';
-import type { ActionOffer, Plan, Wish } from '../views.ts';
-import { makeWish, planWish } from './api.ts';
+import type { ActionOffer, Plan, ActionRequest } from '../views.ts';
+import { applyAction, planAction } from './api.ts';
 
 /** A question that is open. */
-export interface Question {
+export interface Confirmation {
   readonly offer: ActionOffer;
-  readonly wish: Wish;
+  readonly wish: ActionRequest;
   /** Null until it is known, and while something is made. */
   readonly plan: Plan | null;
   readonly problem: string;
 }
 
 /** Changes the question on the page; null closes it. */
-type Ask = (question: Question | null) => void;
+type Ask = (question: Confirmation | null) => void;
 
 /** Opens the question for what is offered about the service or node `id`. */
 export function open(offer: ActionOffer, id: string, ask: Ask): void {
@@ -27,10 +27,10 @@ export function open(offer: ActionOffer, id: string, ask: Ask): void {
 /** The number of the last question thought about: answers to earlier ones come too late. */
 let latest = 0;
 
-function think(question: Question, ask: Ask): void {
+function think(question: Confirmation, ask: Ask): void {
   const mine = ++latest;
   ask(question);
-  planWish(question.wish).then(
+  planAction(question.wish).then(
     (plan) => {
       if (mine === latest) ask({ ...question, plan });
     },
@@ -40,16 +40,16 @@ function think(question: Question, ask: Ask): void {
   );
 }
 
-function make(question: Question, plan: Plan, ask: Ask): void {
+function make(question: Confirmation, plan: Plan, ask: Ask): void {
   latest++;
   ask({ ...question, plan: null });
-  makeWish(plan.wish).then(
+  applyAction(plan.wish).then(
     () => ask(null),
     (error: Error) => ask({ ...question, plan: null, problem: error.message }),
   );
 }
 
-export function questionDialog(question: Question, ask: Ask): JSX.Element {
+export function confirmationDialog(question: Confirmation, ask: Ask): JSX.Element {
   const { offer, wish, plan, problem } = question;
   const close = (): void => {
     latest++;

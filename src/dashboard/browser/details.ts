@@ -1,6 +1,6 @@
 /** The pages of one service and of one node. */
 import { type ComponentChildren, h, type JSX, type TargetedEvent } from 'preact';
-import type { ActionOffer, Fact, NodePage, NodeVerdict, ServicePage, Tone } from '../views.ts';
+import type { ActionOffer, Fact, NodePage, NodeVerdict, ServicePage, Severity } from '../views.ts';
 import { findingList, linkTo, mark, section, table, taskTable } from './parts.ts';
 
 /** Output as it is kept by the page: one line, and whose it is. */
@@ -15,7 +15,7 @@ export interface LogLine {
 
 function head(
   kind: string,
-  row: { readonly name: string; readonly tone: Tone; readonly state: string },
+  row: { readonly name: string; readonly tone: Severity; readonly state: string },
 ): JSX.Element[] {
   return [
     h('p', { class: 'crumb' }, h('a', { href: '#/' }, 'Cluster'), ` / ${kind}`),

@@ -5,7 +5,7 @@
  */
 import { h, type JSX, render } from 'preact';
 import type { ActionOffer, NodePage, Overview, ServicePage } from '../views.ts';
-import { open, type Question, questionDialog } from './confirm.ts';
+import { open, type Confirmation, confirmationDialog } from './confirm.ts';
 import { type LogLine, nodePage, servicePage } from './details.ts';
 import { type Choice, overviewPage, verdict } from './overview.ts';
 import { readLog, readPage, takeToken } from './api.ts';
@@ -28,7 +28,7 @@ interface Shown {
   readonly problem: string;
   readonly choice: Choice;
   readonly log: readonly LogLine[];
-  readonly question: Question | null;
+  readonly question: Confirmation | null;
 }
 
 let shown: Shown = fresh(placeOf(location.hash));
@@ -86,7 +86,7 @@ function view({ place, page, problem, choice, log, question }: Shown): JSX.Eleme
     h('header', null, h('a', { href: '#/', class: 'brand' }, 'swarmd')),
     problem === '' ? null : h('p', { class: 'problem', role: 'alert' }, problem),
     page === null ? h('main', { 'aria-busy': problem === '' }) : content(place, page, choice, log),
-    question === null ? null : questionDialog(question, asker()),
+    question === null ? null : confirmationDialog(question, asker()),
   );
 }
 
@@ -115,7 +115,7 @@ function content(
 }
 
 /** Shows what is asked before something is changed, until the page is left; once that is settled, what became of it. */
-function asker(): (question: Question | null) => void {
+function asker(): (question: Confirmation | null) => void {
   const { signal } = visit;
   return (question) => {
     if (signal.aborted) return;

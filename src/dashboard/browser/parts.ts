@@ -1,11 +1,11 @@
 /** Pieces that several pages are made of. */
 import { type ComponentChildren, h, type JSX } from 'preact';
-import type { Finding, Subject, TaskRow, Tone } from '../views.ts';
+import type { Finding, Subject, TaskRow, Severity } from '../views.ts';
 
 /** Subjects of one finding that are named. */
 const NAMED = 8;
 
-const toneWords: Readonly<Record<Tone, string>> = {
+const toneWords: Readonly<Record<Severity, string>> = {
   broken: 'Broken',
   troubled: 'In trouble',
   notice: 'To know',
@@ -13,7 +13,7 @@ const toneWords: Readonly<Record<Tone, string>> = {
 };
 
 /** A mark whose shape and colour say how bad something is; a screen reader says it in words. */
-export function mark(tone: Tone): JSX.Element {
+export function mark(tone: Severity): JSX.Element {
   return h('span', { class: `mark ${tone}`, role: 'img', 'aria-label': toneWords[tone] });
 }
 

@@ -9,16 +9,16 @@ import type { ApiClient, ServiceView } from '../../model/api.ts';
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { NodeSpec, ServiceSpec } from '../../model/spec.ts';
 import { forecastNotes } from '../../cli/output/forecast.ts';
-import { onLatest, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
+import { retryOnConflict, requireSameSpec } from '../../cli/connection/conflict-retry.ts';
 import { workOf } from '../../cli/output/rows.ts';
-import { type ActionKind, actionKinds, type Plan, type Wish } from '../views.ts';
+import { type ActionKind, actionKinds, type Plan, type ActionRequest } from '../views.ts';
 
 /** Tasks of a forecast that are told one by one. */
 const MOVES = 8;
 
 /** A wish from outside. INVALID_ARGUMENT for anything else. */
-export function readWish(text: string): Wish {
-  const wish = parseJson(text) as Partial<Wish> | null;
+export function readAction(text: string): ActionRequest {
+  const wish = parseJson(text) as Partial<ActionRequest> | null;
   const isWish =
     typeof wish === 'object' &&
     actionKinds.includes(wish?.kind as ActionKind) &&
@@ -29,7 +29,7 @@ export function readWish(text: string): Wish {
   const { count = 0 } = wish;
   if (!Number.isSafeInteger(count) || count < 0)
     throw new SwarmdError('INVALID_ARGUMENT', 'the number of tasks is a whole number, 0 or more');
-  return wish as Wish;
+  return wish as ActionRequest;
 }
 
 function parseJson(text: string): unknown {
@@ -41,7 +41,7 @@ function parseJson(text: string): unknown {
 }
 
 /** What a wish would do. Nothing is changed. */
-export async function planWish(api: ApiClient, wish: Wish, signal: AbortSignal): Promise<Plan> {
+export async function planAction(api: ApiClient, wish: ActionRequest, signal: AbortSignal): Promise<Plan> {
   const { kind, id } = wish;
   if (kind === 'drain' || kind === 'activate') return await planNode(api, kind, id, signal);
   const service = await api.call('service.inspect', { ref: id }, { signal });
@@ -50,7 +50,7 @@ export async function planWish(api: ApiClient, wish: Wish, signal: AbortSignal):
     title: string,
     confirm: string,
     effects: readonly string[],
-    more: Partial<Wish> = {},
+    more: Partial<ActionRequest> = {},
   ): Plan => ({
     title,
     confirm,
@@ -95,7 +95,7 @@ function hasRun({ scheduleStatus, taskCounts }: ServiceView): boolean {
 }
 
 /** The spec of a service that a wish asks for. */
-function wantedSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }: Wish): ServiceSpec {
+function wantedSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }: ActionRequest): ServiceSpec {
   if (kind === 'rollback') return previousSpec ?? spec;
   if (kind === 'scale') {
     if (spec.mode.kind === 'replicated') return { ...spec, mode: { ...spec.mode, replicas: count } };
@@ -125,17 +125,17 @@ async function planNode(
 }
 
 /** Makes a wish as it was planned. */
-export async function makeWish(api: ApiClient, wish: Wish, signal: AbortSignal): Promise<void> {
+export async function applyAction(api: ApiClient, wish: ActionRequest, signal: AbortSignal): Promise<void> {
   const { kind, id, specVersion = -1, endsRun = false } = wish;
   if (kind === 'drain' || kind === 'activate') {
-    await onLatest(async () => {
+    await retryOnConflict(async () => {
       const { meta, spec } = await api.call('node.inspect', { ref: id }, { signal });
       const wanted: NodeSpec = { ...spec, availability: kind === 'drain' ? 'drain' : 'active' };
       await api.call('node.update', { ref: id, version: meta.version, spec: wanted }, { signal });
     });
     return;
   }
-  await onLatest(async () => {
+  await retryOnConflict(async () => {
     const service = await api.call('service.inspect', { ref: id }, { signal });
     requireSameSpec(service.spec.name, { specVersion }, service, 'close this and look again');
     const latest = { ref: id, version: service.meta.version };

@@ -20,7 +20,7 @@ interface Copy {
   readonly restUntilMs: number;
 }
 
-export class ClusterWatch {
+export class ClusterCache {
   readonly #api: ApiClient;
   readonly #clock: Clock;
   /** Ends with the dashboard: several pages may wait for the same answer. */

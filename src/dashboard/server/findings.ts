@@ -6,9 +6,9 @@
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ScaledView } from '../../cli/output/autoscale.ts';
-import { durationWords, naturalCompare } from '../../cli/output/format.ts';
-import { judgeService, type Judgement } from './service-health.ts';
-import type { Finding, Subject, Tone } from '../views.ts';
+import { humanDuration, naturalCompare } from '../../cli/output/format.ts';
+import { serviceHealth, type ServiceHealth } from './service-health.ts';
+import type { Finding, Subject, Severity } from '../views.ts';
 
 /** The lists of the API at one moment. */
 export interface ClusterLists {
@@ -17,28 +17,28 @@ export interface ClusterLists {
   readonly tasks: readonly Task[];
 }
 
-const toneRank: Readonly<Record<Tone, number>> = { broken: 0, troubled: 1, notice: 2, fine: 3 };
+const toneRank: Readonly<Record<Severity, number>> = { broken: 0, troubled: 1, notice: 2, fine: 3 };
 
 /** Negative when `a` is worse than `b`. */
-export function compareTones(a: Tone, b: Tone): number {
+export function compareSeverities(a: Severity, b: Severity): number {
   return toneRank[a] - toneRank[b];
 }
 
 /** Every service with its judgement. */
-export function judgeServices(
+export function assessServices(
   { services, tasks }: ClusterLists,
   nowMs: number,
-): ReadonlyMap<ScaledView, Judgement> {
+): ReadonlyMap<ScaledView, ServiceHealth> {
   const ofService = Map.groupBy(tasks, (task) => task.serviceId);
   return new Map(
-    services.map((service) => [service, judgeService(service, ofService.get(service.id) ?? [], nowMs)]),
+    services.map((service) => [service, serviceHealth(service, ofService.get(service.id) ?? [], nowMs)]),
   );
 }
 
 /** What to tell, worst first: of the managers, the nodes and the services. */
 export function findingsOf(
   nodes: readonly NodeView[],
-  judgements: ReadonlyMap<ServiceView, Judgement>,
+  judgements: ReadonlyMap<ServiceView, ServiceHealth>,
 ): Finding[] {
   const ofServices = Array.from(judgements).flatMap(([{ id, spec }, { tone, finding }]): Finding[] =>
     finding === null || tone === 'fine'
@@ -51,7 +51,7 @@ export function findingsOf(
 /** Merges findings that read the same, and puts the worst first. */
 export function grouped(findings: readonly Finding[]): Finding[] {
   return together(findings).toSorted(
-    (a, b) => compareTones(a.tone, b.tone) || reach(b) - reach(a) || byName(a, b),
+    (a, b) => compareSeverities(a.tone, b.tone) || reach(b) - reach(a) || byName(a, b),
   );
 }
 
@@ -147,12 +147,15 @@ export function nodeFindings(node: NodeView): Finding[] {
 }
 
 /** How a node stands, in a few words. */
-export function judgeNode(node: NodeView, nowMs: number): { readonly tone: Tone; readonly state: string } {
+export function nodeHealth(
+  node: NodeView,
+  nowMs: number,
+): { readonly tone: Severity; readonly state: string } {
   const { status, spec, meta } = node;
   const [worst = 'fine'] = nodeFindings(node)
-    .map((finding): Tone => finding.tone)
-    .toSorted(compareTones);
-  const since = durationWords(nowMs - (status.since ?? meta.updatedAt));
+    .map((finding): Severity => finding.tone)
+    .toSorted(compareSeverities);
+  const since = humanDuration(nowMs - (status.since ?? meta.updatedAt));
   const state = status.state === 'ready' ? 'ready' : `${status.state} for ${since}`;
   const wish = { active: '', pause: ', paused', drain: ', drained' }[spec.availability];
   return { tone: worst, state: `${state}${wish}` };

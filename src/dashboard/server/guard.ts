@@ -9,14 +9,14 @@
 import { timingSafeEqual } from 'node:crypto';
 
 /** The part of a request that is judged. */
-export interface Asked {
+export interface GuardedRequest {
   readonly method: string;
   /** Without the query. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-export interface Refusal {
+export interface Rejection {
   readonly status: number;
   readonly message: string;
 }
@@ -24,10 +24,10 @@ export interface Refusal {
 /** Paths below it need the token, and carry data. */
 export const DATA_PREFIX = '/api/';
 /** Paths below it take what somebody wants done. */
-export const WISH_PREFIX = '/api/wish/';
+export const ACTION_PREFIX = '/api/wish/';
 
 /** Why a request is not answered; null: it is. */
-export function refusalOf({ method, path, headers }: Asked, token: string): Refusal | null {
+export function checkRequest({ method, path, headers }: GuardedRequest, token: string): Rejection | null {
   const host = headers['host'];
   if (typeof host !== 'string' || !/^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d{1,5})?$/i.test(host)) {
     return { status: 421, message: 'The dashboard answers to 127.0.0.1 and localhost only.' };
@@ -36,7 +36,7 @@ export function refusalOf({ method, path, headers }: Asked, token: string): Refu
   if (origin !== undefined && origin !== `http://${host}`) {
     return { status: 403, message: 'The dashboard answers its own pages only.' };
   }
-  const wanted = path.startsWith(WISH_PREFIX) ? 'POST' : 'GET';
+  const wanted = path.startsWith(ACTION_PREFIX) ? 'POST' : 'GET';
   if (method !== wanted) return { status: 405, message: `Only ${wanted} is possible here.` };
   if (!path.startsWith(DATA_PREFIX) || isToken(headers['authorization'], token)) return null;
   return {

@@ -3,22 +3,22 @@ import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { withAutoscaling } from '../../cli/output/autoscale.ts';
-import { ClusterWatch } from './cluster-cache.ts';
+import { ClusterCache } from './cluster-cache.ts';
 import { nodePageOf, overviewOf, servicePageOf } from './pages.ts';
 import { Reasons } from './reasons.ts';
 import type { NodePage, Overview, Page, ServicePage } from '../views.ts';
 
-export class Answers {
+export class PageData {
   readonly #api: ApiClient;
   readonly #clock: Clock;
-  readonly #watch: ClusterWatch;
+  readonly #watch: ClusterCache;
   readonly #reasons: Reasons;
 
   /** `signal` ends with the dashboard. */
   constructor(api: ApiClient, clock: Clock, signal: AbortSignal) {
     this.#api = api;
     this.#clock = clock;
-    this.#watch = new ClusterWatch(api, clock, signal);
+    this.#watch = new ClusterCache(api, clock, signal);
     this.#reasons = new Reasons(api, clock, signal);
   }
 

@@ -5,20 +5,20 @@ import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
-import { bytesText, durationWords, naturalCompare } from '../../cli/output/format.ts';
+import { formatBytes, humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
 import { portsText, replicasText, waitingFor, workOf } from '../../cli/output/rows.ts';
 import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
 import { verdictText } from '../../cli/output/verdict.ts';
 import {
   type ClusterLists,
-  compareTones,
+  compareSeverities,
   findingsOf,
-  judgeNode,
-  judgeServices,
+  nodeHealth,
+  assessServices,
   nodeSubject,
 } from './findings.ts';
-import { hasFailed, type Judgement, NO_PLACE } from './service-health.ts';
+import { hasFailed, type ServiceHealth, NO_PLACE } from './service-health.ts';
 import { placementHelp } from './placement-help.ts';
 import type {
   ActionOffer,
@@ -32,7 +32,7 @@ import type {
   StackRow,
   Subject,
   TaskRow,
-  Tone,
+  Severity,
 } from '../views.ts';
 
 /** Ended tasks that the page of a service shows. */
@@ -40,7 +40,7 @@ const PAST_TASKS = 20;
 
 /** The first page. */
 export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
-  const judgements = judgeServices(lists, nowMs);
+  const judgements = assessServices(lists, nowMs);
   const live = lists.tasks.filter(isWanted);
   const onNode = Map.groupBy(live, (task) => task.nodeId);
   const services = Array.from(judgements, ([service, judgement]) => serviceRow(service, judgement, nowMs));
@@ -64,10 +64,10 @@ function countText(count: number, noun: string): string {
 }
 
 function byToneAndName(
-  a: { readonly tone: Tone; readonly name: string },
-  b: { readonly tone: Tone; readonly name: string },
+  a: { readonly tone: Severity; readonly name: string },
+  b: { readonly tone: Severity; readonly name: string },
 ): number {
-  return compareTones(a.tone, b.tone) || naturalCompare(a.name, b.name);
+  return compareSeverities(a.tone, b.tone) || naturalCompare(a.name, b.name);
 }
 
 /** Whether a task has not ended, as far as is known: that of a node that is down may have. */
@@ -85,12 +85,12 @@ function stackRows(services: readonly ServiceRow[]): StackRow[] {
   stacks.delete('');
   return Array.from(stacks, ([name, members]) => ({
     name,
-    tone: members.map((member) => member.tone).toSorted(compareTones)[0] ?? 'fine',
+    tone: members.map((member) => member.tone).toSorted(compareSeverities)[0] ?? 'fine',
     services: members.length,
   })).toSorted(byToneAndName);
 }
 
-function serviceRow(service: ScaledView, { tone, state }: Judgement, nowMs: number): ServiceRow {
+function serviceRow(service: ScaledView, { tone, state }: ServiceHealth, nowMs: number): ServiceRow {
   const { spec, endpoint, meta, scheduleStatus } = service;
   // Each run of a schedule is noted on the service, and changes nothing of it.
   const changedAt =
@@ -105,7 +105,7 @@ function serviceRow(service: ScaledView, { tone, state }: Judgement, nowMs: numb
     tasks: replicasText(service),
     work: workOf(spec.task),
     ports: portsText(endpoint.ports.length > 0 ? endpoint.ports : spec.endpoint.ports),
-    changed: durationWords(nowMs - changedAt),
+    changed: humanDuration(nowMs - changedAt),
     scaling: autoscaleText(service),
     schedule: [last, next === '' ? '' : `next ${next}`].filter((text) => text !== '').join(', '),
   };
@@ -120,7 +120,7 @@ function nodeRow(node: NodeView, tasks: readonly Task[], nowMs: number): NodeRow
   return {
     id: node.id,
     name: node.description.hostname,
-    ...judgeNode(node, nowMs),
+    ...nodeHealth(node, nowMs),
     role: node.managerStatus?.leader === true ? 'leader' : node.spec.role,
     tasks: tasks.length,
     processors: share(
@@ -131,7 +131,7 @@ function nodeRow(node: NodeView, tasks: readonly Task[], nowMs: number): NodeRow
       claims.map((claim) => claim.memoryBytes),
       memoryBytes,
     ),
-    size: `${nanoCpus / 1e9} CPU, ${bytesText(memoryBytes)}`,
+    size: `${nanoCpus / 1e9} CPU, ${formatBytes(memoryBytes)}`,
   };
 }
 
@@ -143,7 +143,7 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
     const node: Subject | null =
       nodeId === '' ? null : (subjects.get(nodeId) ?? { kind: 'node', id: nodeId, name: nodeId });
     const { name } = serviceAnnotations;
-    const age = durationWords(nowMs - status.at);
+    const age = humanDuration(nowMs - status.at);
     return {
       id: task.id,
       name: slot > 0 ? `${name}.${slot}` : `${name}.${node?.name ?? task.id}`,
@@ -158,7 +158,7 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
   };
 }
 
-function toneOf(task: Task): Tone {
+function toneOf(task: Task): Severity {
   const { state, healthy, error } = task.status;
   if (isLive(task) && !isWanted(task)) return 'notice';
   if (hasFailed(task) || state === 'orphaned') return 'broken';
@@ -177,8 +177,8 @@ export interface ServiceFacts {
 
 export function servicePageOf(facts: ServiceFacts, nowMs: number): ServicePage {
   const { service, tasks, nodes, explanation } = facts;
-  const judgements = judgeServices({ nodes, services: [service], tasks }, nowMs);
-  const judgement = judgements.get(service) as Judgement;
+  const judgements = assessServices({ nodes, services: [service], tasks }, nowMs);
+  const judgement = judgements.get(service) as ServiceHealth;
   const rowOf = taskRows(nodes, nowMs);
   const explained = new Map(explanation.tasks.map((task) => [task.taskId, task]));
   const isNow = (task: Task): boolean => isLive(task) || explained.has(task.id);

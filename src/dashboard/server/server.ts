@@ -13,10 +13,10 @@ import type { Clock } from '../../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { statusOfCode } from '../../http/wire.ts';
 import type { ApiClient } from '../../model/api.ts';
-import { makeWish, planWish, readWish } from './actions.ts';
-import { Answers } from './page-data.ts';
+import { applyAction, planAction, readAction } from './actions.ts';
+import { PageData } from './page-data.ts';
 import { readAsset } from './assets.ts';
-import { DATA_PREFIX, refusalOf, WISH_PREFIX } from './guard.ts';
+import { DATA_PREFIX, checkRequest, ACTION_PREFIX } from './guard.ts';
 import { logLines } from './logs.ts';
 import type { Plan } from '../views.ts';
 
@@ -60,7 +60,7 @@ export interface Dashboard {
 
 /** Listens. Throws PORT_IN_USE when another program has the port. */
 export async function serveDashboard(options: DashboardOptions): Promise<Dashboard> {
-  const answers = new Answers(options.api, options.clock, options.signal);
+  const answers = new PageData(options.api, options.clock, options.signal);
   const token = randomBytes(24).toString('hex');
   const server = createServer(
     (request, response) => void respond(request, response, answers, { ...options, token }),
@@ -89,7 +89,7 @@ type Options = DashboardOptions & { readonly token: string };
 async function respond(
   request: IncomingMessage,
   response: ServerResponse,
-  answers: Answers,
+  answers: PageData,
   options: Options,
 ): Promise<void> {
   const gone = new AbortController();
@@ -102,7 +102,7 @@ async function respond(
   try {
     const { method = '', headers, url = '' } = request;
     const [path = ''] = url.split('?');
-    const refusal = refusalOf({ method, path, headers }, options.token);
+    const refusal = checkRequest({ method, path, headers }, options.token);
     if (refusal !== null) {
       sendJson(refusal.status, { message: refusal.message });
       return;
@@ -120,7 +120,7 @@ async function respond(
       await pipeline(Readable.from(logLines(options.api, service, signal)), response);
       return;
     }
-    const answer = path.startsWith(WISH_PREFIX)
+    const answer = path.startsWith(ACTION_PREFIX)
       ? await grant(path, await readBody(request), options.api, signal)
       : await answers.page(path, new URLSearchParams(url.slice(path.length)).get('seen'), signal);
     if (answer === null) response.writeHead(204, HEADERS).end();
@@ -137,10 +137,10 @@ async function respond(
 
 /** Tells what a wish would do, or makes it. */
 async function grant(path: string, body: string, api: ApiClient, signal: AbortSignal): Promise<Plan | null> {
-  const wish = readWish(body);
-  if (path === `${WISH_PREFIX}plan`) return await planWish(api, wish, signal);
-  if (path !== `${WISH_PREFIX}make`) throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
-  await makeWish(api, wish, signal);
+  const wish = readAction(body);
+  if (path === `${ACTION_PREFIX}plan`) return await planAction(api, wish, signal);
+  if (path !== `${ACTION_PREFIX}make`) throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
+  await applyAction(api, wish, signal);
   return null;
 }
 

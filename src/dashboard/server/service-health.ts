@@ -4,12 +4,12 @@ import type { Task } from '../../model/objects.ts';
 import { isTerminalState, NODE_CHANGED } from '../../model/task-state.ts';
 import type { ScaledView } from '../../cli/output/autoscale.ts';
 import { waitingFor } from '../../cli/output/rows.ts';
-import type { Finding, Tone } from '../views.ts';
+import type { Finding, Severity } from '../views.ts';
 
 /** Failures older than this say nothing about now, milliseconds. */
 export const FAILURE_MEMORY_MS = 10 * 60_000;
 /** How long a task may take to come up before that is worth a word, milliseconds. */
-export const PATIENCE_MS = 60_000;
+export const GRACE_PERIOD_MS = 60_000;
 /** How long a completed rollback is worth a word, milliseconds. */
 const ROLLBACK_MEMORY_MS = 24 * 3_600_000;
 /** Failures within the memory that make a habit. */
@@ -19,8 +19,8 @@ const HABIT = 2;
 export const NO_PLACE = 'no place';
 
 /** How something stands. `finding` is null where nothing is to be told. */
-export interface Judgement {
-  readonly tone: Tone;
+export interface ServiceHealth {
+  readonly tone: Severity;
   /** A word or two. */
   readonly state: string;
   readonly finding: Omit<Finding, 'tone' | 'subjects'> | null;
@@ -46,10 +46,10 @@ interface Evidence {
   readonly nowMs: number;
 }
 
-const fine = (state: string): Judgement => ({ tone: 'fine', state, finding: null });
+const fine = (state: string): ServiceHealth => ({ tone: 'fine', state, finding: null });
 
 /** Judges a service by its tasks, all of which are given. */
-export function judgeService(service: ScaledView, tasks: readonly Task[], nowMs: number): Judgement {
+export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs: number): ServiceHealth {
   if (service.pendingDelete) return { tone: 'notice', state: 'being removed', finding: null };
   const evidence = gather(service, tasks, nowMs);
   const { kind } = service.spec.mode;
@@ -64,7 +64,7 @@ function gather(service: ScaledView, tasks: readonly Task[], nowMs: number): Evi
     ({ status, desiredState }) =>
       !isTerminalState(status.state) && desiredState !== 'shutdown' && desiredState !== 'remove',
   );
-  const isOld = (task: Task): boolean => nowMs - task.status.at > PATIENCE_MS;
+  const isOld = (task: Task): boolean => nowMs - task.status.at > GRACE_PERIOD_MS;
   const finished = present.filter((task) => task.finished === true);
   const failures = present
     .filter((task) => hasFailed(task) && nowMs - task.status.at < FAILURE_MEMORY_MS)
@@ -101,7 +101,7 @@ export function hasFailed({ status: { state, error } }: Task): boolean {
 }
 
 /** Services whose tasks are to run for good. */
-function judgeLasting(evidence: Evidence): Judgement {
+function judgeLasting(evidence: Evidence): ServiceHealth {
   const { service, failures, placeless, givenUp, done, steady, slow, unhealthy, nowMs } = evidence;
   const { running, desired } = service.taskCounts;
   const update = updateTrouble(service);
@@ -109,7 +109,7 @@ function judgeLasting(evidence: Evidence): Judgement {
   const hasCause = [failures, placeless, givenUp, slow].some((tasks) => tasks.length > 0);
   const lastMs = nowMs - (failures[0]?.status.at ?? 0);
   // An update that is paused starts nothing again.
-  const keepsFailing = failures.length >= HABIT && ((isShort && update === null) || lastMs < PATIENCE_MS);
+  const keepsFailing = failures.length >= HABIT && ((isShort && update === null) || lastMs < GRACE_PERIOD_MS);
   // Of tasks that fail again and again, some happen to run at any moment.
   const up = keepsFailing ? steady.length : running;
   const isDown = up === 0 && (keepsFailing || (isShort && hasCause));
@@ -134,7 +134,7 @@ function judgeLasting(evidence: Evidence): Judgement {
 }
 
 /** Services that run, or are about to: what else there is to know. */
-function judgeUntroubled({ service, failures, done, lastFailure, nowMs }: Evidence): Judgement {
+function judgeUntroubled({ service, failures, done, lastFailure, nowMs }: Evidence): ServiceHealth {
   const { running, desired } = service.taskCounts;
   const { autoscaling } = service;
   const { autoscale } = service.spec;
@@ -176,11 +176,11 @@ function stateOf({ placeless, givenUp, slow, service }: Evidence): string {
   return placeless.length > 0 ? NO_PLACE : slow.length > 0 ? 'slow to start' : 'restarting';
 }
 
-function judgeJob(evidence: Evidence): Judgement {
+function judgeJob(evidence: Evidence): ServiceHealth {
   const { service, failures, placeless, givenUp, lastFailure } = evidence;
   const { spec, scheduleStatus, taskCounts } = service;
   const { lastRun, leftOut } = scheduleStatus ?? {};
-  const trouble = (state: string, what: string, help = ''): Judgement => ({
+  const trouble = (state: string, what: string, help = ''): ServiceHealth => ({
     tone: 'troubled',
     state,
     finding: { what, ...lastFailure, ...reasonOf(evidence), help },

@@ -9,7 +9,7 @@ import {
 } from '../../model/doctor.ts';
 import { check, counted, listed, shellWord } from './checks.ts';
 import { type Finding, finding, merged } from './findings.ts';
-import { judgePairs, type Site } from './check-pairs.ts';
+import { checkPairs, type Site } from './check-pairs.ts';
 
 /** Clock skew above which `swarmd doctor` warns: logs and scheduled jobs are out of order. Milliseconds. */
 export const SKEW_WARNING_MS = 1_000;
@@ -43,13 +43,13 @@ export function withUniqueNames(nodes: readonly NodeView[]): NodeView[] {
   });
 }
 
-export function judgeCluster(facts: ClusterFacts): Finding[] {
+export function checkCluster(facts: ClusterFacts): Finding[] {
   const sites = sitesOf(facts);
   const hosts = sites.flatMap(({ name, examination }) =>
     (examination?.checks ?? []).map((one) => finding(one, [name])),
   );
   const { nodes, cluster } = facts;
-  const pairs = judgePairs(sites).filter(({ status }) => cluster !== null || status !== 'skipped');
+  const pairs = checkPairs(sites).filter(({ status }) => cluster !== null || status !== 'skipped');
   return merged([
     ...hosts,
     ...(nodes === null ? [] : [...judgeNodes(nodes, cluster), judgeVersions(nodes), ...judgeWarnings(nodes)]),

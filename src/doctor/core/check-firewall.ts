@@ -114,7 +114,7 @@ export function suspectFirewalls(facts: HostFacts): Record<string, Firewall> | n
   return Object.fromEntries(entries);
 }
 
-export function judgeFirewall(facts: HostFacts): Check[] {
+export function checkFirewall(facts: HostFacts): Check[] {
   if (!facts.firewall.ok) return [check(ID, 'skipped', facts.firewall.reason)];
   const ruleSets = facts.firewall.value;
   const found = [...blockedPorts(facts, ruleSets), ...blockedTasks(facts, ruleSets)];

@@ -2,7 +2,7 @@
 import type { Check } from '../../model/doctor.ts';
 import { check, counted, shellWord } from './checks.ts';
 import type { CertificateFacts, DiskFacts, HostFacts, KernelFeature } from './host-facts.ts';
-import { judgeFirewall } from './check-firewall.ts';
+import { checkFirewall } from './check-firewall.ts';
 
 const MIB = 1024 * 1024;
 const DAY_MS = 86_400_000;
@@ -35,13 +35,13 @@ const FEATURES: Readonly<Record<KernelFeature, { readonly modules: string; reado
   'policy-routing': { modules: '', effect: "published ports show clients under a node's address" },
 };
 
-export function judgeHost(facts: HostFacts): Check[] {
+export function checkHost(facts: HostFacts): Check[] {
   return [
     judgeEngine(facts),
     ...judgeKernel(facts),
     judgeTools(facts),
     judgeCgroups(facts),
-    ...judgeFirewall(facts),
+    ...checkFirewall(facts),
     ...judgeDisks(facts),
     judgeClock(facts),
     ...judgeCertificates(facts),

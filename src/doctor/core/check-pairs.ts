@@ -39,7 +39,7 @@ interface Pair {
 const WIREGUARD: Port = { port: WIREGUARD_PORT, protocol: 'udp' };
 
 /** `sites`: every known node. A probed node that is not among them is named by its address. */
-export function judgePairs(sites: readonly Site[]): Finding[] {
+export function checkPairs(sites: readonly Site[]): Finding[] {
   const known = new Map(sites.map((site) => [site.nodeId, site]));
   const siteOf = (nodeId: string, address: string): Site =>
     known.getOrInsert(nodeId || address, { nodeId, name: address, address });

@@ -30,7 +30,7 @@ const hopHeaders: readonly string[] = ['connection', 'keep-alive', 'proxy-connec
 /** Takes the body of a successful response before the client gets it, and returns the body to send. */
 export type ResponseHook = (body: string) => Promise<string>;
 
-export class EngineDoor {
+export class EngineProxy {
   readonly #target: Target;
   readonly #host: string;
   /** What the engine said of itself in its last answer to a ping. */

@@ -29,7 +29,7 @@ export interface SwarmCalls {
 }
 
 /** A status with a JSON body, or none. */
-export interface Answer {
+export interface DockerResponse {
   readonly status: number;
   readonly body?: unknown;
 }

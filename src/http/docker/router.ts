@@ -12,7 +12,7 @@ import type { Logger } from '../../base/log.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import { createOnClusterNetworks } from './routes/attached-create.ts';
 import { disconnectAfterRemoval, withClusterNetworks } from './routes/container-networks.ts';
-import { type EngineDoor, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
+import { type EngineProxy, NO_ENGINE, type ResponseHook } from './engine-proxy.ts';
 import { DockerError, toDockerError } from './errors.ts';
 import type { EventFeed } from './event-feed.ts';
 import { followEvents } from './routes/events.ts';
@@ -49,7 +49,7 @@ import {
   removePayload,
   updatePayload,
 } from './routes/secrets-configs.ts';
-import { type Answer, type DockerRequest, type Query, type SwarmCalls } from './request.ts';
+import { type DockerResponse, type DockerRequest, type Query, type SwarmCalls } from './request.ts';
 import { networkCreate } from './schema.ts';
 import {
   createService,
@@ -67,7 +67,7 @@ import { pathOf, versionOf } from './url.ts';
 /** What the routes need of the node. */
 export interface DockerRoutesOptions {
   readonly swarm: SwarmCalls;
-  readonly engine: EngineDoor | null;
+  readonly engine: EngineProxy | null;
   readonly log: Logger;
   readonly events: EventFeed;
   serviceLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncIterable<ServiceLogBatch>;
@@ -75,7 +75,11 @@ export interface DockerRoutesOptions {
 }
 
 type Method = 'GET' | 'POST' | 'DELETE';
-type Handler = (swarm: SwarmCalls, request: DockerRequest, engine: EngineDoor | null) => Promise<Answer>;
+type Handler = (
+  swarm: SwarmCalls,
+  request: DockerRequest,
+  engine: EngineProxy | null,
+) => Promise<DockerResponse>;
 type Items = Iterable<object | string> | AsyncIterable<readonly object[]>;
 type Lister = (swarm: SwarmCalls, request: DockerRequest) => Promise<Items>;
 
@@ -312,7 +316,7 @@ export function isEnginePath(path: string): boolean {
 }
 
 async function passOn(
-  engine: EngineDoor,
+  engine: EngineProxy,
   request: FastifyRequest,
   reply: FastifyReply,
   hook?: ResponseHook,
@@ -346,7 +350,7 @@ function readBytes(app: FastifyInstance): void {
 /** Without a character set: the docker CLI compares the whole text. */
 const JSON_TYPE = 'application/json';
 
-function send(reply: FastifyReply, { status, body }: Answer): FastifyReply {
+function send(reply: FastifyReply, { status, body }: DockerResponse): FastifyReply {
   const answer = reply.status(status).headers(serverHeaders);
   if (body === undefined) return answer.send();
   return answer.header('Content-Type', JSON_TYPE).send(Buffer.from(`${JSON.stringify(body)}\n`));

@@ -4,8 +4,8 @@
  * Invariant: the memory is used within one call of a socket's method, and is there as long as the kit.
  */
 import type { Clock } from '../../base/clock.ts';
-import { Slots } from '../../base/slab.ts';
-import { SOL_SOCKET, type SystemLibrary } from '../../system/libc.ts';
+import { Slab } from '../../base/slab.ts';
+import { SOL_SOCKET, type Libc } from '../../system/libc.ts';
 import type { Ring } from '../../system/ring.ts';
 import {
   type AddressFamily,
@@ -13,8 +13,8 @@ import {
   SOCKET_ADDRESS_BYTES,
   writeSocketAddress,
 } from '../../system/socket-address.ts';
-import { Watcher } from '../../system/epoll.ts';
-import type { End } from '../proxy-protocol.ts';
+import { Epoll } from '../../system/epoll.ts';
+import type { SocketEndpoint } from '../proxy-protocol.ts';
 import { KEEP_ALIVE_S, type TcpSocket } from '../tcp-sockets.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.
@@ -33,13 +33,13 @@ export const IPV6_V6ONLY = 26;
 export const BUFFER_BYTES = 64 * 1024;
 
 /** What all sockets of one relay share. */
-export interface Kit {
-  readonly library: SystemLibrary;
-  readonly watcher: Watcher;
+export interface RelayContext {
+  readonly library: Libc;
+  readonly watcher: Epoll;
   /** Where new sockets are read and written; null: they are watched from the beginning. */
   ring: Ring | null;
   /** All that are there. */
-  readonly sockets: Slots<TcpSocket & { stay(): void }>;
+  readonly sockets: Slab<TcpSocket & { stay(): void }>;
   readonly clock: Clock;
   /** Holds bytes between reading and writing, never longer. */
   readonly buffer: Buffer;
@@ -52,14 +52,14 @@ export interface Kit {
 }
 
 /** What the sockets of a new relay share. */
-export function createKit(library: SystemLibrary, ring: Ring | null, clock: Clock): Kit {
+export function createRelayContext(library: Libc, ring: Ring | null, clock: Clock): RelayContext {
   const buffer = Buffer.alloc(BUFFER_BYTES);
   const option = new Int32Array(2);
   return {
     library,
-    watcher: new Watcher(library),
+    watcher: new Epoll(library),
     ring,
-    sockets: new Slots(),
+    sockets: new Slab(),
     clock,
     buffer,
     bufferAt: library.addressOf(buffer),
@@ -77,7 +77,7 @@ export interface SystemAddress {
 }
 
 /** `end` in the system's form; null where its address is none. */
-export function systemAddress(library: SystemLibrary, end: End): SystemAddress | null {
+export function systemAddress(library: Libc, end: SocketEndpoint): SystemAddress | null {
   const bytes = Buffer.alloc(SOCKET_ADDRESS_BYTES);
   const family = writeSocketAddress(library, bytes, end);
   return family === null ? null : { family, bytes, at: library.addressOf(bytes) };
@@ -85,7 +85,7 @@ export function systemAddress(library: SystemLibrary, end: End): SystemAddress |
 
 /** Sets an option of the socket `fd` to an integer, or to two for those that are a structure. */
 export function setOption(
-  kit: Kit,
+  kit: RelayContext,
   fd: number,
   level: number,
   name: number,
@@ -98,7 +98,7 @@ export function setOption(
 }
 
 /** Has the kernel find out whether the other side of a connection that says nothing is there. */
-export function keepAlive(kit: Kit, fd: number): void {
+export function keepAlive(kit: RelayContext, fd: number): void {
   setOption(kit, fd, SOL_SOCKET, SO_KEEPALIVE, 1);
   setOption(kit, fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEP_ALIVE_S);
   // As Node does: it is gone when it does not answer ten times, a second apart.
@@ -107,7 +107,11 @@ export function keepAlive(kit: Kit, fd: number): void {
 }
 
 /** One end of the connection `fd`. */
-export function endOf({ library }: Kit, fd: number, call: 'getpeername' | 'getsockname'): End {
+export function endOf(
+  { library }: RelayContext,
+  fd: number,
+  call: 'getpeername' | 'getsockname',
+): SocketEndpoint {
   const address = Buffer.alloc(SOCKET_ADDRESS_BYTES);
   const length = Buffer.from([SOCKET_ADDRESS_BYTES, 0, 0, 0]);
   library.functions[call](fd, address, length);

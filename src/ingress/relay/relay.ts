@@ -12,20 +12,20 @@ import {
   SOCK_NONBLOCK,
   SOCK_STREAM,
   SOL_SOCKET,
-  type SystemLibrary,
+  type Libc,
 } from '../../system/libc.ts';
 import type { Ring } from '../../system/ring.ts';
 import { socketAddressBytes } from '../../system/socket-address.ts';
-import { EPOLLIN, type Watched } from '../../system/epoll.ts';
-import type { End } from '../proxy-protocol.ts';
+import { EPOLLIN, type EpollTarget } from '../../system/epoll.ts';
+import type { SocketEndpoint } from '../proxy-protocol.ts';
 import {
-  createKit,
+  createRelayContext,
   endOf,
   IPPROTO_IPV6,
   IPPROTO_TCP,
   IPV6_V6ONLY,
   keepAlive,
-  type Kit,
+  type RelayContext,
   setOption,
   SO_REUSEADDR,
   systemAddress,
@@ -54,7 +54,7 @@ const SHORTAGE_MS = 100;
 
 /** What {@link Relay} works with. */
 export interface RelayDependencies {
-  readonly library: SystemLibrary;
+  readonly library: Libc;
   /** The relay's own from now on; null: everything is done by calls. */
   readonly ring: Ring | null;
   readonly clock: Clock;
@@ -62,15 +62,15 @@ export interface RelayDependencies {
 
 /** Relays TCP connections by itself. */
 export class Relay implements TcpSockets {
-  readonly #kit: Kit;
+  readonly #kit: RelayContext;
   readonly #addresses = new WeakMap<Target, SystemAddress>();
   #sweep: Timer | null = null;
 
   constructor({ library, ring, clock }: RelayDependencies) {
-    this.#kit = createKit(library, ring, clock);
+    this.#kit = createRelayContext(library, ring, clock);
   }
 
-  async listen(at: End, onClient: (client: TcpSocket) => void): Promise<TcpListener> {
+  async listen(at: SocketEndpoint, onClient: (client: TcpSocket) => void): Promise<TcpListener> {
     return new RelayListener(this.#kit, at, onClient);
   }
 
@@ -116,7 +116,7 @@ function systemError(call: string, number: number): Error {
   return Object.assign(new Error(`${call} ${code}`), { code, syscall: call });
 }
 
-function listeningSocket(kit: Kit, at: End): number {
+function listeningSocket(kit: RelayContext, at: SocketEndpoint): number {
   const { library } = kit;
   const { functions } = library;
   const address = systemAddress(library, at);
@@ -140,8 +140,8 @@ function listeningSocket(kit: Kit, at: End): number {
   return fd;
 }
 
-class RelayListener implements TcpListener, Watched {
-  readonly #kit: Kit;
+class RelayListener implements TcpListener, EpollTarget {
+  readonly #kit: RelayContext;
   readonly #onClient: (client: TcpSocket) => void;
   readonly #withdraw: () => void;
   #pause: Timer | null = null;
@@ -150,7 +150,7 @@ class RelayListener implements TcpListener, Watched {
   watchNumber = 0;
   readonly port: number;
 
-  constructor(kit: Kit, at: End, onClient: (client: TcpSocket) => void) {
+  constructor(kit: RelayContext, at: SocketEndpoint, onClient: (client: TcpSocket) => void) {
     this.#kit = kit;
     this.#onClient = onClient;
     const name = listenerName(at);

@@ -27,15 +27,15 @@ import {
   EPOLLIN,
   EPOLLOUT,
   EPOLLRDHUP,
-  type Watched,
+  type EpollTarget,
 } from '../../system/epoll.ts';
-import type { End } from '../proxy-protocol.ts';
+import type { SocketEndpoint } from '../proxy-protocol.ts';
 import {
   BUFFER_BYTES,
   endOf,
   IPPROTO_TCP,
   keepAlive,
-  type Kit,
+  type RelayContext,
   setOption,
   SO_LINGER,
   type SystemAddress,
@@ -79,8 +79,8 @@ interface Pipe {
 }
 
 /** A client's connection, or one to a task. */
-export class RelaySocket implements TcpSocket, Watched, RingSocket {
-  readonly #kit: Kit;
+export class RelaySocket implements TcpSocket, EpollTarget, RingSocket {
+  readonly #kit: RelayContext;
   /** Its number among all sockets; none when it is gone. */
   #slot: number;
   /** Where it is as long as it has not left. */
@@ -108,7 +108,7 @@ export class RelaySocket implements TcpSocket, Watched, RingSocket {
   watchNumber = 0;
   onGone: (() => void) | null = null;
 
-  constructor(kit: Kit, fd: number, onOutcome: ((outcome: DialOutcome) => void) | null) {
+  constructor(kit: RelayContext, fd: number, onOutcome: ((outcome: DialOutcome) => void) | null) {
     this.#kit = kit;
     this.fd = fd;
     this.#onOutcome = onOutcome;
@@ -117,11 +117,11 @@ export class RelaySocket implements TcpSocket, Watched, RingSocket {
     this.#slot = kit.sockets.add(this);
   }
 
-  get remote(): End {
+  get remote(): SocketEndpoint {
     return endOf(this.#kit, this.fd, 'getpeername');
   }
 
-  get local(): End {
+  get local(): SocketEndpoint {
     return endOf(this.#kit, this.fd, 'getsockname');
   }
 

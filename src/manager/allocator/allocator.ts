@@ -19,7 +19,7 @@ import { isAllocated, isManaged, planNetworks, type NetworkPlan } from './networ
 import { buildPools, type NetworkPool } from './network-pools.ts';
 import { findAttachmentNeeds, planAttachmentActions, type AttachmentNeed } from './node-attachments.ts';
 import { planPorts } from './port-allocation.ts';
-import { findVirtualIpNeeds, giveVirtualIps } from './virtual-ips.ts';
+import { findVirtualIpNeeds, allocateVirtualIps } from './virtual-ips.ts';
 
 /** Status text of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -72,7 +72,7 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   // Nodes first: without its gateway no task of the node reaches the network.
   const attachments = planAttachmentActions(needs, pools);
   const reasons = new Map(ports.reasons);
-  const services = giveVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
+  const services = allocateVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
   const portsOf = (id: string): Task['endpointPorts'] =>
     (services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE;
   const addressesOf = ({ task, wanted }: WaitingTask): Result<Task['networks']> => {

@@ -16,8 +16,8 @@ export function needsGateways(task: Task | null): task is Task {
   return taskStateRank[state] >= taskStateRank.assigned && !isTerminalState(state);
 }
 
-/** The marks of nodes. Get them by `view.derived(uncheckedNodes)`. */
-export class UncheckedNodes implements Follower {
+/** The marks of nodes. Get them by `view.derived(dirtyNodes)`. */
+export class DirtyNodes implements Follower {
   readonly #view: StateView;
   readonly #ids = new Set<string>();
   /** The ingress network that nodes were checked for; undefined: they never were. */
@@ -46,6 +46,6 @@ export class UncheckedNodes implements Follower {
 }
 
 /** The marks of a view: for `view.derived`. */
-export function uncheckedNodes(view: StateView): UncheckedNodes {
-  return new UncheckedNodes(view);
+export function dirtyNodes(view: StateView): DirtyNodes {
+  return new DirtyNodes(view);
 }

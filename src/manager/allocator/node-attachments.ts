@@ -11,7 +11,7 @@ import type { Arrivals, PlanNote } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import type { NetworkPool } from './network-pools.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
-import { needsGateways, uncheckedNodes } from './dirty-nodes.ts';
+import { needsGateways, dirtyNodes } from './dirty-nodes.ts';
 
 /** Networks a node must gain, and the attachments it keeps. */
 export interface AttachmentNeed {
@@ -32,7 +32,7 @@ export function findAttachmentNeeds(
   arrivals?: Arrivals,
 ): readonly AttachmentNeed[] {
   const needs: AttachmentNeed[] = [];
-  const unchecked = view.derived(uncheckedNodes).ids(ingress?.id ?? null);
+  const unchecked = view.derived(dirtyNodes).ids(ingress?.id ?? null);
   for (const id of arrivals?.keys() ?? []) unchecked.add(id);
   for (const id of unchecked) {
     const node = view.get('node', id);

@@ -47,7 +47,7 @@ function wantedNetworks(
 }
 
 /** `services` with their addresses; what could not be given is noted in `reasons` by service id. */
-export function giveVirtualIps(
+export function allocateVirtualIps(
   services: ReadonlyMap<string, Service>,
   needs: readonly VirtualIpNeed[],
   pools: ReadonlyMap<string, NetworkPool>,

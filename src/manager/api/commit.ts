@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts';
 import { type Action, BATCH_BYTES_MAX, type Proposer, type Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { nameTaken } from './lookup.ts';
-import { AppliedBefore, type CallKey } from './idempotency.ts';
+import { AppliedBefore, type IdempotencyKey } from './idempotency.ts';
 
 /** What the methods of the API work with. They run on the leader. */
 export interface ApiContext {
@@ -15,7 +15,7 @@ export interface ApiContext {
   /** Wall-clock milliseconds. */
   nowMs(): number;
   /** Set on a call that carries a key. */
-  readonly call?: CallKey;
+  readonly call?: IdempotencyKey;
 }
 
 /** Proposes actions; resolves with the log index, or throws what the caller can act on. */
@@ -33,7 +33,7 @@ export async function commit(
       if (result.before !== undefined) throw new AppliedBefore(result.before);
       return result.index;
     case 'refused':
-      throw refusalError(result.refusal);
+      throw rejectionError(result.refusal);
     case 'not-leader':
       throw new SwarmdError('NO_LEADER', 'this manager is not the leader any more; try again');
     case 'too-large':
@@ -77,7 +77,7 @@ export async function commitLatest(
 }
 
 /** What a refused batch means to the caller. */
-export function refusalError(refusal: Refusal): SwarmdError {
+export function rejectionError(refusal: Refusal): SwarmdError {
   switch (refusal.kind) {
     case 'version':
       return outOfSequence(refusal.table, refusal.id, refusal.expected, refusal.actual);

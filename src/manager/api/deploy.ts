@@ -6,7 +6,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams, DeployedService } from '../../model/api.ts';
 import type { Action } from '../state/actions.ts';
-import { commitLatest, refusalError } from './commit.ts';
+import { commitLatest, rejectionError } from './commit.ts';
 import { credentialActions } from './credentials.ts';
 import { findService } from './lookup.ts';
 import type { NodeApiContext } from './nodes.ts';
@@ -23,7 +23,7 @@ export async function deployServices(
     context.view.tentatively(context.nowMs(), (apply) => {
       const step = (actions: readonly Action[]): void => {
         const refusal = apply(actions);
-        if (refusal !== null) throw refusalError(refusal);
+        if (refusal !== null) throw rejectionError(refusal);
       };
       for (const id of leaving) step(removal(context.view, id));
       for (const wish of wishes) step(change(context, wish));

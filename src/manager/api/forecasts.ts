@@ -6,7 +6,7 @@ import type { ClusterNode } from '../../model/objects.ts';
 import { explainService, explainTask } from '../forecast/explain.ts';
 import { forecastChange, forecastNodes, type ForecastOutcome } from '../forecast/forecast.ts';
 import type { Action } from '../state/actions.ts';
-import { refusalError } from './commit.ts';
+import { rejectionError } from './commit.ts';
 import { findNode, findService, findTask } from './lookup.ts';
 import type { NodeApiContext } from './nodes.ts';
 import { newService, updatedService } from './services.ts';
@@ -62,6 +62,6 @@ function timeOf({ random, nowMs }: NodeApiContext): Parameters<typeof forecastNo
 }
 
 function answer(outcome: ForecastOutcome): Forecast {
-  if (outcome.kind === 'refused') throw refusalError(outcome.refusal);
+  if (outcome.kind === 'refused') throw rejectionError(outcome.refusal);
   return outcome.forecast;
 }

@@ -9,7 +9,7 @@ import { isOutcomeKey, type Outcome } from '../state/idempotency-keys.ts';
 import type { StateView } from '../state/view.ts';
 
 /** The key of one call; the first change of the call uses it up. */
-export interface CallKey {
+export interface IdempotencyKey {
   readonly key: string;
   used: boolean;
 }
@@ -26,7 +26,7 @@ export class AppliedBefore extends Error {
 }
 
 /** The key in the parameters of a call; null when there is none. INVALID_ARGUMENT for one of another form. */
-export function callKey(once: unknown): CallKey | null {
+export function idempotencyKey(once: unknown): IdempotencyKey | null {
   if (once === null || once === undefined) return null;
   if (isOutcomeKey(once)) return { key: once, used: false };
   throw new SwarmdError(
@@ -41,7 +41,7 @@ export function callKey(once: unknown): CallKey | null {
  */
 export async function atMostOnce(
   view: StateView,
-  { key }: CallKey,
+  { key }: IdempotencyKey,
   kind: string,
   run: () => Promise<unknown>,
   answer: (id: string) => unknown,

@@ -8,7 +8,7 @@
  */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
-import { Handover } from '../../base/fan-in.ts';
+import { FanIn } from '../../base/fan-in.ts';
 import type { ServiceLogBatch, ServiceLogsParams } from '../../model/api.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
@@ -39,7 +39,7 @@ export async function* serviceLogs(
   const { view } = sources;
   const selects = withContainer(view, selectTasks(view, params.ref), params);
   const stop = new AbortController();
-  const batches = new Handover<ServiceLogBatch>();
+  const batches = new FanIn<ServiceLogBatch>();
   const onAbort = (): void => {
     stop.abort();
     batches.abandon();
@@ -122,7 +122,7 @@ class NodeLogs {
   readonly #nodeId: NodeId;
   readonly #params: ServiceLogsParams;
   readonly #sources: LogSources;
-  readonly #batches: Handover<ServiceLogBatch>;
+  readonly #batches: FanIn<ServiceLogBatch>;
   readonly #signal: AbortSignal;
   /** Tasks not read to their end, with the position reached. */
   readonly #open = new Map<TaskId, OpenTask>();
@@ -133,7 +133,7 @@ class NodeLogs {
     nodeId: NodeId,
     params: ServiceLogsParams,
     sources: LogSources,
-    batches: Handover<ServiceLogBatch>,
+    batches: FanIn<ServiceLogBatch>,
     signal: AbortSignal,
   ) {
     this.#nodeId = nodeId;

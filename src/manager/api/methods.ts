@@ -4,7 +4,7 @@ import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { Claims } from '../keyed-lock.ts';
-import { atMostOnce, type CallKey, callKey } from './idempotency.ts';
+import { atMostOnce, type IdempotencyKey, idempotencyKey } from './idempotency.ts';
 import { connectContainer, disconnectContainer } from './containers.ts';
 import { deployServices } from './deploy.ts';
 import { examineCluster } from './doctor.ts';
@@ -137,7 +137,7 @@ export async function runMethod(
   signal: AbortSignal,
 ): Promise<unknown> {
   const { once, ...parsed } = parseParams(name, params) as Readonly<Record<string, unknown>>;
-  const run = keyedRun(context, name, parsed, callKey(once), signal);
+  const run = keyedRun(context, name, parsed, idempotencyKey(once), signal);
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
   return await context.inTurn(claims, async () => {
@@ -153,7 +153,7 @@ function keyedRun(
   context: NodeApiContext,
   name: LeaderMethod,
   params: Readonly<Record<string, unknown>>,
-  call: CallKey | null,
+  call: IdempotencyKey | null,
   signal: AbortSignal,
 ): () => Promise<unknown> {
   const method = methods[name] as AnyMethod;

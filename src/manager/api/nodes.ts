@@ -15,7 +15,7 @@ import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts
 import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
-import { nodeCertificateLifeMs } from '../../pki/certificate-authority.ts';
+import { nodeCertificateLifetimeMs } from '../../pki/certificate-authority.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
 import type { RaftStatus } from '../../raft/types.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
@@ -26,7 +26,7 @@ import { levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from './root-trust.ts';
 import type { StateView } from '../state/view.ts';
 import { type ApiContext, commit, commitLatest, outOfSequence } from './commit.ts';
-import type { LeavingMembers } from '../membership/pending-removals.ts';
+import type { PendingRemovals } from '../membership/pending-removals.ts';
 import { findNode } from './lookup.ts';
 import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
@@ -43,7 +43,7 @@ export interface NodeApiContext extends ApiContext {
   /** Gives leadership to another manager. */
   handOver(signal: AbortSignal): Promise<void>;
   /** Members being removed: nobody brings them back meanwhile. */
-  readonly leaving: LeavingMembers;
+  readonly leaving: PendingRemovals;
   /** Runs a change while no other holds what it claims: what it checks in the state still holds when it is made. */
   inTurn<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
   /** The connection a node's worker holds to this leader. */
@@ -151,7 +151,7 @@ function blockNode(cluster: Cluster, node: ClusterNode, nowMs: number): Action {
   const blockedNodes = cluster.blockedNodes.filter((blocked) => blocked.until > nowMs);
   const object = {
     ...cluster,
-    blockedNodes: [...blockedNodes, { id: node.id, until: nowMs + nodeCertificateLifeMs }],
+    blockedNodes: [...blockedNodes, { id: node.id, until: nowMs + nodeCertificateLifetimeMs }],
   };
   return { kind: 'update', table: 'cluster', object, expect: cluster.meta.version };
 }

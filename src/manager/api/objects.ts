@@ -67,7 +67,7 @@ export async function removeNetwork(
       `ingress network cannot be removed: ${network.spec.name} carries the published ports`,
     );
   }
-  refuseInUse('network', network.spec.name, context.view, (service) =>
+  rejectIfInUse('network', network.spec.name, context.view, (service) =>
     service.spec.task.networks.some((attachment) => attachment.target === network.id),
   );
   const containers = [...context.view.all('node')].flatMap(({ containers: all = [] }) =>
@@ -87,7 +87,7 @@ export async function removeNetwork(
   return null;
 }
 
-export function refuseInUse(
+export function rejectIfInUse(
   kind: string,
   name: string,
   view: StateView,

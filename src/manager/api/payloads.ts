@@ -13,7 +13,7 @@ import { payloadsLength } from '../state/payload-length.ts';
 import type { StateView } from '../state/view.ts';
 import { type ApiContext, commit, outOfSequence } from './commit.ts';
 import { findConfig, findSecret, requireFreeName } from './lookup.ts';
-import { NEW_META, refuseInUse } from './objects.ts';
+import { NEW_META, rejectIfInUse } from './objects.ts';
 import { required } from './services.ts';
 
 /** What makes the one kind differ from the other. */
@@ -68,7 +68,7 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
     },
     remove: async (context, { ref }, signal) => {
       const object = find(context.view, ref);
-      refuseInUse(table, object.spec.name, context.view, (service) => isUsed(object, service));
+      rejectIfInUse(table, object.spec.name, context.view, (service) => isUsed(object, service));
       const action = { kind: 'delete', table, id: object.id, expect: object.meta.version } as Action;
       await commit(context, [action], signal);
       return null;

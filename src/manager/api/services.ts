@@ -2,7 +2,7 @@
 import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ApiParams, ServiceView } from '../../model/api.ts';
-import { keepFoundNumber } from '../../model/autoscale.ts';
+import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
 import { STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
 import { mapContainers } from '../../model/pod.ts';
@@ -82,7 +82,7 @@ export function updatedService(
 ): Service {
   const { view } = context;
   const parsed = required(parseServiceSpec(asked));
-  const spec = resolveReferences(view, keepsNumber ? keepFoundNumber(parsed, current.spec) : parsed);
+  const spec = resolveReferences(view, keepsNumber ? keepScaledReplicas(parsed, current.spec) : parsed);
   if (spec.name !== current.spec.name) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',

@@ -25,7 +25,7 @@ export async function taskStats(
     [...byNode].map(async ([nodeId, wanted]) => {
       try {
         const byId = new Map(wanted.map((task) => [task.id, task]));
-        for (const { taskId, ...use } of await askStats(context, nodeId, [...byId.keys()], signal)) {
+        for (const { taskId, ...use } of await requestStats(context, nodeId, [...byId.keys()], signal)) {
           const task = byId.get(taskId);
           if (task !== undefined) tasks.push({ ...originOf(view, task), ...use });
         }
@@ -53,7 +53,7 @@ function tasksOf({ view }: NodeApiContext, ref: string | null): readonly Task[] 
 }
 
 /** What tasks of one node use; those that ended meanwhile are left out. Throws when the node does not say. */
-export async function askStats(
+export async function requestStats(
   { connectionOf }: Pick<NodeApiContext, 'connectionOf'>,
   nodeId: NodeId,
   taskIds: readonly string[],

@@ -7,9 +7,9 @@
  * the node then sends a whole heartbeat.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { SHORT_BEATS_MAX } from '../../model/session/liveness.ts';
+import { KEEPALIVE_BYTES_MAX } from '../../model/session/liveness.ts';
 import type { NodeId } from '../../model/ids.ts';
-import type { Watch } from '../../rpc/types.ts';
+import type { KeepaliveConnection } from '../../rpc/types.ts';
 
 interface Expected {
   readonly nodeId: NodeId;
@@ -27,7 +27,7 @@ const LATE_PERIODS_MAX = 3;
 /** Questions at a pace that is new to a node: in a cluster that grows, it is soon to be told a slower one. */
 const FIRST_BEATS = 8;
 
-export class ShortBeats {
+export class KeepaliveResponder {
   readonly #clock: Clock;
   readonly #onBeat: (nodeId: NodeId, nowMs: number) => number;
   readonly #expected = new Map<NodeId, Expected>();
@@ -47,7 +47,12 @@ export class ShortBeats {
    * `heartbeatMs`, the period, stays the same until {@link clear}.
    * @returns how often it may until its next whole heartbeat; 0: it cannot be answered there.
    */
-  expect(nodeId: NodeId, watch: Watch | null | undefined, everyMs: number, heartbeatMs: number): number {
+  expect(
+    nodeId: NodeId,
+    watch: KeepaliveConnection | null | undefined,
+    everyMs: number,
+    heartbeatMs: number,
+  ): number {
     if (watch?.answer === undefined) return 0;
     const before = this.#expected.get(nodeId);
     if (before !== undefined) this.#byRound.get(before.round)?.delete(before);
@@ -60,7 +65,7 @@ export class ShortBeats {
       this.#round = round;
       this.#arm(heartbeatMs);
     }
-    return before?.periods === periods ? SHORT_BEATS_MAX : FIRST_BEATS;
+    return before?.periods === periods ? KEEPALIVE_BYTES_MAX : FIRST_BEATS;
   }
 
   /** Answers nobody until it is expected again. */

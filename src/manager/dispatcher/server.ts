@@ -16,27 +16,27 @@ import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Cluster, ClusterNode, NodeState } from '../../model/objects.ts';
 import type {
-  HeartbeatAnswer,
+  HeartbeatResponse,
   ManagerPeer,
   SessionMessage,
   SessionRequest,
 } from '../../model/session/messages.ts';
 import { encodeOnce } from '../../rpc/message-pack.ts';
-import type { RpcConnection, RpcContext, RpcStream, Watch } from '../../rpc/types.ts';
+import type { RpcConnection, RpcContext, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import { trustOf } from '../api/root-trust.ts';
-import { refuseDuplicate } from '../membership/node-claims.ts';
+import { rejectDuplicate } from '../membership/node-claims.ts';
 import type { Change, Proposer } from '../state/actions.ts';
 import type { Store } from '../state/store.ts';
 import { hostOf, notLeading, removed, requirePeer, roleOf, sessionOver, statusOf } from './responses.ts';
-import { nextBeat } from './core/heartbeat-period.ts';
+import { nextHeartbeat } from './core/heartbeat-period.ts';
 import { DispatcherCore } from './core/sessions.ts';
-import { LateTimer } from './stall-timer.ts';
+import { StallTimer } from './stall-timer.ts';
 import { managerPeers, sharingParts } from './core/assignments.ts';
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
-import { TellPace } from './core/broadcast-pace.ts';
-import { Reports } from './status-batcher.ts';
-import { ShortBeats } from './keepalives.ts';
+import { BroadcastPace } from './core/broadcast-pace.ts';
+import { StatusBatcher } from './status-batcher.ts';
+import { KeepaliveResponder } from './keepalives.ts';
 import { Throttle } from './throttle.ts';
 import { parseReports, parseSessionRequest, sessionIdOf, withdrawalOf } from './requests.ts';
 
@@ -66,7 +66,7 @@ interface OpenSession {
   wake: (() => void) | null;
   /** What the node may open its next watch with; null: it was not asked to. */
   watchToken: string | null;
-  watch: Watch | null;
+  watch: KeepaliveConnection | null;
 }
 
 /** Messages waiting for a slow worker; over it the session ends and the worker starts afresh. */
@@ -86,14 +86,14 @@ export class DispatcherServer {
   readonly #core: DispatcherCore;
   readonly #sessions = new Map<NodeId, OpenSession>();
   readonly #abort = new AbortController();
-  readonly #timer: LateTimer;
+  readonly #timer: StallTimer;
   #flushPlanned = false;
-  readonly #pace = new TellPace();
+  readonly #pace = new BroadcastPace();
   readonly #largeMessages = new Throttle(LARGE_MESSAGES_A_TURN);
-  readonly #shortBeats: ShortBeats;
+  readonly #shortBeats: KeepaliveResponder;
   /** Set while changes that concern all nodes gather. */
   #tellAll: Timer | null = null;
-  readonly #reports: Reports;
+  readonly #reports: StatusBatcher;
   #peers: readonly ManagerPeer[] = [];
   readonly #nodes: NodeWrites;
 
@@ -102,9 +102,9 @@ export class DispatcherServer {
     const { store, clock, beatsASecond, ownNode } = dependencies;
     const [cluster] = store.all('cluster');
     const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
-    this.#reports = new Reports(dependencies.proposer, this.#abort.signal);
+    this.#reports = new StatusBatcher(dependencies.proposer, this.#abort.signal);
     this.#nodes = new NodeWrites(store, dependencies.proposer);
-    this.#shortBeats = new ShortBeats(clock, (nodeId, nowMs) => this.#core.heard(nodeId, nowMs));
+    this.#shortBeats = new KeepaliveResponder(clock, (nodeId, nowMs) => this.#core.heard(nodeId, nowMs));
     this.#core = new DispatcherCore(store, {
       heartbeatMs,
       nowMs: clock.monotonicMs(),
@@ -112,7 +112,7 @@ export class DispatcherServer {
       ownNode,
     });
     const excuse = (lateMs: number): void => this.#core.excuse(lateMs, clock.monotonicMs());
-    this.#timer = new LateTimer(clock, () => this.#expire(), excuse);
+    this.#timer = new StallTimer(clock, () => this.#expire(), excuse);
     this.#arm();
     const { isListening } = dependencies;
     if (isListening !== undefined)
@@ -184,7 +184,7 @@ export class DispatcherServer {
     const request = parseSessionRequest(params);
     this.#core.requested(nodeId, this.#dependencies.clock.monotonicMs());
     this.#arm();
-    await refuseDuplicate(this, this.#dependencies.store, params, context);
+    await rejectDuplicate(this, this.#dependencies.store, params, context);
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
     const leave = (): void => session.over.abort();
@@ -271,7 +271,7 @@ export class DispatcherServer {
     if (signal.reason instanceof SwarmdError) throw signal.reason;
   }
 
-  heartbeat(params: unknown, context: RpcContext): HeartbeatAnswer {
+  heartbeat(params: unknown, context: RpcContext): HeartbeatResponse {
     const nodeId = requirePeer(context);
     const { clock, random } = this.#dependencies;
     const next = this.#core.heartbeat(nodeId, sessionIdOf(params), clock.monotonicMs());
@@ -286,7 +286,7 @@ export class DispatcherServer {
       return { heartbeatMs, nextMs, shortBeats };
     }
     context.connection.allowSilence(restMs);
-    if (mayBeShort) return { heartbeatMs, nextMs: nextBeat(clock.monotonicMs(), nextMs) };
+    if (mayBeShort) return { heartbeatMs, nextMs: nextHeartbeat(clock.monotonicMs(), nextMs) };
     if (!wantsWatch || session === undefined) return { heartbeatMs, nextMs };
     session.watchToken = randomBase36(random, 25);
     return { heartbeatMs, nextMs, watch: `${nodeId}.${session.watchToken}` };
@@ -300,7 +300,7 @@ export class DispatcherServer {
   }
 
   /** Takes a watch that a node opened because it was asked to; false: it was not. */
-  watch(token: string, watch: Watch): boolean {
+  watch(token: string, watch: KeepaliveConnection): boolean {
     const [nodeId, secret] = token.split('.') as [NodeId, string?];
     const session = this.#sessions.get(nodeId);
     if (session === undefined || session.watchToken === null || session.watchToken !== secret) return false;

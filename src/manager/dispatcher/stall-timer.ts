@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 /** A timer that is this much late shows that this process did not run, milliseconds. */
 const LATE_MS = 100;
 
-export class LateTimer {
+export class StallTimer {
   readonly #clock: Clock;
   readonly #onDue: () => void;
   readonly #onLate: (lateMs: number) => void;

@@ -10,7 +10,7 @@ import type { Action, Proposer } from '../state/actions.ts';
 const REPORTS_PENDING_MAX = 10_000;
 
 /** The reports of one term of leadership, which ends with `signal`. */
-export class Reports {
+export class StatusBatcher {
   readonly #proposer: Proposer;
   readonly #signal: AbortSignal;
   #gathering: { readonly actions: Action[]; readonly committed: Promise<void> } | null = null;

@@ -25,7 +25,7 @@ export function retirements(view: StateView, expelled: readonly number[]): Actio
 }
 
 /** Commits what {@link retirements} says, in one batch. */
-export async function retireExpelled(
+export async function retireForceRemoved(
   context: ApiContext,
   expelled: readonly number[],
   signal: AbortSignal,

@@ -4,7 +4,7 @@ import { SwarmdError } from '../../base/errors.ts';
 import { BASE_FEATURE_LEVEL, parseFeatureLevel } from '../../base/feature-level.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
 import type { ClusterNode, NodeDescription } from '../../model/objects.ts';
-import type { JoinAnswer, JoinRequest } from '../../model/session/messages.ts';
+import type { JoinResponse, JoinRequest } from '../../model/session/messages.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
 import { describeJoinTokenRefusal, parseJoinToken, roleOfSecret, rootDigest } from '../../pki/join-token.ts';
 import { type ApiContext, commit } from '../api/commit.ts';
@@ -79,7 +79,7 @@ export async function admitNode(
   request: JoinRequest,
   observedAddress: string,
   signal: AbortSignal,
-): Promise<JoinAnswer> {
+): Promise<JoinResponse> {
   const cluster = theCluster(context.view);
   const token = parseJoinToken(request.token);
   if (!token.ok) throw new SwarmdError('UNAUTHENTICATED', describeJoinTokenRefusal(token.reason));

@@ -65,7 +65,7 @@ export async function findHolder(
 }
 
 /** Throws before the session of a second daemon can replace that of the first, and tells the second one to exit. */
-export async function refuseDuplicate(
+export async function rejectDuplicate(
   sessions: Sessions,
   view: StateView,
   params: unknown,

@@ -4,7 +4,7 @@
  * Data owned: how many callers are at each member. Invariant: a member counts as leaving until the last of them is done:
  * one that fails must not give free what another is still removing.
  */
-export class LeavingMembers {
+export class PendingRemovals {
   readonly #callers = new Map<number, number>();
 
   has(memberId: number): boolean {

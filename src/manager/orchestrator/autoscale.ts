@@ -14,7 +14,7 @@ import {
   scaledResources,
   targetAmount,
   TOLERANCE,
-  useText,
+  usageText,
   withinBounds,
 } from '../../model/autoscale.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -23,9 +23,9 @@ import type { TaskStats } from '../../model/task-io.ts';
 import { isActive, isUp } from './slots.ts';
 
 /** Time from one look at the tasks to the next, milliseconds. */
-export const LOOK_MS = 15_000;
+export const SAMPLE_INTERVAL_MS = 15_000;
 /** Looks further apart than this make no window, milliseconds: what was between them is not known. */
-export const LOOK_GAP_MS = 3 * LOOK_MS;
+export const SAMPLE_GAP_MS = 3 * SAMPLE_INTERVAL_MS;
 /**
  * A task that is up for less time counts for no more than the others do on average, milliseconds.
  * What it does to begin (fill caches, compile) is no reason for more of its kind.
@@ -46,7 +46,7 @@ export interface Sample {
 }
 
 /** What a task uses: billionths of a core, on average since the look before, and bytes. */
-export interface TaskUse extends Readonly<Record<ScaledResource, number>> {
+export interface TaskUsage extends Readonly<Record<ScaledResource, number>> {
   readonly isSettled: boolean;
 }
 
@@ -59,28 +59,28 @@ interface Look {
 }
 
 /** The looks of one leader at a service, as long as nobody else changes its number of tasks. */
-export interface Looks {
+export interface SampleHistory {
   readonly sinceMs: number;
   /** The number that the last look left. */
   readonly replicas: number;
   readonly looks: readonly Look[];
 }
 
-export interface Judgement {
+export interface ScalingDecision {
   /** How many tasks there are to be from now on, and why another number than before. */
   readonly replicas: number;
   readonly reason: string;
   readonly view: AutoscaleView;
-  readonly looks: Looks;
+  readonly looks: SampleHistory;
 }
 
 /** What the tasks use that do their work, as far as two looks at a task tell. */
-export function usesOf(
+export function usageOf(
   tasks: Iterable<Task>,
   before: ReadonlyMap<string, Sample>,
   now: ReadonlyMap<string, Sample>,
-): TaskUse[] {
-  const uses: TaskUse[] = [];
+): TaskUsage[] {
+  const uses: TaskUsage[] = [];
   for (const task of tasks) {
     const [from, to] = [before.get(task.id), now.get(task.id)];
     if (from === undefined || to === undefined || !isActive(task) || !isUp(task)) continue;
@@ -98,13 +98,13 @@ export function usesOf(
 }
 
 /** Looks at the service at `nowMs` (monotonic); `before` is what the last look left, null at the first. */
-export function judge(
+export function decideScale(
   service: Service,
   config: AutoscaleConfig,
-  uses: readonly TaskUse[],
+  uses: readonly TaskUsage[],
   nowMs: number,
-  before: Looks | null,
-): Judgement {
+  before: SampleHistory | null,
+): ScalingDecision {
   const { mode, task } = service.spec;
   const replicas = mode.kind === 'replicated' ? mode.replicas : 0;
   const asked = askedBy(config, task.resources, uses, replicas);
@@ -113,7 +113,7 @@ export function judge(
   const goesOn =
     before !== null &&
     before.replicas === replicas &&
-    nowMs - (before.looks.at(-1)?.atMs ?? 0) <= LOOK_GAP_MS;
+    nowMs - (before.looks.at(-1)?.atMs ?? 0) <= SAMPLE_GAP_MS;
   const keptMs = nowMs - Math.max(config.shrinkAfterMs, MINUTE_MS);
   const kept = goesOn ? before.looks.filter(({ atMs }) => atMs >= keptMs) : [];
   const looks = [...kept, { atMs: nowMs, replicas, needed }];
@@ -135,7 +135,11 @@ export function judge(
 }
 
 /** The service with the number of tasks that was found: that is no update, and nothing to go back from. */
-export function withJudgement(service: Service, { replicas, reason }: Judgement, nowMs: number): Service {
+export function withDecision(
+  service: Service,
+  { replicas, reason }: ScalingDecision,
+  nowMs: number,
+): Service {
   const { mode } = service.spec;
   if (mode.kind !== 'replicated' || mode.replicas === replicas) return service;
   const from = mode.replicas;
@@ -163,7 +167,7 @@ function updateInTheWay({ updateStatus }: Service): string | null {
 function askedBy(
   config: AutoscaleConfig,
   resources: Service['spec']['task']['resources'],
-  uses: readonly TaskUse[],
+  uses: readonly TaskUsage[],
   replicas: number,
 ): { readonly needed: number; readonly texts: readonly string[] } {
   const needs: number[] = [];
@@ -174,7 +178,7 @@ function askedBy(
     if (target === undefined || amount === null || uses.length === 0) continue;
     const counted = countedUses(uses, resource);
     needs.push(neededFor(sum(counted) / amount, replicas, Math.max(0, replicas - counted.length)));
-    texts.push(useText(resource, average(uses, resource), target, resources));
+    texts.push(usageText(resource, average(uses, resource), target, resources));
   }
   return { needed: needs.length === 0 ? replicas : Math.max(...needs), texts };
 }
@@ -187,7 +191,7 @@ function neededFor(busy: number, replicas: number, unknown: number): number {
 }
 
 /** The uses that count. Where no task has settled yet, none does. */
-function countedUses(uses: readonly TaskUse[], resource: ScaledResource): number[] {
+function countedUses(uses: readonly TaskUsage[], resource: ScaledResource): number[] {
   const settled = uses.filter(({ isSettled }) => isSettled);
   if (settled.length === 0) return [];
   const usual = average(settled, resource);
@@ -216,7 +220,7 @@ function lowSince(looks: readonly Look[], replicas: number, sinceMs: number): nu
   return last < 0 ? sinceMs : (looks[last + 1]?.atMs ?? (looks.at(-1) as Look).atMs);
 }
 
-function unknownYet(uses: readonly TaskUse[]): string | null {
+function unknownYet(uses: readonly TaskUsage[]): string | null {
   if (uses.length === 0) return 'no task has figures yet';
   return uses.some(({ isSettled }) => isSettled) ? null : 'its tasks have only begun';
 }
@@ -241,12 +245,12 @@ function timeText(ms: number): string {
   return seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
 }
 
-function averages(uses: readonly TaskUse[]): Pick<AutoscaleView, 'nanoCpus' | 'memoryBytes'> {
+function averages(uses: readonly TaskUsage[]): Pick<AutoscaleView, 'nanoCpus' | 'memoryBytes'> {
   if (uses.length === 0) return {};
   return { nanoCpus: average(uses, 'cpu'), memoryBytes: average(uses, 'memory') };
 }
 
-function average(uses: readonly TaskUse[], resource: ScaledResource): number {
+function average(uses: readonly TaskUsage[], resource: ScaledResource): number {
   return sum(uses.map((use) => use[resource])) / uses.length;
 }
 

@@ -8,7 +8,7 @@ import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { StateView } from '../state/view.ts';
 import { isDue } from './deadline.ts';
-import { createTask, type Draft, raiseDesired, wakeBy } from './plan-builder.ts';
+import { createTask, type PlanBuilder, raiseDesired, wakeBy } from './plan-builder.ts';
 import { isFenced } from './fencing.ts';
 import { mayRestart, restartCause, superviseSlot } from './restart.ts';
 import { isUp } from './slots.ts';
@@ -29,7 +29,7 @@ export function handingOver(view: StateView, service: Service, wanted: readonly 
 
 /** Supervises a slot of a replicated service, of which `leaving` is {@link handingOver}. */
 export function handOver(
-  draft: Draft,
+  draft: PlanBuilder,
   view: StateView,
   service: Service,
   wanted: readonly Task[],

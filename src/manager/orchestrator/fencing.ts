@@ -1,10 +1,10 @@
 /**
  * PURE: when a task on a node that nobody hears of has surely ended, where its service asks for that.
  *
- * A worker that heard of no leader for CUT_OFF_HEARTBEATS stops such tasks by itself. It counts from a moment before
+ * A worker that heard of no leader for PARTITIONED_HEARTBEATS stops such tasks by itself. It counts from a moment before
  * the leader took it for lost, so the leader only has to wait as long again, and for the stop itself.
  */
-import { CUT_OFF_HEARTBEATS, defaultClusterSpec, FENCE_MARGIN_MS } from '../../model/defaults.ts';
+import { PARTITIONED_HEARTBEATS, defaultClusterSpec, FENCE_MARGIN_MS } from '../../model/defaults.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { stopTimeMs } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
@@ -18,7 +18,7 @@ export function isFenced(task: Task): boolean {
 export function fenceMs(view: StateView, task: Task): number {
   const [cluster] = view.all('cluster');
   const heartbeatMs = cluster?.spec.heartbeatMs ?? defaultClusterSpec.heartbeatMs;
-  return CUT_OFF_HEARTBEATS * heartbeatMs + stopTimeMs(task.spec) + FENCE_MARGIN_MS;
+  return PARTITIONED_HEARTBEATS * heartbeatMs + stopTimeMs(task.spec) + FENCE_MARGIN_MS;
 }
 
 /** When the node was lost. */

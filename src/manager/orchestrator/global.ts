@@ -10,7 +10,14 @@ import type { ClusterNode, Service } from '../../model/objects.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './plan-builder.ts';
+import {
+  createTask,
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  raiseDesired,
+  type PlanBuilder,
+} from './plan-builder.ts';
 import { isDrained, isLost, placementCheck } from './node-fit.ts';
 import { removeAllTasks } from './replicated.ts';
 import { superviseSlot } from './restart.ts';
@@ -33,7 +40,7 @@ export function nodeVerdict(service: Service): (node: ClusterNode) => NodeVerdic
 
 /** Plans every global service. */
 export function planGlobal(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
     if (service.spec.mode.kind !== 'global') continue;
     if (service.pendingDelete) removeAllTasks(draft, view, service);
@@ -42,7 +49,7 @@ export function planGlobal(view: StateView, context: PlanContext): Plan {
   return finishPlan(draft);
 }
 
-function planService(draft: Draft, view: StateView, service: Service): void {
+function planService(draft: PlanBuilder, view: StateView, service: Service): void {
   const verdictOf = nodeVerdict(service);
   const slots = new Map<string, Slot>(slotsOf(view, service).map((slot) => [slot.key, slot]));
   for (const node of view.all('node')) {
@@ -55,7 +62,7 @@ function planService(draft: Draft, view: StateView, service: Service): void {
 }
 
 function planNode(
-  draft: Draft,
+  draft: PlanBuilder,
   view: StateView,
   service: Service,
   nodeId: NodeId,
@@ -77,7 +84,7 @@ function planNode(
 
 /** Shuts down those of the slot's wanted tasks whose state `which` accepts. */
 function stop(
-  draft: Draft,
+  draft: PlanBuilder,
   slot: Slot,
   which: (state: Slot['tasks'][number]['status']['state']) => boolean,
 ): void {

@@ -14,10 +14,10 @@ import {
   createTask,
   eachService,
   finishPlan,
-  newDraft,
+  newPlanBuilder,
   raiseDesired,
   updateService,
-  type Draft,
+  type PlanBuilder,
 } from './plan-builder.ts';
 import { nodeVerdict } from './global.ts';
 import { removeAllTasks } from './replicated.ts';
@@ -28,7 +28,7 @@ import { newTask } from './task-factory.ts';
 
 /** Plans every job. */
 export function planJobs(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
     const { mode } = service.spec;
     if (mode.kind !== 'replicated-job' && mode.kind !== 'global-job') continue;
@@ -64,7 +64,7 @@ function isWanted(task: Task): boolean {
 }
 
 /** The runs of the present iteration by slot or node; tasks of older ones are asked to stop, and stay as history. */
-function runsOf(draft: Draft, view: StateView, service: Service): Map<string, Run> {
+function runsOf(draft: PlanBuilder, view: StateView, service: Service): Map<string, Run> {
   const iteration = service.jobIteration ?? 0;
   const groups = new Map<string, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
@@ -86,7 +86,7 @@ function runsOf(draft: Draft, view: StateView, service: Service): Map<string, Ru
 
 /** @returns whether anything is left to do or to wait for. */
 function planReplicatedJob(
-  draft: Draft,
+  draft: PlanBuilder,
   view: StateView,
   service: Service,
   runs: ReadonlyMap<string, Run>,
@@ -108,7 +108,7 @@ function planReplicatedJob(
 
 /** @returns whether anything is left to do or to wait for. */
 function planGlobalJob(
-  draft: Draft,
+  draft: PlanBuilder,
   view: StateView,
   service: Service,
   runs: ReadonlyMap<string, Run>,
@@ -138,7 +138,7 @@ function planGlobalJob(
 }
 
 /** Shuts down the wanted tasks of a run; with `endedOnly` those that ended. */
-function stopRun(draft: Draft, run: Run | undefined, endedOnly = false): void {
+function stopRun(draft: PlanBuilder, run: Run | undefined, endedOnly = false): void {
   for (const task of run?.wanted ?? []) {
     if (!endedOnly || isTerminalState(task.status.state)) raiseDesired(draft, task, 'shutdown');
   }

@@ -7,7 +7,7 @@ import { earlier, servicesOf, type Plan, type PlanContext, type PlanNote } from 
 import type { StateView } from '../state/view.ts';
 
 /** Collects what one planner decides. */
-export interface Draft {
+export interface PlanBuilder {
   readonly context: PlanContext;
   readonly actions: Action[];
   readonly notes: PlanNote[];
@@ -16,18 +16,18 @@ export interface Draft {
   readonly wakes: Map<string, number>;
 }
 
-export function newDraft(context: PlanContext): Draft {
+export function newPlanBuilder(context: PlanContext): PlanBuilder {
   return { context, actions: [], notes: [], subject: '', wakes: new Map() };
 }
 
-export function finishPlan({ actions, notes, wakes }: Draft): Plan {
+export function finishPlan({ actions, notes, wakes }: PlanBuilder): Plan {
   let wakeAt: number | null = null;
   for (const at of wakes.values()) wakeAt = earlier(wakeAt, at);
   return { actions, wakeAt, notes, wakes };
 }
 
 /** The services to plan, one after the other: what is planned meanwhile is for that one. */
-export function* eachService(draft: Draft, view: StateView): Generator<Service> {
+export function* eachService(draft: PlanBuilder, view: StateView): Generator<Service> {
   for (const service of servicesOf(view, draft.context)) {
     draft.subject = service.id;
     yield service;
@@ -36,26 +36,26 @@ export function* eachService(draft: Draft, view: StateView): Generator<Service> 
 }
 
 /** Asks to look at the present subject again at `atMs` at the latest. */
-export function wakeBy(draft: Draft, atMs: number): void {
+export function wakeBy(draft: PlanBuilder, atMs: number): void {
   draft.wakes.set(draft.subject, Math.min(atMs, draft.wakes.get(draft.subject) ?? Infinity));
 }
 
-export function createTask(draft: Draft, task: Task): void {
+export function createTask(draft: PlanBuilder, task: Task): void {
   draft.actions.push({ kind: 'create', table: 'task', object: task });
 }
 
-export function patchTask(draft: Draft, task: Task, patch: TaskPatch): void {
+export function patchTask(draft: PlanBuilder, task: Task, patch: TaskPatch): void {
   draft.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
 }
 
 /** Raises the desired state; nothing when it is there or beyond. */
-export function raiseDesired(draft: Draft, task: Task, desiredState: DesiredState): void {
+export function raiseDesired(draft: PlanBuilder, task: Task, desiredState: DesiredState): void {
   if (taskStateRank[task.desiredState] < taskStateRank[desiredState]) {
     patchTask(draft, task, { desiredState });
   }
 }
 
 /** Replaces the service; refused when it changed since it was read. */
-export function updateService(draft: Draft, service: Service): void {
+export function updateService(draft: PlanBuilder, service: Service): void {
   draft.actions.push({ kind: 'update', table: 'service', object: service, expect: service.meta.version });
 }

@@ -11,12 +11,19 @@ import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { surelyDueAt } from './deadline.ts';
-import { finishPlan, newDraft, patchTask, raiseDesired, wakeBy, type Draft } from './plan-builder.ts';
+import {
+  finishPlan,
+  newPlanBuilder,
+  patchTask,
+  raiseDesired,
+  wakeBy,
+  type PlanBuilder,
+} from './plan-builder.ts';
 import { byCreation, isMadeByUpdate, isStopped, slotKey } from './slots.ts';
 
 /** Plans everything that can be dropped. */
 export function planReaping(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   const [cluster] = view.all('cluster');
   const { taskHistoryLimit, orphanAfterMs } = cluster?.spec ?? defaultClusterSpec;
   for (const node of nodesOf(view, context)) {
@@ -38,7 +45,7 @@ function serviceIds(view: StateView): ReadonlySet<ServiceId> {
   return ids;
 }
 
-function reapService(draft: Draft, view: StateView, id: ServiceId, historyLimit: number): void {
+function reapService(draft: PlanBuilder, view: StateView, id: ServiceId, historyLimit: number): void {
   const service = view.get('service', id);
   const ended: Task[] = [];
   let left = 0;
@@ -65,7 +72,7 @@ function push<K>(groups: Map<K, Task[]>, key: K, task: Task): void {
   else group.push(task);
 }
 
-function drop(draft: Draft, task: Task): void {
+function drop(draft: PlanBuilder, task: Task): void {
   draft.actions.push({ kind: 'delete', table: 'task', id: task.id, expect: null });
 }
 
@@ -89,7 +96,13 @@ function isHistory(task: Task): boolean {
 }
 
 /** Deletes the oldest of a service's ended tasks where a slot has more tasks than the limit (below 0: no limit). */
-function trimHistory(draft: Draft, view: StateView, service: Service, ended: Task[], limit: number): void {
+function trimHistory(
+  draft: PlanBuilder,
+  view: StateView,
+  service: Service,
+  ended: Task[],
+  limit: number,
+): void {
   if (limit < 0 || ended.length === 0) return;
   const slots = new Map<string, Task[]>();
   for (const task of ended) push(slots, slotKey(service, task), task);
@@ -128,7 +141,7 @@ function isCounted(service: Service, task: Task): boolean {
 }
 
 /** Gives up the tasks of a node that has been DOWN for too long. */
-function orphanTasks(draft: Draft, view: StateView, node: ClusterNode, orphanAfterMs: number): void {
+function orphanTasks(draft: PlanBuilder, view: StateView, node: ClusterNode, orphanAfterMs: number): void {
   if (node.status.state !== 'down') return;
   const { nowMs } = draft.context;
   const since = node.status.since ?? node.meta.updatedAt;

@@ -29,17 +29,17 @@ import {
   createTask,
   eachService,
   finishPlan,
-  newDraft,
+  newPlanBuilder,
   raiseDesired,
   wakeBy,
-  type Draft,
+  type PlanBuilder,
 } from './plan-builder.ts';
 import { isOccupied, isStopped, isUp, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
 /** Plans the moves of every service that asks for rebalancing, and ends those under way. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
     if (service.pendingDelete || service.spec.mode.kind !== 'replicated') continue;
     if (service.spec.rebalance === undefined && !hasMoved(view, service)) continue;
@@ -71,7 +71,7 @@ function isUpdating(service: Service): boolean {
 }
 
 /** Ends a move that is done or has failed. @returns whether it is still under way. */
-function followMove(draft: Draft, view: StateView, service: Service, slot: Slot): boolean {
+function followMove(draft: PlanBuilder, view: StateView, service: Service, slot: Slot): boolean {
   const task = slot.active.findLast((one) => one.movedFrom !== undefined);
   const old = task?.movedFrom === undefined ? undefined : view.get('task', task.movedFrom);
   // Once the old task is on its way out, the new one is a task like any other.
@@ -95,7 +95,7 @@ function followMove(draft: Draft, view: StateView, service: Service, slot: Slot)
 
 /** Whether every slot is up with the present version, no update runs, and no move failed a short while ago. */
 function isSettled(
-  draft: Draft,
+  draft: PlanBuilder,
   view: StateView,
   service: Service,
   config: RebalanceConfig,
@@ -124,7 +124,7 @@ function isWantedOrStoppedWell(view: StateView, task: Task): boolean {
 
 /** One service whose tasks are to be evened out. */
 interface Work {
-  readonly draft: Draft;
+  readonly draft: PlanBuilder;
   readonly usage: ClusterUsage;
   readonly service: Service;
   readonly config: RebalanceConfig;

@@ -7,7 +7,14 @@
 import type { Service, Task } from '../../model/objects.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { createTask, eachService, finishPlan, newDraft, raiseDesired, type Draft } from './plan-builder.ts';
+import {
+  createTask,
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  raiseDesired,
+  type PlanBuilder,
+} from './plan-builder.ts';
 import { handingOver, handOver } from './drain.ts';
 import { superviseSlot } from './restart.ts';
 import { keepOrder } from './scale-down.ts';
@@ -19,7 +26,7 @@ const TURN_TASKS_MAX = 10_000;
 
 /** Plans every replicated service. */
 export function planReplicated(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
     if (service.spec.mode.kind !== 'replicated') continue;
     if (service.pendingDelete) removeAllTasks(draft, view, service);
@@ -29,7 +36,7 @@ export function planReplicated(view: StateView, context: PlanContext): Plan {
 }
 
 /** Asks every task of the service to go; those asked mark the service for the next turn, which asks the rest. */
-export function removeAllTasks(draft: Draft, view: StateView, service: Service): void {
+export function removeAllTasks(draft: PlanBuilder, view: StateView, service: Service): void {
   const end = draft.actions.length + TURN_TASKS_MAX;
   for (const task of view.tasksOfService(service.id)) {
     if (draft.actions.length === end) return;
@@ -37,7 +44,7 @@ export function removeAllTasks(draft: Draft, view: StateView, service: Service):
   }
 }
 
-function planService(draft: Draft, view: StateView, service: Service, replicas: number): void {
+function planService(draft: PlanBuilder, view: StateView, service: Service, replicas: number): void {
   const slots = slotsOf(view, service);
   const occupied = slots.filter(isOccupied);
   const kept = occupied.length > replicas ? keepOrder(view, service, occupied).slice(0, replicas) : occupied;

@@ -22,11 +22,11 @@ import {
   createTask,
   eachService,
   finishPlan,
-  newDraft,
+  newPlanBuilder,
   patchTask,
   raiseDesired,
   wakeBy,
-  type Draft,
+  type PlanBuilder,
 } from './plan-builder.ts';
 import { fenceMs, isFenced, lostSince } from './fencing.ts';
 import { isDrained, isLost } from './node-fit.ts';
@@ -108,7 +108,13 @@ function predecessor(view: StateView, task: Task, context: PlanContext): Task | 
 }
 
 /** The replacement of a task: it waits for the delay and for the old one to stop, or wants to run at once. */
-function replacement(draft: Draft, view: StateView, service: Service, task: Task, cause: RestartCause): Task {
+function replacement(
+  draft: PlanBuilder,
+  view: StateView,
+  service: Service,
+  task: Task,
+  cause: RestartCause,
+): Task {
   const { context } = draft;
   const node = nodeOf(view, task);
   const delayed = cause === 'ended' && !isNodeGone(task, node);
@@ -145,7 +151,7 @@ export function runningState(service: Service): 'running' | 'complete' {
  * @returns whether the slot still wants a task afterwards; false when its last one ended for good.
  */
 export function superviseSlot(
-  draft: Draft,
+  draft: PlanBuilder,
   view: StateView,
   service: Service,
   wanted: readonly Task[],
@@ -190,7 +196,7 @@ function fenceEnd(view: StateView, node: ClusterNode, task: Task, context: PlanC
 
 /** Starts replacements whose delay is over and whose predecessor has stopped (or was waited for long enough). */
 export function planDelayedStarts(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
     if (service.pendingDelete) continue;
     for (const task of view.tasksOfService(service.id)) {
@@ -201,7 +207,7 @@ export function planDelayedStarts(view: StateView, context: PlanContext): Plan {
   return finishPlan(draft);
 }
 
-function startWhenDue(draft: Draft, view: StateView, service: Service, task: Task): void {
+function startWhenDue(draft: PlanBuilder, view: StateView, service: Service, task: Task): void {
   const { context } = draft;
   const { createdAt } = task.meta;
   const { notBefore, afterTask } = task.delayedStart ?? { notBefore: createdAt, afterTask: null };

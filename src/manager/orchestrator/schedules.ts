@@ -12,11 +12,18 @@ import type { JobRun, ScheduleStatus, Service } from '../../model/objects.ts';
 import type { ScheduleConfig } from '../../model/spec.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
-import { eachService, finishPlan, newDraft, updateService, wakeBy, type Draft } from './plan-builder.ts';
+import {
+  eachService,
+  finishPlan,
+  newPlanBuilder,
+  updateService,
+  wakeBy,
+  type PlanBuilder,
+} from './plan-builder.ts';
 
 /** Plans the runs of every service with a schedule. Comes after the jobs, which tell when a run is over. */
 export function planSchedules(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
     const { spec, scheduleStatus: status } = service;
     if (spec.schedule === undefined || status === undefined || service.pendingDelete) continue;
@@ -26,7 +33,7 @@ export function planSchedules(view: StateView, context: PlanContext): Plan {
 }
 
 function planSchedule(
-  draft: Draft,
+  draft: PlanBuilder,
   service: Service,
   schedule: ScheduleConfig,
   status: ScheduleStatus,

@@ -9,7 +9,7 @@ import type { DesiredState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
 
 /** What the maker decides; the rest comes from the service. */
-export interface TaskWish {
+export interface TaskRequest {
   readonly slot: number;
   /** '' leaves the choice to the scheduler. */
   readonly nodeId: NodeId | '';
@@ -22,7 +22,7 @@ export interface TaskWish {
 }
 
 /** A task in state NEW, stamped with the plan's time. */
-export function newTask(service: Service, wish: TaskWish, context: PlanContext): Task {
+export function newTask(service: Service, wish: TaskRequest, context: PlanContext): Task {
   const { spec } = service;
   return {
     id: newId<TaskId>(context.random),

@@ -12,7 +12,7 @@ import type { AffinityTerm } from '../../model/spec.ts';
 import { tasksOf, type NodeInfo } from './node-info.ts';
 
 /** What terms are checked against. */
-export interface Surroundings {
+export interface SchedulingContext {
   /** At least the nodes that have tasks of the service. */
   nodesOf(serviceId: ServiceId): Iterable<NodeInfo>;
   /** Iterated more than once: a getter, or a list. */
@@ -46,7 +46,7 @@ function isMeant(term: AffinityTerm, name: string, labels: Readonly<Record<strin
  */
 export function prepareTerms(
   task: Task,
-  around: Surroundings,
+  around: SchedulingContext,
   replaced?: ReadonlyMap<string, number>,
 ): readonly PreparedTerm[] {
   const own = task.spec.placement.affinities ?? [];
@@ -79,7 +79,7 @@ function prepareTerm(
   term: AffinityTerm,
   ids: ReadonlySet<ServiceId>,
   own: ServiceId | null,
-  around: Surroundings,
+  around: SchedulingContext,
   replaced?: ReadonlyMap<string, number>,
 ): PreparedTerm {
   const { topology } = term;

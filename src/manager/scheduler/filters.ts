@@ -5,14 +5,14 @@
  * `prepare` returns null when the filter has nothing to ask of this task.
  */
 import { type Constraint, constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
-import { engineNeeds, unmetNeed } from '../../model/placement/engine-requirements.ts';
+import { engineRequirements, unmetRequirement } from '../../model/placement/engine-requirements.ts';
 import type { Task } from '../../model/objects.ts';
 import { platformMatches } from '../../model/placement/platform.ts';
 import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
-import { prepareTerms, type PreparedTerm, type Surroundings } from './affinity.ts';
+import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 import { volumeFilter } from './volume-filter.ts';
 
@@ -69,12 +69,12 @@ const hostIpFilter: Filter = {
 const engineFilter: Filter = {
   name: 'engine',
   prepare(task) {
-    const needs = engineNeeds(task.spec);
+    const needs = engineRequirements(task.spec);
     if (needs.length === 0) return null;
-    return (info) => unmetNeed(needs, info.node.description.engineVersion) === undefined;
+    return (info) => unmetRequirement(needs, info.node.description.engineVersion) === undefined;
   },
   explain(count, task) {
-    const newest = engineNeeds(task.spec).toSorted((a, b) => b.major - a.major)[0];
+    const newest = engineRequirements(task.spec).toSorted((a, b) => b.major - a.major)[0];
     return `engine older than ${newest?.major} (needed for ${newest?.what}) ${onNodes(count)}`;
   },
 };
@@ -225,7 +225,7 @@ export interface Pipeline {
 /** Prepares the filters for a task (or for a group of tasks of the same spec). `replaced`: see {@link prepareTerms}. */
 export function preparePipeline(
   task: Task,
-  around: Surroundings,
+  around: SchedulingContext,
   replaced?: ReadonlyMap<string, number>,
   holders?: ReadonlySet<NodeInfo>,
 ): Pipeline {

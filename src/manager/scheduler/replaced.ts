@@ -38,7 +38,7 @@ export function replacedTasks(
 }
 
 /** Whether the scheduler refused `task`, and the filters would give it a place if `old` were gone, and not before. */
-export function standsInTheWay(view: StateView, old: Task, task: Task, context: PlanContext): boolean {
+export function blocksReplacement(view: StateView, old: Task, task: Task, context: PlanContext): boolean {
   if (task.status.state !== 'pending' || task.status.error === '' || !holdsPlace(old)) return false;
   const usage = view.derived(clusterUsage);
   const home = usage.get(old.nodeId);

@@ -41,7 +41,7 @@ export function patchedTask(task: Task, patch: TaskPatch, meta: Meta): Task {
  * The actions that make `changes` and then `patches`. Each list names an object once at most; what was deleted and made
  * again is two objects.
  */
-export function netActions(changes: readonly Change[], patches: readonly PatchAction[]): Action[] {
+export function coalesceActions(changes: readonly Change[], patches: readonly PatchAction[]): Action[] {
   if (changes.length === 0) return [...patches];
   const left = new Map<string, PatchAction | null>();
   for (const action of patches) left.set(action.id, action);

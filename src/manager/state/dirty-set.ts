@@ -43,8 +43,8 @@ function leavesRoom(before: Task | null, after: Task | null): boolean {
 /** Services planned in one turn at most: the leader has others to answer meanwhile. */
 const TURN_SERVICES_MAX = 2_000;
 
-/** The marks. Get them by `view.derived(attentionOf)`. */
-export class Attention implements Follower, Scope {
+/** The marks. Get them by `view.derived(dirtySetOf)`. */
+export class DirtySet implements Follower, Scope {
   readonly services = new Set<ServiceId>();
   readonly nodes = new Set<NodeId>();
   allocation = true;
@@ -194,6 +194,6 @@ export class Attention implements Follower, Scope {
 }
 
 /** The marks of a view: for `view.derived`. */
-export function attentionOf(view: StateView): Attention {
-  return new Attention(view);
+export function dirtySetOf(view: StateView): DirtySet {
+  return new DirtySet(view);
 }

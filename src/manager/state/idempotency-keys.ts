@@ -24,7 +24,7 @@ export interface Outcome {
 /** Changes with a key that are remembered; the oldest is forgotten first. */
 export const OUTCOMES_MAX = 10_000;
 /** How long they are, milliseconds. */
-export const OUTCOME_LIFE_MS = 3_600_000;
+export const OUTCOME_TTL_MS = 3_600_000;
 /** Entries of the log for which they are in any case: a leader whose clock is set forward makes all of them look old. */
 export const OUTCOME_ENTRIES_MIN = 10_000;
 
@@ -52,7 +52,7 @@ export class Outcomes {
   expire(now: number, nowMs: number): void {
     for (const { id, at, index } of this.#rows.values()) {
       // A leader's clock may be behind that of the one before: then its rows wait for their turn.
-      if (at > nowMs - OUTCOME_LIFE_MS || index > now - OUTCOME_ENTRIES_MIN) return;
+      if (at > nowMs - OUTCOME_TTL_MS || index > now - OUTCOME_ENTRIES_MIN) return;
       this.#rows.delete(id);
     }
   }

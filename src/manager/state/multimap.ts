@@ -19,7 +19,7 @@ export class Link<T> {
   }
 }
 
-export class Groups<T> {
+export class Multimap<T> {
   readonly #firsts = new Map<string, Link<T>>();
 
   /** The values of a group as they are now, in the order of joining. */

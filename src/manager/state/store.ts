@@ -11,7 +11,7 @@
  */
 import { assert, AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
-import { sameData } from '../../base/deep-equal.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Meta, type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
@@ -26,7 +26,7 @@ import {
   raiseRefusal,
   rewriteRefusal,
 } from './feature-levels.ts';
-import { netActions, type PatchAction, patchedTask } from './coalesce-actions.ts';
+import { coalesceActions, type PatchAction, patchedTask } from './coalesce-actions.ts';
 import { type Outcome, Outcomes } from './idempotency-keys.ts';
 import { type AnyObject, IndexedTables, nameOf, type Row } from './tables.ts';
 import type { Follower, NamedTable, StateView } from './view.ts';
@@ -165,7 +165,7 @@ export class Store implements StateView {
     };
     try {
       run(apply, conclude);
-      return netActions(this.#tables.rollBack(), patches ?? []);
+      return coalesceActions(this.#tables.rollBack(), patches ?? []);
     } finally {
       this.#tables.rollBack();
       this.#tentative = false;
@@ -329,7 +329,7 @@ export class Store implements StateView {
     if (own === undefined || own === spec) return spec;
     const known = this.#compared.get(spec);
     if (known?.with === own) return known.isSame ? own : spec;
-    const isSame = sameData(spec, own);
+    const isSame = deepEqual(spec, own);
     this.#compared.set(spec, { with: own, isSame });
     return isSame ? own : spec;
   }

@@ -6,7 +6,7 @@
  */
 import { type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
-import { Groups, type Link } from './multimap.ts';
+import { Multimap, type Link } from './multimap.ts';
 import type { NamedTable } from './view.ts';
 
 export type AnyObject = Tables[TableName];
@@ -41,8 +41,8 @@ export function nameOf(table: TableName, object: AnyObject | null): string | nul
 }
 
 export class IndexedTables {
-  readonly tasksByService = new Groups<Task>();
-  readonly tasksByNode = new Groups<Task>();
+  readonly tasksByService = new Multimap<Task>();
+  readonly tasksByNode = new Multimap<Task>();
   readonly #rows = new Map(tableNames.map((table) => [table, new Map<string, Row>()]));
   readonly #names = new Map<string, string>();
   readonly #onChange: (change: Change, isUndone: boolean) => void;

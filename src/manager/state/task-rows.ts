@@ -6,7 +6,7 @@
  * the task lacks the member. Invariant: reading gives what was written; what a task shares with its base is one object.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
-import { sameData } from '../../base/deep-equal.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { Task } from '../../model/objects.ts';
 
 /** Their order is that of the bits, so new ones go to the end. */
@@ -62,7 +62,7 @@ export class TaskRowWriter {
       const earlier = base.values[bit];
       if (earlier === value) continue;
       base.values[bit] = value;
-      if (sameData(earlier, value)) continue;
+      if (deepEqual(earlier, value)) continue;
       members |= 1 << bit;
       row.push(value);
     }

@@ -4,7 +4,7 @@
  * Invariant: a task made from the service's present spec version is clean; so is one whose spec differs only in
  * placement while its node still fits, and one whose service is merely published at another port.
  */
-import { sameData } from '../../base/deep-equal.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { taskEndpoint } from '../../model/task-currency.ts';
@@ -15,8 +15,8 @@ import type { Slot } from '../orchestrator/slots.ts';
 type SpecDifference = 'none' | 'placement' | 'more';
 
 function compareSpecs(a: TaskSpec, b: TaskSpec): SpecDifference {
-  if (sameData(a, b)) return 'none';
-  return sameData({ ...a, placement: null }, { ...b, placement: null }) ? 'placement' : 'more';
+  if (deepEqual(a, b)) return 'none';
+  return deepEqual({ ...a, placement: null }, { ...b, placement: null }) ? 'placement' : 'more';
 }
 
 /**

@@ -13,7 +13,7 @@ import type { UpdateConfig } from '../../model/spec.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
 import type { PlanContext } from '../state/planner.ts';
-import { patchTask, wakeBy, type Draft } from '../orchestrator/plan-builder.ts';
+import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, isActive, isMadeByUpdate, isUp, slotKey } from '../orchestrator/slots.ts';
 
 /** What the updater decides by. */
@@ -66,7 +66,7 @@ function nextMark(
  * @param ending ids of tasks that this plan asks to stop, should the update go on.
  */
 export function readProgress(
-  draft: Draft,
+  draft: PlanBuilder,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,

@@ -7,16 +7,16 @@
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { createTask, raiseDesired, type Draft } from '../orchestrator/plan-builder.ts';
+import { createTask, raiseDesired, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { handingOver } from '../orchestrator/drain.ts';
 import { byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';
-import { standsInTheWay } from '../scheduler/replaced.ts';
+import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';
 
 /** Makes the new task of a slot that has none yet. */
 export function replaceSlot(
-  draft: Draft,
+  draft: PlanBuilder,
   service: Service,
   slot: Slot,
   status: UpdateStatus,
@@ -44,7 +44,7 @@ export function replaceSlot(
 }
 
 /** Stops all of several equals but the one that is up, else has not ended, else is the oldest; returns that one. */
-function keepBest(draft: Draft, tasks: readonly Task[]): Task | undefined {
+function keepBest(draft: PlanBuilder, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);
   const best =
     ordered.find(isUp) ?? ordered.find((task) => !isTerminalState(task.status.state)) ?? ordered[0];
@@ -57,7 +57,7 @@ function keepBest(draft: Draft, tasks: readonly Task[]): Task | undefined {
  * @param order null: no update is under way, an old task goes only once a new one is up.
  */
 export function clearSlot(
-  draft: Draft,
+  draft: PlanBuilder,
   view: StateView,
   service: Service,
   slot: Slot,
@@ -80,7 +80,7 @@ export function clearSlot(
   if (keep === undefined || old === undefined) return;
   if (isUp(keep) || order === 'stop-first' || isTerminalState(old.status.state)) {
     raiseDesired(draft, old, 'shutdown');
-  } else if (order === 'start-first' && standsInTheWay(view, old, keep, draft.context)) {
+  } else if (order === 'start-first' && blocksReplacement(view, old, keep, draft.context)) {
     raiseDesired(draft, old, 'shutdown');
     draft.notes.push({
       message: 'start-first task cannot be placed beside the old one; stopping the old one first',

@@ -5,8 +5,8 @@
  * by autoscaling and outlives updates and rollbacks; the previous spec is one deep.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
-import { sameData } from '../../base/deep-equal.ts';
-import { keepFoundNumber } from '../../model/autoscale.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { keepScaledReplicas } from '../../model/autoscale.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
@@ -57,11 +57,11 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
  */
 export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number): Service {
   // The same settings, written differently by a Docker client, are no update.
-  const isRewritten = sameData({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
+  const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
-  if (!sameData(service.spec, spec)) {
+  if (!deepEqual(service.spec, spec)) {
     const changed = withSpec(service, spec, nowMs);
-    const isScaled = sameData(service.spec, keepFoundNumber(spec, service.spec));
+    const isScaled = deepEqual(service.spec, keepScaledReplicas(spec, service.spec));
     const next = isScaled ? withFormerOf(service, changed) : changed;
     const isForced = spec.task.forceUpdate > service.spec.task.forceUpdate;
     return isForced && next.scheduleStatus !== undefined ? withRun(next, nowMs) : next;
@@ -83,7 +83,7 @@ export function startRollback(service: Service, nowMs: number): Result<Service> 
   if (service.previousSpec === undefined) {
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
   }
-  const swapped = withSpec(service, keepFoundNumber(service.previousSpec, service.spec), nowMs);
+  const swapped = withSpec(service, keepScaledReplicas(service.previousSpec, service.spec), nowMs);
   return ok({ ...swapped, updateStatus: manualRollback(service, nowMs) });
 }
 
@@ -106,7 +106,7 @@ export function automaticRollback(service: Service, taskId: string, nowMs: numbe
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;
   return {
     ...rest,
-    spec: keepFoundNumber(service.previousSpec, service.spec),
+    spec: keepScaledReplicas(service.previousSpec, service.spec),
     specVersion: service.specVersion + 1,
     updateStatus: {
       state: 'rollback_started',

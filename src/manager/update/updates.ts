@@ -17,10 +17,10 @@ import { isDue } from '../orchestrator/deadline.ts';
 import {
   eachService,
   finishPlan,
-  newDraft,
+  newPlanBuilder,
   updateService,
   wakeBy,
-  type Draft,
+  type PlanBuilder,
 } from '../orchestrator/plan-builder.ts';
 import { nodeVerdict } from '../orchestrator/global.ts';
 import { isActive, isGlobal, isOccupied, slotsOf, type Slot } from '../orchestrator/slots.ts';
@@ -33,7 +33,7 @@ import { automaticRollback, laterThan } from './start.ts';
 
 /** Plans the next step of every update. Runs after the orchestrators, which keep slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
-  const draft = newDraft(context);
+  const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
     const { kind } = service.spec.mode;
     if (service.pendingDelete || (kind !== 'replicated' && kind !== 'global')) continue;
@@ -76,7 +76,7 @@ function isUniform(view: StateView, service: Service): boolean {
   return true;
 }
 
-function planService(draft: Draft, view: StateView, service: Service): void {
+function planService(draft: PlanBuilder, view: StateView, service: Service): void {
   const status = service.updateStatus;
   if (status?.state === 'paused' || status?.state === 'rollback_paused') return;
   if ((status === undefined || !isUnderWay(status)) && isUniform(view, service)) return;
@@ -103,7 +103,7 @@ function wasTried(slot: Slot, isDirty: (task: Task) => boolean): boolean {
 }
 
 /** The status the update goes on with: a new one, or the stored one with its slots counted. */
-function begin(draft: Draft, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
+function begin(draft: PlanBuilder, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
   if (status !== undefined && isUnderWay(status))
     return status.slots === undefined ? { ...status, slots: dirtySlots } : status;
   const again = status !== undefined && isRollback(status);
@@ -121,10 +121,16 @@ interface Work {
   readonly isDirty: ReturnType<typeof dirtyCheck>;
 }
 
-function runUpdate(draft: Draft, view: StateView, service: Service, status: UpdateStatus, work: Work): void {
+function runUpdate(
+  draft: PlanBuilder,
+  view: StateView,
+  service: Service,
+  status: UpdateStatus,
+  work: Work,
+): void {
   const config = isRollback(status) ? service.spec.rollback : service.spec.update;
   // What goes on beside the update is planned first, and dropped if the update stops here.
-  const clearing = newDraft(draft.context);
+  const clearing = newPlanBuilder(draft.context);
   for (const slot of work.slots) {
     if (slot.active.length > 1) clearSlot(clearing, view, service, slot, work.isDirty, config.order);
   }
@@ -152,7 +158,7 @@ function runUpdate(draft: Draft, view: StateView, service: Service, status: Upda
 
 /** The service as paused or rolled back, when the failures ask for it; else null. */
 function failureAction(
-  draft: Draft,
+  draft: PlanBuilder,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
@@ -185,7 +191,7 @@ function failureAction(
 
 /** Begins as many slots as there is room for, lowest first; returns how many. */
 function startSlots(
-  draft: Draft,
+  draft: PlanBuilder,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
@@ -208,7 +214,7 @@ function startSlots(
 
 /** The status once nothing is left to change: completed when the last task was watched for the monitor time. */
 function completion(
-  draft: Draft,
+  draft: PlanBuilder,
   status: UpdateStatus,
   config: UpdateConfig,
   progress: UpdateProgress,

@@ -10,7 +10,7 @@ const drivers: ReadonlyMap<string, NetworkDriver> = new Map([
 ]);
 
 /** The network of that name, or null when nodes have none of their own. */
-export function nodeNetwork(name: string): NetworkSpec | null {
+export function predefinedNetwork(name: string): NetworkSpec | null {
   const driver = drivers.get(name);
   if (driver === undefined) return null;
   const flags = { internal: false, attachable: false, ingress: false };
@@ -18,6 +18,6 @@ export function nodeNetwork(name: string): NetworkSpec | null {
 }
 
 /** Whether `found` is the cluster's object for the nodes' own network `spec`. */
-export function isNodeNetwork(found: NetworkSpec, spec: NetworkSpec): boolean {
-  return nodeNetwork(spec.name) !== null && found.driver === spec.driver;
+export function isPredefinedNetwork(found: NetworkSpec, spec: NetworkSpec): boolean {
+  return predefinedNetwork(spec.name) !== null && found.driver === spec.driver;
 }

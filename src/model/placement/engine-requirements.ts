@@ -6,7 +6,7 @@
 import { containersOf } from '../pod.ts';
 import type { ContainerSpec, Mount, TaskSpec } from '../spec.ts';
 
-export interface EngineNeed {
+export interface EngineRequirement {
   /** What is asked for, in words. */
   readonly what: string;
   /** First major version of the engine that honours it. */
@@ -14,11 +14,11 @@ export interface EngineNeed {
 }
 
 /** What the task asks of its engine beyond what all supported ones (20.10 and later) honour. */
-export function engineNeeds(spec: TaskSpec): readonly EngineNeed[] {
+export function engineRequirements(spec: TaskSpec): readonly EngineRequirement[] {
   return spec.runtime === 'docker' ? containersOf(spec).flatMap(containerNeeds) : [];
 }
 
-function containerNeeds(container: ContainerSpec): EngineNeed[] {
+function containerNeeds(container: ContainerSpec): EngineRequirement[] {
   const needs = container.mounts.flatMap(mountNeeds);
   if (container.healthCheck?.startIntervalMs !== undefined) {
     needs.push({ what: 'an interval of health checks while starting', major: 25 });
@@ -36,9 +36,9 @@ export function hasShortForm({ type, source = '', target, bind = {}, consistency
   return type === 'bind' && createMountpoint === true && plain && !`${source}${target}`.includes(':');
 }
 
-function mountNeeds(mount: Mount): EngineNeed[] {
+function mountNeeds(mount: Mount): EngineRequirement[] {
   const { type, bind, volume } = mount;
-  const needs: EngineNeed[] = [];
+  const needs: EngineRequirement[] = [];
   if (type === 'image') needs.push({ what: 'an image as a mount', major: 28 });
   if (volume?.subpath !== undefined) needs.push({ what: 'a folder inside a volume', major: 26 });
   if (bind?.createMountpoint === true && !hasShortForm(mount))
@@ -50,7 +50,10 @@ function mountNeeds(mount: Mount): EngineNeed[] {
 }
 
 /** The first need that an engine of this version does not meet. An engine that names none is taken to meet all. */
-export function unmetNeed(needs: readonly EngineNeed[], engineVersion: string): EngineNeed | undefined {
+export function unmetRequirement(
+  needs: readonly EngineRequirement[],
+  engineVersion: string,
+): EngineRequirement | undefined {
   const major = Number(/^v?(\d+)\./.exec(engineVersion)?.[1] ?? Number.POSITIVE_INFINITY);
   return needs.find((need) => need.major > major);
 }

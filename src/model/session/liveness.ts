@@ -8,7 +8,7 @@
  */
 
 /** Times are monotonic milliseconds of the end that counts. */
-export interface Contact {
+export interface Liveness {
   /** When the other end was last heard of. */
   readonly heardMs: number;
   /** How much longer than a period it may take until it is heard of again, for its watch stands. */
@@ -16,17 +16,17 @@ export interface Contact {
 }
 
 /** Until when the other end counts as heard of. */
-export function heardUntil({ heardMs, restMs }: Contact): number {
+export function aliveUntil({ heardMs, restMs }: Liveness): number {
   return heardMs + restMs;
 }
 
 /** What is known once the watch is lost. `seenMs`: when the other end's machine last answered. */
-export function withoutWatch(contact: Contact, seenMs: number): Contact {
-  return { heardMs: Math.max(contact.heardMs, Math.min(seenMs, heardUntil(contact))), restMs: 0 };
+export function withoutKeepalive(contact: Liveness, seenMs: number): Liveness {
+  return { heardMs: Math.max(contact.heardMs, Math.min(seenMs, aliveUntil(contact))), restMs: 0 };
 }
 
 /** Heartbeats that a node may send over its watch between two whole ones. */
-export const SHORT_BEATS_MAX = 64;
+export const KEEPALIVE_BYTES_MAX = 64;
 
 /** How long a connection with heartbeats every `everyMs` may be silent, when so many of them go over the watch. */
 export function silenceOf(everyMs: number, shortBeats: number, heartbeatMs: number): number {

@@ -186,7 +186,7 @@ export interface HeartbeatRequest {
   readonly withdrawal?: number;
 }
 
-export interface HeartbeatAnswer {
+export interface HeartbeatResponse {
   /** Time between heartbeats. */
   readonly heartbeatMs: number;
   /** When to send the next one; later than that only while the node has a watch. */
@@ -226,7 +226,7 @@ export interface JoinRequest {
   readonly featureLevel?: number;
 }
 
-export interface JoinAnswer {
+export interface JoinResponse {
   readonly nodeId: NodeId;
   readonly role: 'manager' | 'worker';
   readonly clusterId: string;

@@ -6,8 +6,8 @@
 import { Buffer } from 'node:buffer';
 import type { Result } from '../../base/result.ts';
 import {
-  CERTIFICATE_LIFE_MS_MAX,
-  CERTIFICATE_LIFE_MS_MIN,
+  CERTIFICATE_LIFETIME_MS_MAX,
+  CERTIFICATE_LIFETIME_MS_MIN,
   CONFIG_BYTES_MAX,
   defaultClusterSpec,
   ENCRYPTED_OPTION,
@@ -34,7 +34,7 @@ import {
 } from './field-reader.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
-import { nodeNetwork } from '../network/predefined-networks.ts';
+import { predefinedNetwork } from '../network/predefined-networks.ts';
 import { logDriver, placementStrategy } from './service-schema.ts';
 import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec } from '../spec.ts';
 import { payloadTemplateProblem } from '../task-template.ts';
@@ -153,7 +153,7 @@ function checkOverlayOptions(options: NetworkSpec['driverOptions'], problems: Pr
 function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
   checkDnsName(spec.name, 'name', problems);
   checkLabels(spec.labels, 'labels', problems);
-  const own = nodeNetwork(spec.name);
+  const own = predefinedNetwork(spec.name);
   if (own !== null && own.driver !== spec.driver) {
     problems.push(`name: '${spec.name}' is the nodes' own network; choose another name`);
   }
@@ -200,7 +200,7 @@ export const readClusterSpec = object<ClusterSpec>({
   placementStrategy: optional(placementStrategy),
   logDriver: optional(logDriver),
   defaultProcessUser: optional(text),
-  certificateLifeMs: optional(integer(CERTIFICATE_LIFE_MS_MIN, CERTIFICATE_LIFE_MS_MAX)),
+  certificateLifeMs: optional(integer(CERTIFICATE_LIFETIME_MS_MIN, CERTIFICATE_LIFETIME_MS_MAX)),
   autolock: optional(boolean),
 });
 

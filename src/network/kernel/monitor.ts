@@ -10,7 +10,7 @@ import { createInterface } from 'node:readline';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { systemErrorCode } from '../../base/errors.ts';
 import { SYSTEM_ENVIRONMENT } from './commands.ts';
-import { watchByNetlink } from './netlink/monitor.ts';
+import { monitorByNetlink } from './netlink/monitor.ts';
 import { ROUTE_PROTOCOL } from '../plan/routes.ts';
 
 const RESTART_MS = 1_000;
@@ -44,7 +44,7 @@ export function parseKernelEvent(line: string): KernelEvent | null {
 }
 
 /** Runs until `close`. */
-export class KernelWatch {
+export class KernelMonitor {
   readonly #clock: Clock;
   readonly #listener: (event: KernelEvent) => void;
   readonly #children = new Map<string, ChildProcess>();
@@ -55,7 +55,7 @@ export class KernelWatch {
   constructor(clock: Clock, listener: (event: KernelEvent) => void) {
     this.#clock = clock;
     this.#listener = listener;
-    this.#leave = watchByNetlink(listener);
+    this.#leave = monitorByNetlink(listener);
     if (this.#leave === null) for (const argv of MONITORS) this.#start(argv);
   }
 

@@ -3,7 +3,7 @@
  * therefore below the host's firewall. They need root and the C library.
  */
 import { SwarmdError } from '../../base/errors.ts';
-import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET, systemLibrary } from '../../system/libc.ts';
+import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET, loadLibc } from '../../system/libc.ts';
 
 /** An open socket. It receives from every device. */
 export interface PacketSocket {
@@ -27,12 +27,12 @@ const received = Buffer.allocUnsafeSlow(FRAME_BYTES_MAX);
 
 /** The kernel's index of a network device; 0 if there is no such device. */
 export function deviceIndex(device: string): number {
-  return systemLibrary()?.functions.if_nametoindex(Buffer.from(`${device}\0`)) ?? 0;
+  return loadLibc()?.functions.if_nametoindex(Buffer.from(`${device}\0`)) ?? 0;
 }
 
 /** Opens a socket. The payload given to `onFrame` is valid only during the call. Throws UNAVAILABLE. */
 export function openPacketSocket(etherType: number, onFrame: (payload: Buffer) => void): PacketSocket {
-  const library = systemLibrary();
+  const library = loadLibc();
   if (library === null) throw new SwarmdError('UNAVAILABLE', 'packet sockets need the C library');
   const { functions } = library;
   const networkOrder = ((etherType & 0xff) << 8) | (etherType >> 8);

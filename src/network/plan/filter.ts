@@ -6,7 +6,7 @@
  */
 import { allPorts, isBound } from '../../model/network/port-addresses.ts';
 import type { RoutingState } from '../../worker/types.ts';
-import { targetsOn } from './frontends.ts';
+import { backendsOn } from './frontends.ts';
 import { bridgeName, type FamilyNetwork } from './family.ts';
 import { type NftChain, type NftSet, plainSet } from './nft.ts';
 import type { RuleSettings } from './types.ts';
@@ -79,7 +79,7 @@ function ingressFilter(
   for (const service of routing.services.values()) {
     for (const { protocol, targetPort, publishMode } of service.ports) {
       if (publishMode !== 'ingress') continue;
-      for (const { address } of targetsOn(ingress, endpoints.get(service.id) ?? [], settings.nodeId)) {
+      for (const { address } of backendsOn(ingress, endpoints.get(service.id) ?? [], settings.nodeId)) {
         exposed.add(`${address} . ${protocol} . ${targetPort}`);
       }
     }

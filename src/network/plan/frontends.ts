@@ -8,10 +8,10 @@
 import type { EndpointRecord } from '../../model/session/messages.ts';
 import type { FamilyNetwork } from './family.ts';
 import type { NftChain, NftSet } from './nft.ts';
-import { Remembered } from './memo.ts';
+import { Memo } from './memo.ts';
 
 /** A task behind a door. */
-export interface DoorTarget {
+export interface Backend {
   readonly taskId: string;
   readonly nodeId: string;
   readonly address: string;
@@ -19,25 +19,25 @@ export interface DoorTarget {
   readonly local: boolean;
 }
 
-export interface Door {
+export interface Frontend {
   /** Unique among the doors of a family: an address, or `tcp-80`. */
   readonly id: string;
   /** Protocol and port of the tasks; null: those of the connection. */
   readonly port: { readonly protocol: string; readonly number: number } | null;
-  readonly targets: readonly DoorTarget[];
+  readonly targets: readonly Backend[];
   readonly sticky: boolean;
   /** Statement before the translation, with a blank after it; default none. */
   readonly mark?: string;
 }
 
-const knownTargets = new Remembered<readonly EndpointRecord[], readonly DoorTarget[]>();
+const knownTargets = new Memo<readonly EndpointRecord[], readonly Backend[]>();
 
 /** The addresses of `endpoints` on `network`, sorted by task. */
-export function targetsOn(
+export function backendsOn(
   network: FamilyNetwork,
   endpoints: readonly EndpointRecord[],
   nodeId: string,
-): readonly DoorTarget[] {
+): readonly Backend[] {
   const { family, id } = network;
   return knownTargets.of(endpoints, `${family} ${id} ${nodeId}`, () =>
     findTargets(network, endpoints, nodeId),
@@ -48,7 +48,7 @@ function findTargets(
   network: FamilyNetwork,
   endpoints: readonly EndpointRecord[],
   nodeId: string,
-): DoorTarget[] {
+): Backend[] {
   return endpoints
     .flatMap((endpoint) => {
       const attachment = endpoint.networks.find(({ networkId }) => networkId === network.id);
@@ -65,25 +65,25 @@ const STICKY_TIMEOUT = '3h';
 const STICKY_CLIENTS_MAX = 65_536;
 
 /** Name of the chain of a door. */
-export function doorChain(id: string): string {
+export function frontendChain(id: string): string {
   return `d_${id.replaceAll(/[^0-9a-zA-Z]/g, '_')}`;
 }
 
-export function isDoorChain(name: string): boolean {
+export function isFrontendChain(name: string): boolean {
   return name.startsWith('d_');
 }
 
-const knownChains = new Remembered<readonly DoorTarget[], NftChain>();
+const knownChains = new Memo<readonly Backend[], NftChain>();
 
 /** Chains and sets of all doors. */
-export function doorChains(
-  doors: readonly Door[],
+export function frontendChains(
+  doors: readonly Frontend[],
   family: 'ip' | 'ip6',
 ): readonly [Iterable<readonly [string, NftSet]>, Iterable<readonly [string, NftChain]>] {
   const sets = new Map<string, NftSet>();
   const chains = new Map<string, NftChain>();
   for (const door of doors) {
-    const name = doorChain(door.id);
+    const name = frontendChain(door.id);
     if (door.targets.length === 0) continue;
     if (!door.sticky || door.targets.length === 1) {
       const { mark, port } = door;
@@ -122,12 +122,11 @@ export function doorChains(
   return [sets, chains];
 }
 
-function translation(door: Door, targets: readonly DoorTarget[], family: 'ip' | 'ip6'): string {
+function translation(door: Frontend, targets: readonly Backend[], family: 'ip' | 'ip6'): string {
   const { port, mark = '' } = door;
   const protocol = port === null ? '' : `meta l4proto ${port.protocol} `;
   const bare = port === null ? 'dnat to' : `dnat ${family} addr . port to`;
-  const target = ({ address }: DoorTarget): string =>
-    port === null ? address : `${address} . ${port.number}`;
+  const target = ({ address }: Backend): string => (port === null ? address : `${address} . ${port.number}`);
   const [first] = targets;
   if (targets.length === 1 && first !== undefined) {
     const one =

@@ -4,7 +4,7 @@
  */
 
 /** Values by object, and by a text with everything else that they depend on. */
-export class Remembered<Source extends object, Value> {
+export class Memo<Source extends object, Value> {
   readonly #values = new WeakMap<Source, Map<string, Value>>();
 
   of(source: Source, rest: string, make: () => Value): Value {

@@ -9,7 +9,7 @@
  */
 import { allPorts, mappingOf } from '../../model/network/port-addresses.ts';
 import type { RoutingState } from '../../worker/types.ts';
-import { type Door, doorChain, type DoorTarget, targetsOn } from './frontends.ts';
+import { type Frontend, frontendChain, type Backend, backendsOn } from './frontends.ts';
 import { bridgeName, type FamilyNetwork } from './family.ts';
 import type { NftChain, NftSet } from './nft.ts';
 import {
@@ -21,7 +21,7 @@ import {
   type RouteEntry,
 } from './routes.ts';
 import type { RuleSettings } from './types.ts';
-import { Remembered } from './memo.ts';
+import { Memo } from './memo.ts';
 import type { TaskGroups } from './endpoints.ts';
 
 /** First octet of the marks of connections to published ports; the rest says which node they came by. */
@@ -31,7 +31,7 @@ const CALLED_HERE = `0x${MESH_MARK.toString(16)}`;
 
 /** The part of the rules that the mesh adds. */
 export interface MeshPlan {
-  readonly doors: readonly Door[];
+  readonly doors: readonly Frontend[];
   readonly sets: readonly (readonly [string, NftSet])[];
   readonly prerouting: readonly string[];
   readonly output: readonly string[];
@@ -125,7 +125,7 @@ export function planMesh(
 }
 
 /** A published port; `addresses` are those of this family on which it answers, or null for all. */
-interface MeshDoor extends Door {
+interface MeshDoor extends Frontend {
   readonly addresses: readonly string[] | null;
 }
 
@@ -133,7 +133,7 @@ interface MeshDoor extends Door {
 function portMaps(doors: readonly MeshDoor[], addressType: string): MeshPlan['sets'] {
   const [published, bound] = [new Map<string, string>(), new Map<string, string>()];
   for (const { id, addresses } of doors) {
-    const [port, verdict] = [id.replace('-', ' . '), `goto ${doorChain(id)}`];
+    const [port, verdict] = [id.replace('-', ' . '), `goto ${frontendChain(id)}`];
     if (addresses === null) published.set(port, verdict);
     for (const address of addresses ?? []) bound.set(`${address} . ${port}`, verdict);
   }
@@ -157,7 +157,7 @@ function meshDoors(
       const { protocol, publishedPort, targetPort, publishMode, proxyProtocol, hostIps } = config;
       const id = `${protocol}-${publishedPort}`;
       if (publishMode !== 'ingress' || publishedPort === 0 || doors.has(id)) continue;
-      const all = targetsOn(ingress, tasks, settings.nodeId);
+      const all = backendsOn(ingress, tasks, settings.nodeId);
       // A task that is reached at a port of its node, or wants a header, is the proxy's.
       const isMapped = tasks.some(
         ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
@@ -183,7 +183,7 @@ function hostPart(mac: string): number {
   return Number.parseInt(mac.split(':').slice(3).join(''), 16);
 }
 
-const knownRoutes = new Remembered<readonly DoorTarget[], readonly RouteEntry[]>();
+const knownRoutes = new Memo<readonly Backend[], readonly RouteEntry[]>();
 
 /** To tasks elsewhere through their node, and back to clients through the node that they called. */
 function meshRoutes(
@@ -202,7 +202,7 @@ function meshRoutes(
   const gateways = new Map(ways.map(({ nodeId, gateway }) => [nodeId, gateway]));
   const way = JSON.stringify([bridge, ...gateways]);
   const there = [...endpoints.values()].flatMap((tasks) => {
-    const targets = targetsOn(ingress, tasks, settings.nodeId);
+    const targets = backendsOn(ingress, tasks, settings.nodeId);
     return knownRoutes.of(targets, way, () =>
       targets.flatMap(({ nodeId, address, local }) => {
         const gateway = gateways.get(nodeId);

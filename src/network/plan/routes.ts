@@ -91,7 +91,7 @@ export function knownNeighbour(family: Family, address: string, mac: string, dev
 }
 
 /** What {@link parseRouting} reads: the lines for one `ip -j -batch` a family; each prints a list on a line of its own. */
-export const routingQuestions = {
+export const routingQueries = {
   ip: `route show table all proto ${ROUTE_PROTOCOL}\nrule show\nneigh show nud permanent\n`,
   ip6: `route show table all proto ${ROUTE_PROTOCOL}\nrule show\nneigh show nud permanent\nneigh show proxy\n`,
 } as const;

@@ -10,7 +10,7 @@
 import type { ServiceRecord } from '../../model/session/messages.ts';
 import type { RoutingState } from '../../worker/types.ts';
 import { withDnsChains } from './dns.ts';
-import { type Door, doorChain, doorChains, type DoorTarget, targetsOn } from './frontends.ts';
+import { type Frontend, frontendChain, frontendChains, type Backend, backendsOn } from './frontends.ts';
 import { bridgeName, type FamilyNetwork, familyNetworks, solicitedAddress } from './family.ts';
 import { bridgeFilter, forwardFilter, linkLocalFilter, loopbackGuard, type TablePart } from './filter.ts';
 import { type MeshPlan, planMesh } from './mesh.ts';
@@ -27,7 +27,7 @@ export interface RulePlan {
   readonly tables: readonly NftTable[];
   readonly routes: ReadonlyMap<string, RouteEntry>;
   /** What connections are sent to, by door. */
-  readonly targets: ReadonlySet<readonly DoorTarget[]>;
+  readonly targets: ReadonlySet<readonly Backend[]>;
 }
 
 /** Connections that were sent on and need their source translated, where bridged packets do not pass the rules. */
@@ -54,7 +54,7 @@ export function planRules(
 ): RulePlan {
   const tables: NftTable[] = [];
   const routes = new Map<string, RouteEntry>();
-  const targets = new Set<readonly DoorTarget[]>();
+  const targets = new Set<readonly Backend[]>();
   const silent = new Set<string>();
   const silent6 = new Set<string>();
   const ingress: FamilyNetwork[] = [];
@@ -109,7 +109,7 @@ export function lostTargets(before: RulePlan, after: RulePlan): ReadonlyMap<stri
   return lost;
 }
 
-interface VirtualDoor extends Door {
+interface VirtualDoor extends Frontend {
   readonly network: FamilyNetwork;
   readonly address: string;
 }
@@ -129,14 +129,14 @@ function virtualDoors(
       const network = byId.get(virtual.networkId);
       const address = network === undefined ? '' : network.addressOf(virtual);
       if (network === undefined || network.ingress || address === '') continue;
-      const targets = targetsOn(network, endpoints.get(service.id) ?? [], settings.nodeId);
+      const targets = backendsOn(network, endpoints.get(service.id) ?? [], settings.nodeId);
       doors.push({ ...doorOf(service), id: address, network, address, targets });
     }
   }
   return doors.toSorted((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-function doorOf(service: ServiceRecord): Pick<Door, 'sticky' | 'port'> {
+function doorOf(service: ServiceRecord): Pick<Frontend, 'sticky' | 'port'> {
   return { sticky: service.sessionAffinity === 'client-ip', port: null };
 }
 
@@ -160,7 +160,7 @@ function serviceTable(
   const itself = open.flatMap(({ targets }) => targets.filter(({ local }) => local));
   const mark = settings.features.bridgeNetfilter ? '' : `ct mark set ${VIP_MARK} `;
   const chain = (hook: string, ...rules: string[]): NftChain => ({ hook, rules });
-  const [sets, chains] = doorChains([...open.map((door) => ({ ...door, mark })), ...mesh.doors], family);
+  const [sets, chains] = frontendChains([...open.map((door) => ({ ...door, mark })), ...mesh.doors], family);
   return {
     family,
     name: TABLE,
@@ -193,7 +193,7 @@ function serviceTable(
           `ifname . ${address} : verdict`,
           open.map((door) => [
             `"${bridgeName(door.network)}" . ${door.address}`,
-            `goto ${doorChain(door.id)}`,
+            `goto ${frontendChain(door.id)}`,
           ]),
         ),
       ],
@@ -201,7 +201,7 @@ function serviceTable(
         'host',
         map(
           `${address} : verdict`,
-          open.map((door) => [door.address, `goto ${doorChain(door.id)}`]),
+          open.map((door) => [door.address, `goto ${frontendChain(door.id)}`]),
         ),
       ],
       ...(settings.features.connectionTimes

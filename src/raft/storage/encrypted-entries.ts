@@ -11,17 +11,21 @@ export function entryRecord(sealer: Sealer, entry: Entry, previousTerm: number):
 }
 
 /** An entry with its data as they were; null where no key opens them. */
-export function openedEntry(sealer: Sealer, entry: Entry): Entry | null {
+export function decryptedEntry(sealer: Sealer, entry: Entry): Entry | null {
   const data = sealer.open(entry.data, entry.index);
   return data === null ? null : { ...entry, data };
 }
 
 /** The record anew, sealed by the newest key: `same` where it is already, null where it cannot be read. */
-export function resealedRecord(sealer: Sealer, index: number, bytes: Uint8Array): Uint8Array | 'same' | null {
+export function reencryptedRecord(
+  sealer: Sealer,
+  index: number,
+  bytes: Uint8Array,
+): Uint8Array | 'same' | null {
   const stored = decodeEntry(index, bytes);
   if (stored === null) return null;
   const { entry, previousTerm, isSealed } = stored;
   if (entry.kind === 'config' || (isSealed && sealer.isCurrent(entry.data))) return 'same';
-  const opened = isSealed ? openedEntry(sealer, entry) : entry;
+  const opened = isSealed ? decryptedEntry(sealer, entry) : entry;
   return opened === null ? null : entryRecord(sealer, opened, previousTerm);
 }

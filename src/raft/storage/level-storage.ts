@@ -27,7 +27,7 @@ import {
   type Operation,
   READ_AHEAD_BYTES,
 } from './level-database.ts';
-import { LogWitness, lossSince, readWitness } from './write-watermark.ts';
+import { WriteWatermark, lossSince, readWatermark } from './write-watermark.ts';
 import {
   decodeEntry,
   decodeHardState,
@@ -41,7 +41,7 @@ import {
   STORAGE_FORMAT,
   termProblem,
 } from './records.ts';
-import { entryRecord, openedEntry, resealedRecord } from './encrypted-entries.ts';
+import { entryRecord, decryptedEntry, reencryptedRecord } from './encrypted-entries.ts';
 import { type LogKeys, Sealer } from './encryption.ts';
 import { SnapshotFiles, type SnapshotStates } from '../snapshot/files.ts';
 import { damaged, openError, requireReadableFormat, storageError } from './storage-error.ts';
@@ -69,7 +69,7 @@ export class LevelStorage implements RaftStorage {
   readonly #db: LogDatabase;
   readonly #states: SnapshotStates;
   /** Null where there is no folder to keep it in. */
-  readonly #witness: LogWitness | null;
+  readonly #witness: WriteWatermark | null;
   readonly #sealer: Sealer;
   readonly #terms = new TermRuns();
   /** Writes of the log so far, one under way included. */
@@ -93,7 +93,13 @@ export class LevelStorage implements RaftStorage {
     const db = await openDatabase(folder, true);
     const sealer = new Sealer(keys);
     try {
-      return new LevelStorage(folder, db, new SnapshotFiles(folder, sealer), new LogWitness(folder), sealer);
+      return new LevelStorage(
+        folder,
+        db,
+        new SnapshotFiles(folder, sealer),
+        new WriteWatermark(folder),
+        sealer,
+      );
     } catch (error) {
       await db.close();
       throw openError(folder, error);
@@ -109,7 +115,7 @@ export class LevelStorage implements RaftStorage {
     folder: string,
     db: LogDatabase,
     states: SnapshotStates,
-    witness: LogWitness | null,
+    witness: WriteWatermark | null,
     sealer: Sealer,
   ) {
     this.#folder = folder;
@@ -222,7 +228,7 @@ export class LevelStorage implements RaftStorage {
 
   async #load(): Promise<StoredState> {
     const memberId = await this.#loadOwner();
-    const witness = this.#witness === null ? null : readWitness(this.#folder);
+    const witness = this.#witness === null ? null : readWatermark(this.#folder);
     if (memberId === null) {
       const loss = lossSince(witness, { writes: 0, lastIndex: 0 });
       if (loss !== null) throw damaged(this.#folder, loss);
@@ -320,7 +326,7 @@ export class LevelStorage implements RaftStorage {
           const stored = decodeEntry(index, value);
           if (stored === null) throw damaged(this.#folder, `entry ${index} fails its checksum`);
           const { previousTerm } = stored;
-          const entry = stored.isSealed ? openedEntry(this.#sealer, stored.entry) : stored.entry;
+          const entry = stored.isSealed ? decryptedEntry(this.#sealer, stored.entry) : stored.entry;
           if (entry === null) throw damaged(this.#folder, `entry ${index} opens with none of the keys`);
           const problem = termProblem(entry, previousTerm, term);
           if (problem !== null) throw damaged(this.#folder, problem);
@@ -382,7 +388,7 @@ export class LevelStorage implements RaftStorage {
       const operations: Operation[] = [];
       for (let index = first; index < end; index++) {
         const key = entryKey(index);
-        const value = resealedRecord(this.#sealer, index, (await this.#get(key)) ?? new Uint8Array());
+        const value = reencryptedRecord(this.#sealer, index, (await this.#get(key)) ?? new Uint8Array());
         if (value === null) throw damaged(this.#folder, `entry ${index} cannot be sealed anew`);
         if (value !== 'same') operations.push({ type: 'put', key, value });
       }

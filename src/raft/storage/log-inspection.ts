@@ -7,11 +7,11 @@
 import { configChangeOf, decodeConfigChange } from '../core/config-codec.ts';
 import type { ConfigChange } from '../core/membership.ts';
 import type { Entry, HardState } from '../core/types.ts';
-import { committedGroup } from '../force-new-cluster.ts';
+import { committedMembers } from '../force-new-cluster.ts';
 import { entriesFrom, entryIndexOf, HARD_STATE_KEY, META_KEY, SNAPSHOT_KEY } from './keys.ts';
 import { type LogRecords, openRecords } from './level-database.ts';
-import { type Contact, parseContacts } from '../members.ts';
-import { lossSince, readWitness } from './write-watermark.ts';
+import { type PeerAddress, parsePeerAddresses } from '../members.ts';
+import { lossSince, readWatermark } from './write-watermark.ts';
 import {
   decodeEntry,
   decodeHardState,
@@ -19,7 +19,7 @@ import {
   decodeSnapshotRecord,
   type SnapshotRecord,
   termProblem,
-  type WitnessRecord,
+  type WatermarkRecord,
 } from './records.ts';
 import { SnapshotFiles } from '../snapshot/files.ts';
 import { requireReadableFormat } from './storage-error.ts';
@@ -37,7 +37,10 @@ export interface InspectedEntry {
   /** Of a `normal` entry. */
   readonly data: Uint8Array | null;
   /** Of a `config` entry. */
-  readonly change: { readonly steps: ConfigChange['steps']; readonly contacts: readonly Contact[] } | null;
+  readonly change: {
+    readonly steps: ConfigChange['steps'];
+    readonly contacts: readonly PeerAddress[];
+  } | null;
 }
 
 /** What a log holds. */
@@ -72,7 +75,7 @@ export async function inspectLog(
   try {
     const meta = decodeMeta((await records.get(META_KEY)) ?? new Uint8Array());
     if (meta !== null) requireReadableFormat(folder, meta.version);
-    return await inspect(records, new SnapshotFiles(folder), readWitness(folder), onEntry);
+    return await inspect(records, new SnapshotFiles(folder), readWatermark(folder), onEntry);
   } finally {
     await records.close();
   }
@@ -81,7 +84,7 @@ export async function inspectLog(
 async function inspect(
   records: LogRecords,
   states: SnapshotFiles,
-  witness: WitnessRecord | null,
+  witness: WatermarkRecord | null,
   onEntry: (entry: InspectedEntry) => void,
 ): Promise<LogInspection> {
   const damage: string[] = [];
@@ -95,7 +98,7 @@ async function inspect(
   const lastIndex = held.last === 0 ? (snapshot?.compactedIndex ?? 0) : held.last;
   if (hardState !== null && hardState.commit > lastIndex)
     damage.push(`committed entry ${hardState.commit} is missing`);
-  const group = committedGroup({
+  const group = committedMembers({
     snapshot: snapshot?.snapshot ?? null,
     hardState: hardState ?? { term: 0, vote: 0, commit: held.last },
     entries: held.config,
@@ -229,5 +232,10 @@ function inspectedEntry(
     return { ...common, kind: data.length === 0 ? 'empty' : 'normal', data, change: null };
   if (decodeConfigChange(data) === null) return { ...common, kind: 'config', data: null, change: null };
   const { steps, context } = configChangeOf(data);
-  return { ...common, kind: 'config', data: null, change: { steps, contacts: parseContacts(context) ?? [] } };
+  return {
+    ...common,
+    kind: 'config',
+    data: null,
+    change: { steps, contacts: parsePeerAddresses(context) ?? [] },
+  };
 }

@@ -8,7 +8,7 @@
  * nothing is released.
  */
 import { assert } from '../../base/assert.ts';
-import { Durations } from '../../base/duration-stats.ts';
+import { DurationHistogram } from '../../base/duration-stats.ts';
 import type { Entry, HardState, Message, Snapshot } from '../core/types.ts';
 import type { StableLog } from '../core/stable-log.ts';
 import type { RaftStorage } from './interface.ts';
@@ -53,7 +53,7 @@ function mergeEntries(earlier: Entry[], later: readonly Entry[]): Entry[] {
 /** Writes the log of one member. */
 export class LogWriter {
   /** Of writes to the disk, synced. */
-  readonly durations = new Durations();
+  readonly durations = new DurationHistogram();
   readonly #storage: RaftStorage;
   readonly #stable: StableLog;
   readonly #events: LogWriterEvents;

@@ -31,7 +31,7 @@ export interface HardStateRecord {
 }
 
 /** What is witnessed of a log: its latest write that was acknowledged. */
-export type WitnessRecord = Pick<HardStateRecord, 'writes' | 'lastIndex'>;
+export type WatermarkRecord = Pick<HardStateRecord, 'writes' | 'lastIndex'>;
 
 /** An entry as it is stored. */
 export interface EntryRecord {
@@ -115,7 +115,7 @@ export function decodeHardState(bytes: Uint8Array): HardStateRecord | null {
 }
 
 /** Encodes what is witnessed of a log. */
-export function encodeWitness(record: WitnessRecord): Uint8Array {
+export function encodeWatermark(record: WatermarkRecord): Uint8Array {
   return seal(2 * U48_BYTES, 0, (writer) => {
     writer.u48(record.writes);
     writer.u48(record.lastIndex);
@@ -123,7 +123,7 @@ export function encodeWitness(record: WitnessRecord): Uint8Array {
 }
 
 /** Decodes what is witnessed of a log. */
-export function decodeWitness(bytes: Uint8Array): WitnessRecord | null {
+export function decodeWatermark(bytes: Uint8Array): WatermarkRecord | null {
   return unseal(bytes, 0, (reader) => ({ writes: reader.u48(), lastIndex: reader.u48() }));
 }
 

@@ -15,14 +15,14 @@ import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync 
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { systemErrorCode } from '../../base/errors.ts';
-import { decodeWitness, encodeWitness, type WitnessRecord } from './records.ts';
+import { decodeWatermark, encodeWatermark, type WatermarkRecord } from './records.ts';
 
 const NAME = 'witness';
 
 /** Reads the witness of the log in `folder`; null when there is none to be believed. */
-export function readWitness(folder: string): WitnessRecord | null {
+export function readWatermark(folder: string): WatermarkRecord | null {
   try {
-    return decodeWitness(readFileSync(join(folder, NAME)));
+    return decodeWatermark(readFileSync(join(folder, NAME)));
   } catch (error) {
     if (systemErrorCode(error) === 'ENOENT') return null;
     throw error;
@@ -31,7 +31,7 @@ export function readWitness(folder: string): WitnessRecord | null {
 
 /** What the log, at its `writes`-th write and ending at `lastIndex`, has lost of what is witnessed; null for nothing. */
 export function lossSince(
-  witness: WitnessRecord | null,
+  witness: WatermarkRecord | null,
   log: { readonly writes: number; readonly lastIndex: number },
 ): string | null {
   const lost = (witness?.writes ?? 0) - log.writes;
@@ -43,7 +43,7 @@ export function lossSince(
 }
 
 /** The witness of a log that is being written. */
-export class LogWitness {
+export class WriteWatermark {
   readonly #fd: number;
   #isOpen = true;
 
@@ -53,9 +53,9 @@ export class LogWitness {
   }
 
   /** Notes a write that is durable. Throws the system's error. */
-  note(record: WitnessRecord): void {
+  note(record: WatermarkRecord): void {
     assert(this.#isOpen, 'a log is written only while it is open');
-    writeSync(this.#fd, encodeWitness(record), 0, undefined, 0);
+    writeSync(this.#fd, encodeWatermark(record), 0, undefined, 0);
   }
 
   /** Syncs and closes; safe to call twice. */

@@ -11,7 +11,7 @@ import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, Malformed, U48_BYTES } from '../bytes.ts';
 import { decodeConfigChange } from '../core/config-codec.ts';
 import { type Entry, type Message, message, type WireMessageType } from '../core/types.ts';
-import { type Contact, encodeContacts, parseContacts } from '../members.ts';
+import { type PeerAddress, encodePeerAddresses, parsePeerAddresses } from '../members.ts';
 import { readSnapshot, snapshotBytes, writeSnapshot } from '../snapshot/codec.ts';
 
 /** Chunks of a snapshot's state on their way to a follower. */
@@ -33,16 +33,16 @@ export interface SnapshotAck {
 }
 
 /** How to reach members, for a peer that cannot know it from its own log yet. */
-export interface ContactList {
+export interface PeerAddressList {
   readonly to: number;
   /** Index of the entry up to which the sender's log says so. */
   readonly index: number;
-  readonly contacts: readonly Contact[];
+  readonly contacts: readonly PeerAddress[];
 }
 
 /** One decoded frame. */
 export type Frame =
-  | { readonly kind: 'contacts'; readonly list: ContactList }
+  | { readonly kind: 'contacts'; readonly list: PeerAddressList }
   | { readonly kind: 'message'; readonly message: Message }
   | { readonly kind: 'snapshot-chunk'; readonly chunk: SnapshotChunk }
   | { readonly kind: 'snapshot-ack'; readonly ack: SnapshotAck };
@@ -168,7 +168,7 @@ function readEntries(
 /** Whether every member could apply this entry; one that cannot would end all of them. */
 function isConfigChange(data: Uint8Array): boolean {
   const change = decodeConfigChange(data);
-  return change !== null && (change.context.length === 0 || parseContacts(change.context) !== null);
+  return change !== null && (change.context.length === 0 || parsePeerAddresses(change.context) !== null);
 }
 
 /** Encodes a message; only wire types may be given. */
@@ -205,8 +205,8 @@ export function encodeAck(ack: SnapshotAck): Uint8Array {
 }
 
 /** Encodes a list of contacts. */
-export function encodeContactList(list: ContactList): Uint8Array {
-  const contacts = encodeContacts(list.contacts);
+export function encodePeerAddressList(list: PeerAddressList): Uint8Array {
+  const contacts = encodePeerAddresses(list.contacts);
   const writer = new ByteWriter(1 + 2 * U48_BYTES + 4 + contacts.length);
   writer.u8(CONTACTS_FRAME);
   writer.u48(list.to);
@@ -266,7 +266,7 @@ function readFrame(reader: ByteReader): Frame {
   if (kind === CONTACTS_FRAME) {
     const to = reader.u48();
     const index = reader.u48();
-    const contacts = parseContacts(reader.raw(reader.u32()));
+    const contacts = parsePeerAddresses(reader.raw(reader.u32()));
     if (contacts === null) throw new Malformed();
     return { kind: 'contacts', list: { to, index, contacts } };
   }

@@ -4,7 +4,7 @@
  * Invariants: a batch keeps the core's order; what a later message of it says as well is left out; a snapshot message
  * becomes a transfer; a receiver that may not know how to answer is told the members' addresses first.
  */
-import { encodeContactList, encodeMessage } from './codec.ts';
+import { encodePeerAddressList, encodeMessage } from './codec.ts';
 import type { Core } from '../core/state.ts';
 import type { Message } from '../core/types.ts';
 import type { MemberTable } from '../members.ts';
@@ -44,7 +44,7 @@ export function withoutCovered(messages: readonly Message[]): readonly Message[]
 }
 
 /** The outgoing mail of one node. */
-export class Mail {
+export class MessageSender {
   readonly #state: Readonly<Core>;
   readonly #members: MemberTable;
   readonly #transport: RaftTransport;
@@ -84,6 +84,6 @@ export class Mail {
   }
 
   #contactList(to: number): Uint8Array {
-    return encodeContactList({ to, index: this.#members.index, contacts: this.#members.list });
+    return encodePeerAddressList({ to, index: this.#members.index, contacts: this.#members.list });
   }
 }

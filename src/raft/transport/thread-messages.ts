@@ -5,10 +5,10 @@
  * Invariants: plain data, byte arrays and errors only, so that the halves can live in different threads; each
  * direction keeps its order. So an answer that follows an entry is taken after that entry was applied.
  */
-import type { ProposeOutcome, RaftFigures, RaftMember, RaftStatus } from '../types.ts';
+import type { ProposeOutcome, RaftMetrics, RaftMember, RaftStatus } from '../types.ts';
 
 /** A change of the group, or a handover; ends with `called`. */
-export type GroupCall =
+export type MembershipCall =
   | { readonly kind: 'add'; readonly member: RaftMember }
   | { readonly kind: 'remove'; readonly memberId: number }
   | { readonly kind: 'transfer'; readonly to: number | null };
@@ -17,7 +17,7 @@ export type GroupCall =
 export type ToDriver =
   | { readonly kind: 'propose'; readonly id: number; readonly data: Uint8Array }
   | { readonly kind: 'read'; readonly id: number }
-  | { readonly kind: 'call'; readonly id: number; readonly call: GroupCall }
+  | { readonly kind: 'call'; readonly id: number; readonly call: MembershipCall }
   /** The caller of a `call` gave up. */
   | { readonly kind: 'cancel'; readonly id: number }
   /** From a peer. */
@@ -86,7 +86,7 @@ export type FromDriver =
   | { readonly kind: 'read'; readonly ids: readonly number[]; readonly index: number }
   | { readonly kind: 'read-failed'; readonly ids: readonly number[]; readonly error: Error }
   | { readonly kind: 'called'; readonly id: number; readonly error: Error | null }
-  | { readonly kind: 'measured'; readonly id: number; readonly figures: RaftFigures }
+  | { readonly kind: 'measured'; readonly id: number; readonly figures: RaftMetrics }
   /** Storage or an invariant failed; nothing follows. */
   | { readonly kind: 'fatal'; readonly error: Error }
   | { readonly kind: 'stopped' };

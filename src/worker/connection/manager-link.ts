@@ -8,9 +8,9 @@
 import { sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
-import { sameData } from '../../base/deep-equal.ts';
-import { type Contact, heardUntil } from '../../model/session/liveness.ts';
-import { CUT_OFF_HEARTBEATS } from '../../model/defaults.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
+import { type Liveness, aliveUntil } from '../../model/session/liveness.ts';
+import { PARTITIONED_HEARTBEATS } from '../../model/defaults.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { CONNECT_TIMEOUT_MS, type RelayRequest } from '../../model/session/reconnect.ts';
 import type { SessionMessage, SessionRequest } from '../../model/session/messages.ts';
@@ -33,7 +33,7 @@ export interface ManagerLinkDependencies extends SessionDependencies {
    * connections as the message says; it never rejects.
    */
   onMessage(message: SessionMessage): Promise<void>;
-  /** No leader was heard of for {@link CUT_OFF_HEARTBEATS} periods; told once until one is. */
+  /** No leader was heard of for {@link PARTITIONED_HEARTBEATS} periods; told once until one is. */
   onCutOff(): void;
 }
 
@@ -181,8 +181,8 @@ export class ManagerLink {
       takesPeers: true,
       ...(relayTo === null ? {} : { relayTo }),
     };
-    const onHeard = (contact: Contact, heartbeatMs: number): void =>
-      this.#cutOffIn(heardUntil(contact) + CUT_OFF_HEARTBEATS * heartbeatMs - clock.monotonicMs());
+    const onHeard = (contact: Liveness, heartbeatMs: number): void =>
+      this.#cutOffIn(aliveUntil(contact) + PARTITIONED_HEARTBEATS * heartbeatMs - clock.monotonicMs());
     const notices = new LivenessNotices({
       addresses: () => this.#addresses.filter((other) => other !== address),
       dial: (other) => this.#dial(other, signal),
@@ -253,7 +253,7 @@ export class ManagerLink {
           this.#previousSession = message.sessionId;
           log.info('session with the leader opened', { address });
           // The description may have changed while the request was in flight.
-          if (!sameData(description, this.#dependencies.description())) this.descriptionChanged();
+          if (!deepEqual(description, this.#dependencies.description())) this.descriptionChanged();
         }
         const followed = onMessage(message);
         if (message.kind === 'assignments' && message.withdrawal !== undefined) {

@@ -8,7 +8,7 @@ import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { LinkRequest } from '../../model/task-io.ts';
 import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 
-export interface ManagerVisitsDependencies {
+export interface ReverseDialerDependencies {
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
   /** What managers may ask on these connections. */
   handlers(): RpcHandlers;
@@ -18,12 +18,12 @@ export interface ManagerVisitsDependencies {
 /** Time for a manager to take a connection that it asked for, milliseconds. */
 export const LINK_TIMEOUT_MS = 5_000;
 
-export class ManagerVisits {
-  readonly #dependencies: ManagerVisitsDependencies;
+export class ReverseDialer {
+  readonly #dependencies: ReverseDialerDependencies;
   readonly #connections = new Map<string, Promise<RpcConnection>>();
   readonly #stop = new AbortController();
 
-  constructor(dependencies: ManagerVisitsDependencies) {
+  constructor(dependencies: ReverseDialerDependencies) {
     this.#dependencies = dependencies;
   }
 

@@ -2,15 +2,15 @@
  * The watch that this node holds to its leader beside a session, so that heartbeats may be further apart.
  *
  * Invariants: at most one at a time, only as long as the session; one that cannot be kept is not tried again for
- * {@link WATCH_RETRY_MS}, and heartbeats do without it.
+ * {@link KEEPALIVE_RETRY_MS}, and heartbeats do without it.
  */
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import type { Watch } from '../../rpc/types.ts';
+import type { KeepaliveConnection } from '../../rpc/types.ts';
 
-export interface SessionWatchDependencies {
-  open(token: string, signal: AbortSignal): Promise<Watch>;
+export interface SessionKeepaliveDependencies {
+  open(token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly log: Logger;
   /** It stood and is lost; the leader's machine had not answered for `silentMs` by then. */
@@ -18,19 +18,19 @@ export interface SessionWatchDependencies {
 }
 
 /** Wait after a watch that did not come about, or did not last for {@link WATCH_LASTS_MS}. */
-export const WATCH_RETRY_MS = 60_000;
+export const KEEPALIVE_RETRY_MS = 60_000;
 /** Something in between ends a watch that does not last for this long, or the leader refused it. */
 const WATCH_LASTS_MS = 500;
 
-export class SessionWatch {
-  readonly #dependencies: SessionWatchDependencies;
+export class SessionKeepalive {
+  readonly #dependencies: SessionKeepaliveDependencies;
   readonly #abort = new AbortController();
-  #watch: Watch | null = null;
+  #watch: KeepaliveConnection | null = null;
   #isOpening = false;
   #stopBeat: (() => void) | null = null;
   #notBeforeMs = 0;
 
-  constructor(dependencies: SessionWatchDependencies) {
+  constructor(dependencies: SessionKeepaliveDependencies) {
     this.#dependencies = dependencies;
   }
 
@@ -75,7 +75,7 @@ export class SessionWatch {
     try {
       this.#watch = await open(token, signal);
     } catch (error) {
-      this.#notBeforeMs = clock.monotonicMs() + WATCH_RETRY_MS;
+      this.#notBeforeMs = clock.monotonicMs() + KEEPALIVE_RETRY_MS;
       log.debug('no watch to the leader; heartbeats do without', { error: errorMessage(error) });
       return;
     } finally {
@@ -87,7 +87,7 @@ export class SessionWatch {
     this.#watch = null;
     this.stopBeat();
     if (signal.aborted) return;
-    if (clock.monotonicMs() - openedMs < WATCH_LASTS_MS) this.#notBeforeMs = openedMs + WATCH_RETRY_MS;
+    if (clock.monotonicMs() - openedMs < WATCH_LASTS_MS) this.#notBeforeMs = openedMs + KEEPALIVE_RETRY_MS;
     onLost(silentMs);
   }
 }

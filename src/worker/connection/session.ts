@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { type Contact, silenceOf, withoutWatch } from '../../model/session/liveness.ts';
+import { type Liveness, silenceOf, withoutKeepalive } from '../../model/session/liveness.ts';
 import {
   heartbeatTimeoutMs,
   keepaliveTimeoutMs,
@@ -14,20 +14,20 @@ import {
   WELCOME_TIMEOUT_MS,
 } from '../../model/session/reconnect.ts';
 import type {
-  HeartbeatAnswer,
+  HeartbeatResponse,
   HeartbeatRequest,
   SessionMessage,
   SessionRequest,
   StatusReport,
 } from '../../model/session/messages.ts';
-import type { RpcConnection, RpcStream, Watch } from '../../rpc/types.ts';
+import type { RpcConnection, RpcStream, KeepaliveConnection } from '../../rpc/types.ts';
 import type { LivenessNotices } from './liveness-notices.ts';
 import { parseSessionMessage } from './session-message.ts';
-import { SessionWatch } from './session-keepalive.ts';
+import { SessionKeepalive } from './session-keepalive.ts';
 
 export interface SessionDependencies {
   /** Opens a watch to the manager at `address`; left out, heartbeats do without. */
-  openWatch?(address: string, token: string, signal: AbortSignal): Promise<Watch>;
+  openWatch?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly log: Logger;
   /** The next statuses to report; empty: nothing to say. */
@@ -62,10 +62,10 @@ export class Session {
   readonly #connection: RpcConnection;
   readonly #dependencies: SessionDependencies;
   readonly #signal: AbortSignal;
-  readonly #onHeard: (contact: Contact, heartbeatMs: number) => void;
-  readonly #watch: SessionWatch;
+  readonly #onHeard: (contact: Liveness, heartbeatMs: number) => void;
+  readonly #watch: SessionKeepalive;
   /** Since when the leader must have heard of this node: it did when it was asked what it answered, or later. */
-  #contact: Contact;
+  #contact: Liveness;
   #beat: Timer | null = null;
   #report: Timer | null = null;
   #watchdog: Timer | null;
@@ -93,14 +93,14 @@ export class Session {
     request: SessionRequest,
     dependencies: SessionDependencies,
     signal: AbortSignal,
-    onHeard: (contact: Contact, heartbeatMs: number) => void,
+    onHeard: (contact: Liveness, heartbeatMs: number) => void,
     notices: LivenessNotices,
   ) {
     const { clock, log, openWatch } = dependencies;
     this.#onHeard = onHeard;
     this.#notices = notices;
     this.#contact = { heardMs: clock.monotonicMs(), restMs: 0 };
-    this.#watch = new SessionWatch({
+    this.#watch = new SessionKeepalive({
       open: (token, abort) =>
         openWatch?.(connection.remoteAddress, token, abort) ??
         Promise.reject(new Error('there are none here')),
@@ -200,7 +200,7 @@ export class Session {
   }
 
   #withoutWatch(silentMs: number): void {
-    this.#contact = withoutWatch(this.#contact, this.#dependencies.clock.monotonicMs() - silentMs);
+    this.#contact = withoutKeepalive(this.#contact, this.#dependencies.clock.monotonicMs() - silentMs);
     this.#beatMs = Math.min(this.#beatMs, this.#heartbeatMs);
     this.#onHeard(this.#contact, this.#heartbeatMs);
   }
@@ -337,7 +337,7 @@ export class Session {
 }
 
 /** What the leader wants of heartbeats now, as far as it says so. */
-function readAnswer(answer: unknown): Partial<HeartbeatAnswer> {
+function readAnswer(answer: unknown): Partial<HeartbeatResponse> {
   const { heartbeatMs, nextMs, watch, shortBeats } = (answer ?? {}) as Readonly<Record<string, unknown>>;
   const isPositive = (value: unknown): value is number => typeof value === 'number' && value > 0;
   return {

@@ -7,7 +7,7 @@
  * as it was stays the same one, by which others see what changed.
  */
 import { ok, type Result, refuse } from '../../base/result.ts';
-import { sameData } from '../../base/deep-equal.ts';
+import { deepEqual } from '../../base/deep-equal.ts';
 import type { TaskId } from '../../model/ids.ts';
 import { withPeers } from '../../model/network/peers.ts';
 import type { Credential, Task } from '../../model/objects.ts';
@@ -160,7 +160,7 @@ function changed<Value>(
     if (item.kind !== kind) continue;
     const known = table.get(item.id);
     // The kind of an item says the type of its value, which is the type of its table's values.
-    next.set(item.id, known !== undefined && sameData(known, item.value) ? known : (item.value as Value));
+    next.set(item.id, known !== undefined && deepEqual(known, item.value) ? known : (item.value as Value));
   }
   return next;
 }
@@ -176,7 +176,7 @@ function networksOf(
     const { peers } = record;
     const next = peers === undefined ? withPeers(record, peer.values(), ownNode) : { ...record, peers };
     const before = known.get(id);
-    networks.set(id, before !== undefined && sameData(before, next) ? before : next);
+    networks.set(id, before !== undefined && deepEqual(before, next) ? before : next);
   }
   const isSame = networks.size === known.size && [...networks].every(([id, one]) => known.get(id) === one);
   return isSame ? known : networks;

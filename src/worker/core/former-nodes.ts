@@ -1,7 +1,7 @@
 /** PURE: whether what another node left on this machine may be removed (ADR 35). */
 
 /** Something that a node other than this one created here. */
-export interface Remnant {
+export interface Orphan {
   readonly nodeId: string;
   /** Absent: it does not say. */
   readonly clusterId?: string;
@@ -19,8 +19,8 @@ export interface Evidence {
 }
 
 /** The nodes that will not return. One whose daemon is merely stopped is not among them. */
-export function formerNodes(remnants: readonly Remnant[], { clusterId, live, fates }: Evidence): Set<string> {
-  const isFormer = (remnant: Remnant): boolean => {
+export function formerNodes(remnants: readonly Orphan[], { clusterId, live, fates }: Evidence): Set<string> {
+  const isFormer = (remnant: Orphan): boolean => {
     const fate = fates.get(remnant.nodeId);
     // A node of this cluster that the state does not know joined after the snapshot that was restored.
     return (

@@ -37,7 +37,7 @@ export interface ProbesState {
 }
 
 /** What the probes say of a task. */
-export interface ProbeJudgement {
+export interface ProbeHealth {
   readonly health: 'starting' | 'healthy' | 'unready' | 'unhealthy';
   /** Why it is not healthy; '' while there is nothing to say. */
   readonly reason: string;
@@ -103,7 +103,7 @@ function judged(probe: Probe, before: ProbeState, { passed, output }: ProbeResul
 }
 
 /** What all probes say together. */
-export function judgementOf({ probes, states }: ProbesState): ProbeJudgement {
+export function probeHealth({ probes, states }: ProbesState): ProbeHealth {
   for (const kind of ['startup', 'liveness'] as const) {
     const state = states[kind];
     if (state?.verdict !== false) continue;

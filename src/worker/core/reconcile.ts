@@ -26,7 +26,7 @@ import { rebuildAfter, withEvidence } from './rebuild.ts';
 import { advance, afterFailure } from './task-step.ts';
 
 /** Why a task ended that its service does not want on a node without managers. */
-export const CUT_OFF_VERDICT = 'the node lost all managers';
+export const PARTITIONED_VERDICT = 'the node lost all managers';
 
 /** The error of a task between the exit of its container and the engine's report of the outcome. */
 export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
@@ -328,7 +328,7 @@ function absorbCutOff(draft: Draft): Iterable<TaskId> {
   const affected: TaskId[] = [];
   for (const [id, local] of draft.tasks) {
     if (local.task?.spec.whenCutOff !== 'stop' || isTerminalState(local.status.state)) continue;
-    draft.tasks.set(id, { ...local, verdict: CUT_OFF_VERDICT, retryAt: null, stopAt: null });
+    draft.tasks.set(id, { ...local, verdict: PARTITIONED_VERDICT, retryAt: null, stopAt: null });
     affected.push(id);
   }
   return affected;

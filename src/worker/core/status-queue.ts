@@ -9,16 +9,16 @@ import type { TaskId } from '../../model/ids.ts';
 import type { StatusReport } from '../../model/session/messages.ts';
 import type { TaskStatus } from '../../model/objects.ts';
 
-export type Outbox = ReadonlyMap<TaskId, TaskStatus>;
+export type StatusQueue = ReadonlyMap<TaskId, TaskStatus>;
 export type StatusUpdates = StatusReport['updates'];
 
 /** Adds or replaces the status of a task. */
-export function post(outbox: Outbox, taskId: TaskId, status: TaskStatus): Outbox {
+export function post(outbox: StatusQueue, taskId: TaskId, status: TaskStatus): StatusQueue {
   return new Map(outbox).set(taskId, status);
 }
 
 /** Drops a task nobody asks about any more. */
-export function forget(outbox: Outbox, taskId: TaskId): Outbox {
+export function forget(outbox: StatusQueue, taskId: TaskId): StatusQueue {
   if (!outbox.has(taskId)) return outbox;
   const next = new Map(outbox);
   next.delete(taskId);
@@ -26,7 +26,7 @@ export function forget(outbox: Outbox, taskId: TaskId): Outbox {
 }
 
 /** The next report: the oldest entries, at most `limit`. */
-export function nextReport(outbox: Outbox, limit: number): StatusUpdates {
+export function nextReport(outbox: StatusQueue, limit: number): StatusUpdates {
   const updates: { taskId: TaskId; status: TaskStatus }[] = [];
   for (const [taskId, status] of outbox) {
     if (updates.length >= limit) break;
@@ -36,7 +36,7 @@ export function nextReport(outbox: Outbox, limit: number): StatusUpdates {
 }
 
 /** Takes out what was acknowledged, except where something newer came in meanwhile. */
-export function acknowledge(outbox: Outbox, updates: StatusUpdates): Outbox {
+export function acknowledge(outbox: StatusQueue, updates: StatusUpdates): StatusQueue {
   const next = new Map(outbox);
   for (const { taskId, status } of updates) if (next.get(taskId) === status) next.delete(taskId);
   return next;

@@ -16,7 +16,7 @@ interface Fetch<T> {
   told: string;
 }
 
-export class SharedFetches<T> {
+export class SingleFlight<T> {
   readonly #fetches = new Map<string, Fetch<T>>();
 
   /** The outcome of the fetch under way for `key`, or of one begun now. `fetch` must end when `abort` does. */

@@ -11,14 +11,14 @@ import type { AssignedNetwork } from '../../model/session/messages.ts';
 import type { Observation } from '../core/local-task.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworkProvider } from '../types.ts';
 
-export interface LostNetworksDependencies {
+export interface DetachedNetworksDependencies {
   readonly networks: TaskNetworkProvider;
   readonly log: Logger;
 }
 
 /** Puts a running `task` back where it should be. Gives what is to be thought of it now; never rejects. */
-export async function backOnNetworks(
-  { networks, log }: LostNetworksDependencies,
+export async function reattachNetworks(
+  { networks, log }: DetachedNetworksDependencies,
   runtime: Runtime,
   task: Task,
   seen: RuntimeTaskState,

@@ -14,7 +14,7 @@ import {
   afterProbe,
   dueProbes,
   initialProbes,
-  judgementOf,
+  probeHealth,
   type ProbeKind,
   type ProbesState,
 } from '../core/probes.ts';
@@ -68,7 +68,7 @@ export class TaskProbes {
     }
     const watched = this.#watched.get(taskId) ?? this.#begin(runtime, taskId);
     if (watched === null) return seen;
-    const { health, reason } = judgementOf(watched.state);
+    const { health, reason } = probeHealth(watched.state);
     // The engine's own check counts as well: the worse of the two is true.
     if (seen.health === 'unhealthy' || (seen.health === 'starting' && health !== 'unhealthy')) return seen;
     return { ...seen, health, ...(reason === '' ? {} : { reason }) };
@@ -125,9 +125,9 @@ export class TaskProbes {
     const result = await runProbe(watched.runtime, taskId, probe, clock, watched.abort.signal);
     watched.running.delete(kind);
     if (this.#watched.get(taskId) !== watched) return;
-    const before = judgementOf(watched.state);
+    const before = probeHealth(watched.state);
     watched.state = afterProbe(watched.state, kind, result, { startedAtMs, nowMs: clock.nowMs() });
-    const after = judgementOf(watched.state);
+    const after = probeHealth(watched.state);
     if (after.health !== before.health || after.reason !== before.reason) changed(taskId);
     this.#schedule(taskId, watched);
   }

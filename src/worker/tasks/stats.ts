@@ -1,5 +1,5 @@
 /** What the running tasks of a node use, asked of their runtimes. Invariant: an answer takes no longer than its signal. */
-import type { Figures, Sample } from '../../model/metrics.ts';
+import type { MetricValues, Sample } from '../../model/metrics.ts';
 import type { Task } from '../../model/objects.ts';
 import type { TaskStats } from '../../model/task-io.ts';
 import type { LocalTask } from '../core/local-task.ts';
@@ -16,11 +16,11 @@ interface Measured {
 }
 
 /** Figures of the tasks that run; those that end meanwhile, or whose runtime does not answer, have none. */
-export async function taskFigures(
+export async function taskMetrics(
   tasks: readonly LocalTask[],
   runtimes: readonly Runtime[],
   signal: AbortSignal,
-): Promise<Figures> {
+): Promise<MetricValues> {
   const running = tasks.flatMap(({ task, runtime: kind, status }) => {
     const runtime = runtimes.find((one) => one.kind === kind);
     return task === null || runtime === undefined || status.state !== 'running' ? [] : [{ task, runtime }];
@@ -52,7 +52,7 @@ function withinSignal<T>(answer: Promise<T | null>, signal: AbortSignal): Promis
   });
 }
 
-function samplesOf(measured: readonly Measured[]): Figures {
+function samplesOf(measured: readonly Measured[]): MetricValues {
   const tell = (valueOf: (stats: TaskStats) => number | undefined): Sample[] =>
     measured.flatMap(({ task, stats }) => {
       const value = valueOf(stats);

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { builtBinary } from '../../support/swarmd-command.ts';
 import { type Host, makeTestBed, type TestBed } from '../lib/hosts.ts';
 import { checkQuickstart, checkWholeProduct, type Installed } from '../lib/main-job.ts';
@@ -29,7 +29,7 @@ let installed: Installed;
 before(async () => {
   bed = await makeTestBed({ hosts: 1 });
   host = bed.hosts[0] as Host;
-  const env = { PATH, BINARY: builtBinary(), PROJECT: projectFolder, TMP: tmpdir() };
+  const env = { PATH, BINARY: builtBinary(), PROJECT: projectRoot, TMP: tmpdir() };
   await host.run(['sh', '-c', STRIP_HOST], { env });
   installed = { host, command: ['swarmd'], env: { PATH } };
 });

@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { installLayout } from '../../../src/install/paths.ts';
 import { version } from '../../../src/system/program.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { otherVersion, type PrivateHost, privateHost } from '../../support/install/private-host.ts';
 import { builtBinary } from '../../support/swarmd-command.ts';
 import { waitFor } from '../../support/wait.ts';
 
 function newHost(t: TestContext): Promise<PrivateHost> {
-  const RELEASED_UNIT = join(projectFolder, 'test/support/install/swarmd-0.1.0.service');
+  const RELEASED_UNIT = join(projectRoot, 'test/support/install/swarmd-0.1.0.service');
   return privateHost(t, { BINARY: builtBinary(), RELEASED_UNIT });
 }
 

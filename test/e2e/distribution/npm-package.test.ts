@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { programFiles } from '../../../tools/dist/program-files.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { type Host, makeTestBed, type TestBed } from '../lib/hosts.ts';
 import { checkQuickstart, checkWholeProduct, type Installed } from '../lib/main-job.ts';
 import { execChecked } from '../lib/processes.ts';
@@ -42,7 +42,7 @@ const installedAt = (path: string): Installed => ({ host, command: [path], env: 
 before(async () => {
   bed = await makeTestBed({ hosts: 1 });
   host = bed.hosts[0] as Host;
-  await npm(projectFolder, 'pack', '--pack-destination', bed.folder);
+  await npm(projectRoot, 'pack', '--pack-destination', bed.folder);
   tarball = join(bed.folder, readdirSync(bed.folder).find((name) => name.endsWith('.tgz')) ?? '');
 });
 after(() => bed.remove());
@@ -79,9 +79,9 @@ test('npm i from a git URL', async () => {
   // A repository of the working tree, so that uncommitted changes are tested too.
   const repository = join(bed.folder, 'swarmd.git');
   const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
-  const git = ['git', ...identity, '--git-dir', repository, '--work-tree', projectFolder];
+  const git = ['git', ...identity, '--git-dir', repository, '--work-tree', projectRoot];
   await execChecked(['git', 'init', '--quiet', '--bare', repository]);
-  await execChecked([...git, 'add', '--all'], { cwd: projectFolder });
+  await execChecked([...git, 'add', '--all'], { cwd: projectRoot });
   await execChecked([...git, 'commit', '--quiet', '--message', 'Working tree']);
   const project = newProject('from-git');
   await npm(project, 'install', `git+file://${repository}`);

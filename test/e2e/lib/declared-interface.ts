@@ -15,7 +15,7 @@ import { metricDefinitions } from '../../../src/model/metrics.ts';
 import type { KeyTable } from '../../../src/compose/yaml/reader.ts';
 import * as composeKeys from '../../../src/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { importFrom } from '../../support/release.ts';
 
 /** Facts by the part of the interface that they describe. */
@@ -26,7 +26,7 @@ type Modules = typeof current;
 
 /** The facts of this checkout. */
 export function currentInterface(): Promise<Facts> {
-  return factsOf(projectFolder, current);
+  return factsOf(projectRoot, current);
 }
 
 /** The facts of a tree with the release's layout. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Host } from './hosts.ts';
 
@@ -57,7 +57,7 @@ export async function checkWholeProduct(installed: Installed, dataDir: string): 
   assert.match(await swarmd('exec', '-t', task, 'tty'), /^\/dev\/pts\/\d+\r\n$/);
 
   for (const shell of ['bash', 'zsh', 'fish']) {
-    const expected = readFileSync(join(projectFolder, `completions/swarmd.${shell}`), 'utf8');
+    const expected = readFileSync(join(projectRoot, `completions/swarmd.${shell}`), 'utf8');
     assert.equal(await swarmd('completion', shell), expected);
   }
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { callEngine, callEngineJson } from '../../../examples/voting/lib/engine-api.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../../src/model/session/messages.ts';
 import { taskMac } from '../../../src/network/plan/family.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { endpoint, network, service } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Host, TestBed } from './hosts.ts';
@@ -37,7 +37,7 @@ export interface Place {
 /** Starts the data plane on a host. Commands that match `lacks` fail there, as on a kernel without what they ask for. */
 export async function startPlainNode(bed: TestBed, host: Host, lacks = ''): Promise<PlainNode> {
   const agent = join(host.folder, 'agent.sock');
-  const program = join(projectFolder, 'test/support/network-agent.ts');
+  const program = join(projectRoot, 'test/support/network-agent.ts');
   // One that ran here before leaves its socket.
   rmSync(agent, { force: true });
   const argv = [process.execPath, program, agent, 'none', host.name, host.address, lacks];

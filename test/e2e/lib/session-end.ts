@@ -13,8 +13,8 @@ import { DispatcherServer } from '../../../src/manager/dispatcher/server.ts';
 import { connect } from '../../../src/rpc/client.ts';
 import { RpcServer } from '../../../src/rpc/server.ts';
 import type { RpcHandlers, ServerCredentials } from '../../../src/rpc/types.ts';
-import { kernelKeptLimits } from '../../../src/rpc/tcp-keepalive.ts';
-import { openWatch } from '../../../src/rpc/keepalive-connection.ts';
+import { tcpKeepaliveLimits } from '../../../src/rpc/tcp-keepalive.ts';
+import { openKeepalive } from '../../../src/rpc/keepalive-connection.ts';
 import { ManagerLink } from '../../../src/worker/connection/manager-link.ts';
 import { aCluster, aNode } from '../../support/fixtures/builders.ts';
 import { MemoryLog } from '../../support/fixtures/manager.ts';
@@ -83,7 +83,7 @@ function work(): void {
           log,
           signal,
         }),
-      openWatch: (address, token, signal) => openWatch(address, token, clock, signal),
+      openWatch: (address, token, signal) => openKeepalive(address, token, clock, signal),
       handlers: { calls: {}, streams: {}, notifications: {} },
       clock,
       random,
@@ -102,7 +102,7 @@ function work(): void {
 }
 
 async function idle(): Promise<void> {
-  const limits = { ...kernelKeptLimits(), pingIntervalMs: 3_600_000 };
+  const limits = { ...tcpKeepaliveLimits(), pingIntervalMs: 3_600_000 };
   const handlers = { calls: {}, streams: {}, notifications: {} };
   const { signal } = new AbortController();
   const node = { kind: 'node', ...credentials } as const;

@@ -6,7 +6,7 @@
  */
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { builtBinary } from '../../support/swarmd-command.ts';
 import { waitFor } from '../../support/wait.ts';
 import type { Host, TestBed } from './hosts.ts';
@@ -117,7 +117,7 @@ async function createKey(path: string): Promise<void> {
 async function startServer(server: Host, laptopFolder: string): Promise<void> {
   const { folder, address } = server;
   await server.run(['sh', '-c', SERVER_SCRIPT], {
-    env: { FOLDER: folder, PROJECT: projectFolder, NODE: process.execPath },
+    env: { FOLDER: folder, PROJECT: projectRoot, NODE: process.execPath },
   });
   await createKey(join(folder, 'host_key'));
   appendFileSync(

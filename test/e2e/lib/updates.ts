@@ -1,6 +1,6 @@
 /** Rolling updates of a service of processes under load: published ports, names, and its virtual address from inside. */
 import { join } from 'node:path';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from './daemon.ts';
 import type { TestBed } from './hosts.ts';
@@ -21,7 +21,7 @@ export interface UpdatesOptions {
 }
 
 const PUBLISHED = 8_080;
-const lib = join(projectFolder, 'test/e2e/lib');
+const lib = join(projectRoot, 'test/e2e/lib');
 const program = (name: string): string[] => [
   process.execPath,
   '--disable-warning=ExperimentalWarning',

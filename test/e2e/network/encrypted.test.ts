@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from '../lib/daemon.ts';
 import { type Host, makeTestBed, type TestBed } from '../lib/hosts.ts';
@@ -14,7 +14,7 @@ import { type Host, makeTestBed, type TestBed } from '../lib/hosts.ts';
 const SERVER = [
   process.execPath,
   '--disable-warning=ExperimentalWarning',
-  join(projectFolder, 'test/e2e/lib/polite-server.ts'),
+  join(projectRoot, 'test/e2e/lib/polite-server.ts'),
 ];
 /** Ports of the nodes: plain VXLAN, and WireGuard. */
 const WAYS = { open: 4790, sealed: 51_820 } as const;

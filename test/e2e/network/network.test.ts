@@ -11,7 +11,7 @@ import { callEngine, callEngineJson } from '../../../examples/voting/lib/engine-
 import { defaultTaskSpec } from '../../../src/model/defaults.ts';
 import type { EndpointRecord } from '../../../src/model/session/messages.ts';
 import type { TaskNetworking } from '../../../src/worker/types.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { endpoint, network, service } from '../../support/fixtures/routing.ts';
 import { waitFor as waitBriefly } from '../../support/wait.ts';
 import { Engine } from '../lib/engine.ts';
@@ -23,7 +23,7 @@ const waitFor: typeof waitBriefly = (what, condition, options) =>
   waitBriefly(what, condition, { timeoutMs: 90_000, ...options });
 
 const PUBLISHED = 8080;
-const DATAGRAMS = join(projectFolder, 'test/support/datagrams.ts');
+const DATAGRAMS = join(projectRoot, 'test/support/datagrams.ts');
 const VIRTUAL_IP = '10.16.1.250';
 const VIRTUAL_IP6 = 'fd16:1::fa';
 const BIG_BYTES = 8 * 1024 * 1024;
@@ -198,7 +198,7 @@ before(async () => {
       await engine.start();
       await makeBusyboxImage(engine);
       const agent = join(host.folder, 'agent.sock');
-      const program = join(projectFolder, 'test/support/network-agent.ts');
+      const program = join(projectRoot, 'test/support/network-agent.ts');
       host.spawn([process.execPath, program, agent, engine.socketPath, host.name, host.address], 'agent');
       nodes[index] = { host, engine, agent, gateway: index + 2 };
     }),

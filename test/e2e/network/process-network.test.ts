@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 import { Daemon } from '../lib/daemon.ts';
 import { makeTestBed, type TestBed } from '../lib/hosts.ts';
@@ -14,7 +14,7 @@ const PUBLISHED = 8_080;
 const SERVER = [
   process.execPath,
   '--disable-warning=ExperimentalWarning',
-  join(projectFolder, 'test/e2e/lib/polite-server.ts'),
+  join(projectRoot, 'test/e2e/lib/polite-server.ts'),
 ];
 const slow = { timeoutMs: 60_000 };
 

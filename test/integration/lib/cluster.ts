@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Daemon, plainPlace, type Place } from '../../e2e/lib/daemon.ts';
 import { freePort } from '../../support/free-port.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 
 /** The first port that process tasks may be given: published ports of tests stay below. */
@@ -25,7 +25,7 @@ export const NODE_FLAGS: readonly string[] = [
 export const ANSWER: readonly string[] = [
   process.execPath,
   '--disable-warning=ExperimentalWarning',
-  join(projectFolder, 'test/integration/lib/answer.ts'),
+  join(projectRoot, 'test/integration/lib/answer.ts'),
 ];
 
 /** What a request to a test service gives. */

@@ -7,7 +7,7 @@ import { describe, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { Action, ApplyResult, Batch } from '../../../src/manager/state/actions.ts';
 import { encodeBatch } from '../../../src/manager/state/codec.ts';
-import { OUTCOME_ENTRIES_MIN, OUTCOME_LIFE_MS } from '../../../src/manager/state/idempotency-keys.ts';
+import { OUTCOME_ENTRIES_MIN, OUTCOME_TTL_MS } from '../../../src/manager/state/idempotency-keys.ts';
 import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
 import { checkConfig, coreDefaults } from '../../../src/raft/core/config.ts';
 import type { ReadState } from '../../../src/raft/core/types.ts';
@@ -159,8 +159,8 @@ describe('at most once in the state machine (§8, thesis §6.3): every change ma
     const [first, second] = [new StoreStateMachine(silentLogger), new StoreStateMachine(silentLogger)];
     const batches: Batch[] = [
       { at: 1, actions: [create('a')], once: key },
-      { at: OUTCOME_LIFE_MS, actions: [create('b')], once: key },
-      { at: OUTCOME_LIFE_MS + 1, actions: [create('c')], once: key },
+      { at: OUTCOME_TTL_MS, actions: [create('b')], once: key },
+      { at: OUTCOME_TTL_MS + 1, actions: [create('c')], once: key },
     ];
     for (const machine of [first, second]) {
       batches.forEach((batch, position) => apply(machine, 1 + position * OUTCOME_ENTRIES_MIN, batch));

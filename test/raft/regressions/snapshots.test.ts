@@ -13,7 +13,7 @@ import {
   type Snapshot,
 } from '../../../src/raft/core/types.ts';
 import { LogWriter } from '../../../src/raft/storage/log-writer.ts';
-import { encodeContacts } from '../../../src/raft/members.ts';
+import { encodePeerAddresses } from '../../../src/raft/members.ts';
 import { MemoryDisk, MemoryStorage } from '../../../src/raft/storage/memory-storage.ts';
 import { ListMachine, SimCluster } from '../cluster.ts';
 import { entry, from, group, Network, voters } from '../network.ts';
@@ -95,7 +95,7 @@ describe('regressions: snapshots', () => {
       term: 1,
       index,
       kind: 'config',
-      data: encodeConfigChange({ transition: 'auto', steps: [step], context: encodeContacts(contacts) }),
+      data: encodeConfigChange({ transition: 'auto', steps: [step], context: encodePeerAddresses(contacts) }),
     });
     const cluster = new SimCluster(7);
     cluster.define(3);
@@ -116,7 +116,7 @@ describe('regressions: snapshots', () => {
     await cluster.run(5);
     const machine = new ListMachine();
     const payload = Buffer.concat(machine.snapshot());
-    const snapshot = { ...snapshotAt(20, 1, voters(1, 2, 3, 4)), data: encodeContacts(contacts) };
+    const snapshot = { ...snapshotAt(20, 1, voters(1, 2, 3, 4)), data: encodePeerAddresses(contacts) };
     const carried = message('snapshot', 3, { from: 1, term: 1, snapshot });
     node.receive(encodeChunk({ message: carried, chunk: 0, chunks: 1, bytes: payload.length, payload }));
     await cluster.run(5);

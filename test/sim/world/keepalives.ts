@@ -5,13 +5,13 @@
  * while it waits for something it sent to be acknowledged; one question that is lost ends the watch at that end.
  */
 import { SwarmdError } from '../../../src/base/errors.ts';
-import type { Watch } from '../../../src/rpc/types.ts';
-import { WATCH_SILENCE_MS } from '../../../src/rpc/keepalive-connection.ts';
+import type { KeepaliveConnection } from '../../../src/rpc/types.ts';
+import { KEEPALIVE_SILENCE_MS } from '../../../src/rpc/keepalive-connection.ts';
 import type { Network } from './network.ts';
 import { keepOpen, type Served } from './rpc.ts';
 import type { Process } from './virtual-time.ts';
 
-const ASK_EVERY_MS = WATCH_SILENCE_MS / 2;
+const ASK_EVERY_MS = KEEPALIVE_SILENCE_MS / 2;
 const RESEND_MS = 200;
 
 class End {
@@ -74,13 +74,13 @@ class End {
       else
         time.after(ASK_EVERY_MS, process, `watch lost ${host}`, () => {
           this.#network.watches.watchesLost++;
-          this.lose(WATCH_SILENCE_MS);
+          this.lose(KEEPALIVE_SILENCE_MS);
         });
     });
   }
 }
 
-function askingWatch(end: End, network: Network<Served>): Watch {
+function askingWatch(end: End, network: Network<Served>): KeepaliveConnection {
   let number = 0;
   let onAnswer = (): void => {};
   const ask = (): Promise<void> => {
@@ -101,7 +101,7 @@ function askingWatch(end: End, network: Network<Served>): Watch {
 /** By the end that asks. */
 const answers = new WeakMap<End, (answered: number) => void>();
 
-function answeringWatch(end: End): Watch {
+function answeringWatch(end: End): KeepaliveConnection {
   const answer = (): boolean => {
     const { asked, other } = end;
     if (asked === null || !end.isOpen) return false;
@@ -119,7 +119,7 @@ export function openWatch(
   address: string,
   token: string,
   signal: AbortSignal,
-): Promise<Watch> {
+): Promise<KeepaliveConnection> {
   const { time } = network;
   return new Promise((resolve, reject) => {
     const to = network.at(address)?.host ?? address;

@@ -15,7 +15,7 @@ import type {
   RpcContext,
   RpcHandlers,
   RpcStream,
-  Watch,
+  KeepaliveConnection,
 } from '../../../src/rpc/types.ts';
 import type { Network } from './network.ts';
 import type { Process } from './virtual-time.ts';
@@ -27,7 +27,7 @@ export interface Served {
   /** Refuses peers that may not connect. */
   admits(peer: PeerIdentity): boolean;
   /** Takes a watch whose token it gave out; false: it did not. */
-  onWatch(token: string, watch: Watch): boolean;
+  onWatch(token: string, watch: KeepaliveConnection): boolean;
 }
 
 /** A connection that cannot deliver for this long is closed, milliseconds (the layer's own liveness check). */

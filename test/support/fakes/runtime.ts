@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { Handover } from '../../../src/base/fan-in.ts';
+import { FanIn } from '../../../src/base/fan-in.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
 import type { RuntimeKind } from '../../../src/model/spec.ts';
@@ -223,7 +223,7 @@ export class FakeRuntime implements Runtime {
   /** Says the command, then what it is told, and exits with 0 when it is told no more. */
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
     await this.#enter('open', taskId, signal);
-    const told = new Handover<ChannelFrame>();
+    const told = new FanIn<ChannelFrame>();
     const words = purpose.kind === 'exec' ? purpose.command.join(' ') : purpose.kind;
     return new FrameChannel({
       frames: async function* (): AsyncGenerator<ChannelFrame> {

@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { systemClock } from '../../../src/base/clock.ts';
-import { type KernelEvent, KernelWatch } from '../../../src/network/kernel/monitor.ts';
+import { type KernelEvent, KernelMonitor } from '../../../src/network/kernel/monitor.ts';
 import { waitFor } from '../wait.ts';
 
 const CHANGES = [
@@ -63,7 +63,7 @@ function run(line: string): void {
 
 for (const line of SETUP) run(line);
 let heard: KernelEvent[] = [];
-const watch = new KernelWatch(systemClock(), (event) => heard.push(event));
+const watch = new KernelMonitor(systemClock(), (event) => heard.push(event));
 
 /** A device that joins our bridge is heard of, and so is everything before it: there is one way for all of them. */
 let marks = 0;

@@ -7,7 +7,7 @@ import { systemCommands } from '../../../src/network/kernel/commands.ts';
 import { kernelSession } from '../../../src/network/kernel/session.ts';
 import type { KernelView } from '../../../src/network/kernel/view.ts';
 import { kernelView } from '../../../src/network/kernel/netlink/view.ts';
-import { toolView } from '../../../src/network/kernel/iproute/view.ts';
+import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
 
 const signal = AbortSignal.timeout(30_000);
 
@@ -116,7 +116,7 @@ process.stdout.write(
   JSON.stringify({
     outcomes,
     byTools,
-    tools: await show(toolView(commands)),
+    tools: await show(iprouteView(commands)),
     netlink: await show(netlink),
     asked,
     generations,

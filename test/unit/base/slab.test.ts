@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Slots } from '../../../src/base/slab.ts';
+import { Slab } from '../../../src/base/slab.ts';
 
 test('a slot names its item until it is removed, and is then used again', () => {
   fc.assert(
     fc.property(fc.array(fc.nat({ max: 20 })), (steps) => {
-      const slots = new Slots<string>();
+      const slots = new Slab<string>();
       const known = new Map<number, string>();
       let most = 0;
       for (const [index, step] of steps.entries()) {

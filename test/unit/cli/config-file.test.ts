@@ -8,7 +8,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { COMMAND_LINE_ONLY } from '../../../src/cli/daemon/config-file-values.ts';
 import { configKeys } from '../../../src/cli/flags/daemon.ts';
 import { makeProgram } from '../../../src/cli/program.ts';
-import { lockFolder } from '../../../src/daemon/data-dir/lock.ts';
+import { lockDataDir } from '../../../src/daemon/data-dir/lock.ts';
 import type { NodeOptions } from '../../../src/daemon/types.ts';
 import { readProgramFile } from '../../../src/system/program.ts';
 import { TestCli } from '../../support/cli.ts';
@@ -300,7 +300,7 @@ describe('init with a daemon in no cluster', () => {
 
   it('waits for one that holds the lock and does not answer yet', async (t) => {
     configure('listen-addr: 127.0.0.1:7', 'availability: pause', 'engine-host: none');
-    const lock = await lockFolder(dataDir);
+    const lock = await lockDataDir(dataDir);
     t.after(() => lock.release());
     answerAsIdleFrom(5);
     assert.equal(await optionsOf('init'), undefined);
@@ -318,7 +318,7 @@ describe('init with a daemon in no cluster', () => {
 
   it('gives up on a holder of the lock that never answers', async (t) => {
     configure();
-    const lock = await lockFolder(dataDir);
+    const lock = await lockDataDir(dataDir);
     t.after(() => lock.release());
     answerAsIdleFrom(Number.POSITIVE_INFINITY);
     cli.startNode = () => Promise.reject(new SwarmdError('LOCKED', 'in use'));

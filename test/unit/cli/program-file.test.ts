@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 
 for (const name of ['swarmd.cjs', 'swarmd.ts'])
   test(`bin/${name}: the file of --env-file is for containers, Node itself takes nothing from it`, (t) => {
@@ -12,7 +12,7 @@ for (const name of ['swarmd.cjs', 'swarmd.ts'])
     t.after(() => rmSync(folder, { recursive: true }));
     const file = join(folder, 'app.env');
     writeFileSync(file, 'NODE_OPTIONS=--no-such-option\nSWARMD_HOST=unix:///from-the-file\n');
-    const program = join(projectFolder, 'bin', name);
+    const program = join(projectRoot, 'bin', name);
     const args = ['service', 'create', '--data-dir', folder, '--env-file', file, 'image'];
     const env = { PATH: `${dirname(process.execPath)}:${process.env['PATH']}`, HOME: folder };
     const { stderr } = spawnSync(program, args, { env, encoding: 'utf8' });
@@ -22,7 +22,7 @@ for (const name of ['swarmd.cjs', 'swarmd.ts'])
 test('bin/swarmd: linked into a folder of PATH, it runs anywhere, whatever Node the machine has', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-link-'));
   t.after(() => rmSync(folder, { recursive: true }));
-  symlinkSync(join(projectFolder, 'bin', 'swarmd'), join(folder, 'swarmd'));
+  symlinkSync(join(projectRoot, 'bin', 'swarmd'), join(folder, 'swarmd'));
   const options = {
     cwd: folder,
     env: { PATH: `${folder}:/usr/bin:/bin`, HOME: folder },

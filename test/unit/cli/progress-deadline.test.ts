@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  NO_PLACE_MS,
+  UNSCHEDULABLE_MS,
   NOT_READY_MS,
-  Patience,
+  ProgressDeadline,
   SLOT_FAILURES_MAX,
 } from '../../../src/cli/progress-deadline.ts';
 import type { ServiceView } from '../../../src/model/api.ts';
@@ -149,7 +149,7 @@ describe('patience', () => {
   it('does not count what failed before, nor what an update still judges', async () => {
     const service = await web();
     for (let i = 0; i < SLOT_FAILURES_MAX; i++) fail(cli, service);
-    const patience = new Patience(cli.api.tasks);
+    const patience = new ProgressDeadline(cli.api.tasks);
     assert.equal(patience.lostBecause(service, cli.api.tasks, 0, 0), null);
     const updating: ServiceView = {
       ...service,
@@ -165,12 +165,12 @@ describe('patience', () => {
   it('begins anew when another task came up, and is longer for one that was started', async () => {
     const service = await web();
     const task = cli.api.addTask(service, { status: status('pending', '', 'no suitable node') });
-    const patience = new Patience([task]);
+    const patience = new ProgressDeadline([task]);
     assert.equal(patience.lostBecause(service, [task], 0, 0), null);
-    assert.equal(patience.lostBecause(service, [task], 1, NO_PLACE_MS), null);
-    assert.equal(patience.lostBecause(service, [task], 1, 2 * NO_PLACE_MS), 'no suitable node');
+    assert.equal(patience.lostBecause(service, [task], 1, UNSCHEDULABLE_MS), null);
+    assert.equal(patience.lostBecause(service, [task], 1, 2 * UNSCHEDULABLE_MS), 'no suitable node');
     const started = { ...task, status: status('starting', 'not ready') };
-    const longer = new Patience([started]);
+    const longer = new ProgressDeadline([started]);
     longer.lostBecause(service, [started], 0, 0);
     assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS - 1), null);
     assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS), 'not ready');
@@ -183,8 +183,8 @@ describe('patience', () => {
       status: status('pending', '', 'no suitable node'),
     });
     const atWork = cli.api.addTask(service, { jobIteration: 0 });
-    const patience = new Patience([]);
+    const patience = new ProgressDeadline([]);
     patience.lostBecause(service, [waiting, atWork], 0, 0);
-    assert.equal(patience.lostBecause(service, [waiting, atWork], 0, 10 * NO_PLACE_MS), null);
+    assert.equal(patience.lostBecause(service, [waiting, atWork], 0, 10 * UNSCHEDULABLE_MS), null);
   });
 });

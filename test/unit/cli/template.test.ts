@@ -3,13 +3,13 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import {
-  bytesText,
-  durationWords,
+  formatBytes,
+  humanDuration,
   familiarImage,
   formatTable,
   naturalCompare,
 } from '../../../src/cli/output/format.ts';
-import { durationText } from '../../../src/model/quantities.ts';
+import { formatDuration } from '../../../src/model/quantities.ts';
 import { renderTemplate, templateFields } from '../../../src/cli/output/template.ts';
 
 const service = {
@@ -122,7 +122,7 @@ describe('templates', () => {
 
 describe('output', () => {
   it('says durations, sizes and images in short', () => {
-    assert.deepEqual([500, 1000, 59_000, 60_000, 600_000, 3_600_000, 90_000_000].map(durationWords), [
+    assert.deepEqual([500, 1000, 59_000, 60_000, 600_000, 3_600_000, 90_000_000].map(humanDuration), [
       'less than a second',
       '1 second',
       '59 seconds',
@@ -131,8 +131,8 @@ describe('output', () => {
       'about an hour',
       '25 hours',
     ]);
-    assert.deepEqual([0, 500, 90_000, 3_600_000].map(durationText), ['0s', '500ms', '1m30s', '1h']);
-    assert.deepEqual([512, 1024, 1.5 * 1024 ** 3].map(bytesText), ['512B', '1KiB', '1.5GiB']);
+    assert.deepEqual([0, 500, 90_000, 3_600_000].map(formatDuration), ['0s', '500ms', '1m30s', '1h']);
+    assert.deepEqual([512, 1024, 1.5 * 1024 ** 3].map(formatBytes), ['512B', '1KiB', '1.5GiB']);
     assert.equal(familiarImage('docker.io/library/nginx:1@sha256:00'), 'nginx:1');
   });
 

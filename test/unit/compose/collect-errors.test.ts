@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { MISTAKES_MAX, READ_AGAIN_MAX } from '../../../src/compose/collect-errors.ts';
+import { ERRORS_MAX, REREADS_MAX } from '../../../src/compose/collect-errors.ts';
 import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
 /** Lines of a file, each right and, where there is a second, wrong. */
@@ -58,7 +58,7 @@ describe('mistakes in compose files', () => {
       assert.equal((alone[i]?.length ?? 0) > 0, wrong !== undefined, wrong ?? '');
     const all = LINES.flatMap(([, wrong], i) => (wrong === undefined ? [] : i));
     // A line has two mistakes at most.
-    const choice = fc.subarray(all, { maxLength: MISTAKES_MAX / 2 - 1 });
+    const choice = fc.subarray(all, { maxLength: ERRORS_MAX / 2 - 1 });
     fc.assert(
       fc.property(choice, (wrong) => {
         assert.deepEqual(
@@ -96,11 +96,11 @@ describe('mistakes in compose files', () => {
   });
 
   it('are told up to a number', () => {
-    const services = Array.from({ length: MISTAKES_MAX + 5 }, (_, i) => `  s${i}: {image: x, k${i}: x}`);
+    const services = Array.from({ length: ERRORS_MAX + 5 }, (_, i) => `  s${i}: {image: x, k${i}: x}`);
     const lines = told(`services:\n${services.join('\n')}`);
-    assert.equal(lines.length, MISTAKES_MAX + 1);
+    assert.equal(lines.length, ERRORS_MAX + 1);
     assert.equal(lines.at(-1), 'there may be more');
-    const long = `# ${'x'.repeat(READ_AGAIN_MAX)}\nservices: {a: {imge: x}, b: {imge: x}}`;
+    const long = `# ${'x'.repeat(REREADS_MAX)}\nservices: {a: {imge: x}, b: {imge: x}}`;
     assert.deepEqual(told(long).slice(-1), ['there may be more']);
   });
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { poolBeside } from '../../../src/daemon/address-pool.ts';
+import { nonOverlappingPool } from '../../../src/daemon/address-pool.ts';
 
 const POOL = '10.0.0.0/8';
 
@@ -14,6 +14,6 @@ test('the networks of a new cluster stay out of those of its first machine', () 
     [['10.0.0.5/8'], '10.128.0.0/9'],
   ];
   for (const [interfaces, expected] of cases) {
-    assert.equal(poolBeside(POOL, interfaces), expected, interfaces.join());
+    assert.equal(nonOverlappingPool(POOL, interfaces), expected, interfaces.join());
   }
 });

@@ -11,13 +11,13 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { reservePort, resolveAdvertiseHost } from '../../../src/daemon/addresses.ts';
 import {
   type Credentials,
-  forgetIdentity,
+  removeIdentity,
   type Identity,
   readIdentity,
   writeIdentity,
 } from '../../../src/daemon/identity/identity.ts';
 import { UNLOCKED } from '../../../src/daemon/identity/key-file.ts';
-import { liveOwner, lockFolder } from '../../../src/daemon/data-dir/lock.ts';
+import { liveOwner, lockDataDir } from '../../../src/daemon/data-dir/lock.ts';
 import { waitFor } from '../../support/wait.ts';
 
 let folder: string;
@@ -35,15 +35,15 @@ async function outcome<T>(promise: Promise<T>): Promise<T | string> {
 describe('folder lock', () => {
   it('makes the folder for its owner only, and is released once', async () => {
     const dataDir = join(folder, 'deep', 'data');
-    const lock = await lockFolder(dataDir);
+    const lock = await lockDataDir(dataDir);
     assert.equal((await stat(dataDir)).mode & 0o777, 0o700);
-    await assert.rejects(lockFolder(dataDir), {
+    await assert.rejects(lockDataDir(dataDir), {
       code: 'LOCKED',
       message: /in use by another swarmd daemon \(pid \d+\); stop that one, or choose another folder/,
       details: { pid: process.pid },
     });
     await lock.release();
-    const next = await lockFolder(dataDir);
+    const next = await lockDataDir(dataDir);
     // The first holder's second release is not the next holder's.
     await lock.release();
     assert.equal(await liveOwner(join(dataDir, 'swarmd.pid')), process.pid);
@@ -53,17 +53,17 @@ describe('folder lock', () => {
 
   it('holds one number, and does not lock a copy of the directory', async () => {
     const [original, copy] = [join(folder, 'original'), join(folder, 'copy')];
-    const lock = await lockFolder(original);
+    const lock = await lockDataDir(original);
     assert.equal(await readFile(join(original, 'swarmd.pid'), 'utf8'), `${process.pid}\n`);
     await cp(original, copy, { recursive: true });
-    await (await lockFolder(copy)).release();
+    await (await lockDataDir(copy)).release();
     await lock.release();
   });
 
   it('respects a running daemon of version 0.1.0', async () => {
     const started = (await readFile('/proc/self/stat', 'utf8')).replace(/^.*\) /, '').split(' ')[19];
     await writeFile(join(folder, 'swarmd.pid'), `${process.pid} ${started}\n`);
-    await assert.rejects(lockFolder(folder), { code: 'LOCKED', details: { pid: process.pid } });
+    await assert.rejects(lockDataDir(folder), { code: 'LOCKED', details: { pid: process.pid } });
   });
 
   it('holds the guard that version 0.1.0 needs to remove it, yet does not depend on it', async () => {
@@ -71,13 +71,13 @@ describe('folder lock', () => {
     const guard = createServer();
     const listen = (): Promise<unknown> =>
       outcome(once(guard.listen(`\0swarmd-lock-${dev}-${ino}`), 'listening'));
-    const lock = await lockFolder(folder);
+    const lock = await lockDataDir(folder);
     assert.equal(await listen(), 'EADDRINUSE');
     await lock.release();
     assert.deepEqual(await listen(), []);
     try {
-      const unguarded = await lockFolder(folder);
-      await assert.rejects(lockFolder(folder), { code: 'LOCKED', details: { pid: process.pid } });
+      const unguarded = await lockDataDir(folder);
+      await assert.rejects(lockDataDir(folder), { code: 'LOCKED', details: { pid: process.pid } });
       await unguarded.release();
     } finally {
       guard.close();
@@ -95,7 +95,7 @@ describe('folder lock', () => {
       'junk junk\n',
     ]) {
       await writeFile(join(folder, 'swarmd.pid'), content);
-      const lock = await lockFolder(folder);
+      const lock = await lockDataDir(folder);
       assert.equal(await liveOwner(join(folder, 'swarmd.pid')), process.pid);
       await lock.release();
     }
@@ -113,7 +113,7 @@ describe('folder lock', () => {
         (await readFile(`/proc/${pid}/stat`, 'utf8')).replace(/^.*\) /, '').split(' ');
       await waitFor('the end of the process', async () => (await fields())[0] === 'Z');
       await writeFile(join(folder, 'swarmd.pid'), `${pid} ${(await fields())[19]}\n`);
-      const lock = await lockFolder(folder);
+      const lock = await lockDataDir(folder);
       await lock.release();
     } finally {
       parent.kill('SIGKILL');
@@ -123,7 +123,7 @@ describe('folder lock', () => {
   it('of many that find a stale lock exactly one gets it', async () => {
     for (let round = 0; round < 5; round++) {
       await writeFile(join(folder, 'swarmd.pid'), '999999999 1\n');
-      const results = await Promise.all(Array.from({ length: 12 }, () => outcome(lockFolder(folder))));
+      const results = await Promise.all(Array.from({ length: 12 }, () => outcome(lockDataDir(folder))));
       const locks = results.filter((result) => typeof result !== 'string');
       assert.equal(locks.length, 1);
       assert.ok(results.every((result) => typeof result !== 'string' || result === 'LOCKED'));
@@ -134,8 +134,8 @@ describe('folder lock', () => {
   it('of two processes that find a stale lock exactly one gets it', async () => {
     await writeFile(join(folder, 'swarmd.pid'), '999999999 1\n');
     const module = new URL('../../../src/daemon/data-dir/lock.ts', import.meta.url).href;
-    const script = `import { lockFolder } from ${JSON.stringify(module)};
-      const got = await lockFolder(${JSON.stringify(folder)}).then(() => 'got', (error) => error.code);
+    const script = `import { lockDataDir } from ${JSON.stringify(module)};
+      const got = await lockDataDir(${JSON.stringify(folder)}).then(() => 'got', (error) => error.code);
       process.stdout.write(got);
       process.stdin.resume();`;
     const start = () => spawn(process.execPath, ['--input-type=module', '-e', script]);
@@ -156,8 +156,8 @@ describe('folder lock', () => {
   it('says what is wrong with a folder that cannot be used', async () => {
     const file = join(folder, 'file');
     await writeFile(file, '');
-    await assert.rejects(lockFolder(file), { code: 'INVALID_ARGUMENT', message: /is not a folder/ });
-    await assert.rejects(lockFolder(join(file, 'below')), { code: 'INVALID_ARGUMENT' });
+    await assert.rejects(lockDataDir(file), { code: 'INVALID_ARGUMENT', message: /is not a folder/ });
+    await assert.rejects(lockDataDir(join(file, 'below')), { code: 'INVALID_ARGUMENT' });
   });
 });
 
@@ -190,7 +190,7 @@ describe('identity', () => {
     assert.deepEqual((await readIdentity(folder))?.credentials, renewed);
     assert.equal((await stat(join(folder, 'node.key'))).mode & 0o777, 0o600);
     assert.deepEqual((await readdir(folder)).sort(), ['ca.crt', 'identity.json', 'node.crt', 'node.key']);
-    await forgetIdentity(folder);
+    await removeIdentity(folder);
     assert.deepEqual(await readdir(folder), []);
   });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { defaultClusterSpec } from '../../../src/model/defaults.ts';
-import { entryByInit, entryByJoin } from '../../../src/daemon/join-options.ts';
+import { initRequest, joinRequest } from '../../../src/daemon/join-options.ts';
 import type { NodeOptions } from '../../../src/daemon/types.ts';
 
 const own: NodeOptions = {
@@ -32,11 +32,11 @@ function refuses(act: () => unknown, message: RegExp): void {
 
 describe('entering a cluster through the API', () => {
   it('leaves to the daemon’s own options what is not said', () => {
-    assert.deepEqual(entryByInit(own, { ...nothing, force: false, spec: null }), [
+    assert.deepEqual(initRequest(own, { ...nothing, force: false, spec: null }), [
       { options: own, mode: { kind: 'init' } },
     ]);
     const said = { listen: ':2500', advertise: '10.0.0.2', dataPath: '10.0.0.3', availability: 'drain' };
-    const [entry] = entryByInit(own, { ...said, force: false, spec: defaultClusterSpec });
+    const [entry] = initRequest(own, { ...said, force: false, spec: defaultClusterSpec });
     assert.deepEqual(entry?.options, {
       ...own,
       listen: { host: '0.0.0.0', port: 2500 },
@@ -48,7 +48,7 @@ describe('entering a cluster through the API', () => {
   });
 
   it('tries each manager that is named', () => {
-    const entries = entryByJoin(own, { ...nothing, token: 'T', remotes: ['10.0.0.8', '[::1]:9'] });
+    const entries = joinRequest(own, { ...nothing, token: 'T', remotes: ['10.0.0.8', '[::1]:9'] });
     assert.deepEqual(
       entries.map(({ mode }) => mode),
       [
@@ -59,21 +59,21 @@ describe('entering a cluster through the API', () => {
   });
 
   it('moves a cluster that is forced only where addresses are given, and keeps its settings', () => {
-    const [forced] = entryByInit(own, { ...nothing, advertise: '10.0.0.9', force: true, spec: null });
+    const [forced] = initRequest(own, { ...nothing, advertise: '10.0.0.9', force: true, spec: null });
     assert.deepEqual(forced?.mode, { kind: 'force-new-cluster' });
     assert.deepEqual(forced?.options, { ...own, move: { advertise: { host: '10.0.0.9', port: 0 } } });
     refuses(
-      () => entryByInit(own, { ...nothing, force: true, spec: defaultClusterSpec }),
+      () => initRequest(own, { ...nothing, force: true, spec: defaultClusterSpec }),
       /keeps its settings/,
     );
   });
 
   it('refuses what is no address, state or setting', () => {
     const init = { ...nothing, force: false, spec: null };
-    refuses(() => entryByInit(own, { ...init, listen: 'a:b:c' }), /is not host:port/);
-    refuses(() => entryByInit(own, { ...init, availability: 'gone' }), /"gone" is no availability/);
+    refuses(() => initRequest(own, { ...init, listen: 'a:b:c' }), /is not host:port/);
+    refuses(() => initRequest(own, { ...init, availability: 'gone' }), /"gone" is no availability/);
     const spec = { ...defaultClusterSpec, defaultAddressPool: ['x'] };
-    refuses(() => entryByInit(own, { ...init, spec }), /is no IPv4 subnet/);
-    refuses(() => entryByJoin(own, { ...nothing, token: 'T', remotes: ['x:99999'] }), /is not host:port/);
+    refuses(() => initRequest(own, { ...init, spec }), /is no IPv4 subnet/);
+    refuses(() => joinRequest(own, { ...nothing, token: 'T', remotes: ['x:99999'] }), /is not host:port/);
   });
 });

@@ -8,7 +8,7 @@ import type { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { MetricsListener } from '../../../src/daemon/metrics/listener.ts';
 import { listeningSockets } from '../../../src/daemon/port-owner.ts';
-import { SCRAPE_LIFE_MS, Scrapes } from '../../../src/daemon/metrics/scrape-cache.ts';
+import { SCRAPE_TTL_MS, ScrapeCache } from '../../../src/daemon/metrics/scrape-cache.ts';
 import { freePort } from '../../support/free-port.ts';
 import { readMetrics } from '../../support/metrics-text.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -77,20 +77,20 @@ describe('a text of metrics', () => {
     const clock = new ManualClock();
     let made = 0;
     const waiting = Promise.withResolvers<void>();
-    const scrapes = new Scrapes(clock, async () => {
+    const scrapes = new ScrapeCache(clock, async () => {
       made++;
       await waiting.promise;
       return { swarm_node_manager: 0 };
     });
     const first = scrapes.read();
     // However long it takes, nobody has a second one made.
-    clock.advance(10 * SCRAPE_LIFE_MS);
+    clock.advance(10 * SCRAPE_TTL_MS);
     const second = scrapes.read();
     waiting.resolve();
     assert.equal(await first, await second);
     assert.equal(await scrapes.read(), await first);
     assert.equal(made, 1);
-    clock.advance(SCRAPE_LIFE_MS);
+    clock.advance(SCRAPE_TTL_MS);
     const values = readMetrics((await scrapes.read()).toString());
     assert.equal(made, 2);
     assert.equal(values.get('swarm_node_manager'), 0);
@@ -101,13 +101,13 @@ describe('a text of metrics', () => {
   it('that could not be made is tried anew', async () => {
     const clock = new ManualClock();
     let fails = true;
-    const scrapes = new Scrapes(clock, async () => {
+    const scrapes = new ScrapeCache(clock, async () => {
       if (fails) throw new Error('no');
       return {};
     });
     await assert.rejects(scrapes.read(), /no/);
     fails = false;
-    clock.advance(SCRAPE_LIFE_MS);
+    clock.advance(SCRAPE_TTL_MS);
     assert.ok((await scrapes.read()).length > 0);
   });
 });

@@ -10,7 +10,7 @@ import {
   type CertificateAuthority,
   createCertificateAuthority,
   issueNodeCertificate,
-  nodeCertificateLifeMs,
+  nodeCertificateLifetimeMs,
 } from '../../../src/pki/certificate-authority.ts';
 import { generatePrivateKey } from '../../../src/pki/key-pair.ts';
 import { createSigningRequest } from '../../../src/pki/signing-request.ts';
@@ -102,7 +102,7 @@ function setUp(call: RpcConnection['call'] | null = null) {
 async function untilDue({ clock, looks }: { clock: ManualClock; looks: () => number }): Promise<number> {
   const startMs = clock.nowMs();
   const before = looks();
-  while (looks() === before && clock.nowMs() - startMs < nodeCertificateLifeMs) {
+  while (looks() === before && clock.nowMs() - startMs < nodeCertificateLifetimeMs) {
     clock.advance(3 * 3_600_000);
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -114,7 +114,10 @@ describe('certificate renewal', () => {
     const it = setUp();
     it.renewal.start();
     const dueMs = await untilDue(it);
-    assert.ok(dueMs >= nodeCertificateLifeMs * 0.49 && dueMs <= nodeCertificateLifeMs * 0.81, `${dueMs}`);
+    assert.ok(
+      dueMs >= nodeCertificateLifetimeMs * 0.49 && dueMs <= nodeCertificateLifetimeMs * 0.81,
+      `${dueMs}`,
+    );
     await waitFor(
       'the renewal',
       () => it.lines.some((line) => line.message === 'node certificate renewed'),
@@ -125,7 +128,7 @@ describe('certificate renewal', () => {
     assert.equal(it.current().keyPem, credentials.keyPem, 'the key stays');
     it.events.length = 0;
     const againMs = await untilDue(it);
-    assert.ok(againMs >= nodeCertificateLifeMs * 0.45, 'the next one is due in its own time');
+    assert.ok(againMs >= nodeCertificateLifetimeMs * 0.45, 'the next one is due in its own time');
     await it.renewal.stop();
   });
 
@@ -133,7 +136,7 @@ describe('certificate renewal', () => {
     const it = setUp();
     it.renewal.start();
     it.clock.advance(1_000);
-    it.suspend(nodeCertificateLifeMs - 300_000);
+    it.suspend(nodeCertificateLifetimeMs - 300_000);
     it.clock.advance(60_000);
     await waitFor('the renewal', () => it.events.includes('written'), quick);
     await it.renewal.stop();
@@ -181,7 +184,7 @@ describe('certificate renewal', () => {
     await waitFor('the attempt', () => it.events.includes('m2:2'), quick);
     await it.renewal.stop();
     const events = it.events.length;
-    it.clock.advance(nodeCertificateLifeMs);
+    it.clock.advance(nodeCertificateLifetimeMs);
     assert.equal(it.events.length, events);
     assert.ok(!it.events.includes('written'));
   });

@@ -7,15 +7,15 @@ import { after, before, describe, it } from 'node:test';
 import { Level } from 'level';
 import { systemRandom } from '../../../src/base/random.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { firstActions } from '../../../src/manager/initial-state.ts';
+import { initialActions } from '../../../src/manager/initial-state.ts';
 import { decodeCheckpoint, encodeBatch, encodeCheckpoint } from '../../../src/manager/state/codec.ts';
 import { Store } from '../../../src/manager/state/store.ts';
 import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
 import { type ClusterId, newId, type NodeId, type SecretId, type VolumeId } from '../../../src/model/ids.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
-import { inspectFolder } from '../../../src/daemon/recovery/inspect.ts';
+import { inspectDataDir } from '../../../src/daemon/recovery/inspect.ts';
 import { readIdentity } from '../../../src/daemon/identity/identity.ts';
-import { lockFolder } from '../../../src/daemon/data-dir/lock.ts';
+import { lockDataDir } from '../../../src/daemon/data-dir/lock.ts';
 import {
   decodeSnapshotFile,
   encodeSnapshotFile,
@@ -27,7 +27,7 @@ import { encodeConfigChange } from '../../../src/raft/core/config-codec.ts';
 import type { Entry } from '../../../src/raft/core/types.ts';
 import { entryKey } from '../../../src/raft/storage/keys.ts';
 import { LevelStorage } from '../../../src/raft/storage/level-storage.ts';
-import { encodeContacts } from '../../../src/raft/members.ts';
+import { encodePeerAddresses } from '../../../src/raft/members.ts';
 import { readSnapshotState } from '../../../src/raft/storage/interface.ts';
 import { TestCli } from '../../support/cli.ts';
 
@@ -47,7 +47,7 @@ const header: SnapshotHeader = {
 /** The first entry of a cluster, with one secret. */
 async function actionsOf(clusterId: ClusterId, nodeId: NodeId): Promise<Action[]> {
   const authority = await createCertificateAuthority({ clusterId, nowMs: Date.now() });
-  const first = firstActions(
+  const first = initialActions(
     {
       clusterId,
       nodeId,
@@ -210,13 +210,13 @@ describe('the log inspector', () => {
     data: encodeConfigChange({
       transition: 'auto',
       steps: [{ kind, id }],
-      context: encodeContacts([{ id, nodeId: `n${id}`, address: `host${id}:1` }]),
+      context: encodePeerAddresses([{ id, nodeId: `n${id}`, address: `host${id}:1` }]),
     }),
   });
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'swarmd-log-'));
     dataDir = join(folder, 'd');
-    const lock = await lockFolder(dataDir);
+    const lock = await lockDataDir(dataDir);
     const storage = await LevelStorage.open(join(dataDir, 'raft'));
     await storage.load();
     const actions = await actionsOf(newId<ClusterId>(random), nodeId);
@@ -276,13 +276,13 @@ describe('the log inspector', () => {
   });
 
   it('refuses while a daemon has the folder', async () => {
-    const lock = await lockFolder(dataDir);
+    const lock = await lockDataDir(dataDir);
     try {
-      await assert.rejects(inspectFolder(dataDir, null), { code: 'LOCKED' });
+      await assert.rejects(inspectDataDir(dataDir, null), { code: 'LOCKED' });
     } finally {
       await lock.release();
     }
-    assert.deepEqual((await inspectFolder(dataDir, null)).damage, []);
+    assert.deepEqual((await inspectDataDir(dataDir, null)).damage, []);
   });
 
   it('goes on after damage and names all of it', async () => {
@@ -296,7 +296,7 @@ describe('the log inspector', () => {
     await db.put(entryKey(3), bytes);
     await db.del(entryKey(5));
     await db.close();
-    const report = await inspectFolder(dataDir, { from: 1, to: 10 });
+    const report = await inspectDataDir(dataDir, { from: 1, to: 10 });
     assert.deepEqual(report.damage, ['entry 3 fails its checksum', 'entries 5 to 5 are missing']);
     assert.equal(report.entries.find(({ index }) => index === 3)?.crcOk, false);
     assert.equal(report.counts.damaged, 1);

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ScaledView } from '../../../src/cli/output/autoscale.ts';
-import { findingsOf, judgeServices } from '../../../src/dashboard/server/findings.ts';
+import { findingsOf, assessServices } from '../../../src/dashboard/server/findings.ts';
 import {
   FAILURE_MEMORY_MS,
-  judgeService,
-  PATIENCE_MS,
+  serviceHealth,
+  GRACE_PERIOD_MS,
 } from '../../../src/dashboard/server/service-health.ts';
 import { overviewOf } from '../../../src/dashboard/server/pages.ts';
 import { placementHelp } from '../../../src/dashboard/server/placement-help.ts';
@@ -54,7 +54,7 @@ function told(findings: readonly Finding[]): string[] {
 
 describe('what is wrong with a service', () => {
   const judge = (of: ScaledView, ...tasks: readonly Task[]): string => {
-    const { tone, state, finding } = judgeService(of, tasks, NOW);
+    const { tone, state, finding } = serviceHealth(of, tasks, NOW);
     return `${tone}, ${state}${finding === null ? '' : `: ${finding.what} | ${finding.why}`}`;
   };
 
@@ -86,7 +86,7 @@ describe('what is wrong with a service', () => {
     const wanted = 'broken, keeps failing: keeps failing | exit 2';
     assert.equal(judge(service('web', 0, 1), ...failures, task('web', 'ready', 1_000)), wanted);
     assert.equal(judge(service('web', 1, 1), ...failures, task('web', 'running', 1_000)), wanted);
-    const steady = task('web', 'running', PATIENCE_MS + 1);
+    const steady = task('web', 'running', GRACE_PERIOD_MS + 1);
     assert.match(judge(service('web', 2, 2), ...failures, steady), /^troubled, keeps failing/);
   });
 
@@ -101,9 +101,9 @@ describe('what is wrong with a service', () => {
       task('web', 'failed', ageMs, 'exit 1'),
       task('web', 'failed', ageMs + 1, 'exit 1'),
     ];
-    const running = task('web', 'running', PATIENCE_MS + 1);
+    const running = task('web', 'running', GRACE_PERIOD_MS + 1);
     assert.match(
-      judge(service('web', 1, 1), ...failures(PATIENCE_MS + 2), running),
+      judge(service('web', 1, 1), ...failures(GRACE_PERIOD_MS + 2), running),
       /^notice.*failed 2 times/,
     );
     assert.equal(judge(service('web', 1, 1), ...failures(FAILURE_MEMORY_MS), running), 'fine, running');
@@ -136,13 +136,13 @@ describe('what is wrong with a service', () => {
   });
 
   it('is a task that takes long to come up or is not healthy', () => {
-    const slow = task('web', 'preparing', PATIENCE_MS + 1);
+    const slow = task('web', 'preparing', GRACE_PERIOD_MS + 1);
     const pulling = { ...slow, status: { ...slow.status, message: 'preparing: 3 of 9 layers' } };
     assert.equal(
       judge(service('web', 0, 1), pulling),
       'broken, slow to start: runs 0 of 1 task | 3 of 9 layers',
     );
-    const sick = task('web', 'running', PATIENCE_MS + 1);
+    const sick = task('web', 'running', GRACE_PERIOD_MS + 1);
     const unhealthy = { ...sick, status: { ...sick.status, healthy: false, message: 'GET /health: 500' } };
     assert.equal(
       judge(service('web', 1, 1), unhealthy),
@@ -193,7 +193,7 @@ describe('what is wrong with a cluster', () => {
       manager('c', { status: down, reachable: false }),
       aNode('d', { spec: { availability: 'drain' } }),
     ];
-    const judgements = judgeServices({ nodes, services, tasks: lost }, NOW);
+    const judgements = assessServices({ nodes, services, tasks: lost }, NOW);
     assert.deepEqual(told(findingsOf(nodes, judgements)), [
       'broken x+y: runs 0 of 1 task | no suitable node',
       'broken c: is down | no heartbeat',

@@ -17,17 +17,17 @@ import {
   type DataPlaneOptions,
   RESTART_DELAY_MAX_MS,
 } from '../../../src/data-plane/supervisor.ts';
-import { NO_DNS_FACTS } from '../../../src/dns/settings.ts';
+import { NO_DNS_SETTINGS } from '../../../src/dns/settings.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { askTcp, askUdp } from '../../integration/lib/dns-query.ts';
 import { freePort } from '../../support/free-port.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { endpoint, routing, service } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
 
 const WITH_DNS = { nodeId: 'node-a', overlay: false, dnsHost: { host: '127.0.0.1', port: 0 } };
 const COMMAND = {
-  argv: [process.execPath, join(projectFolder, 'bin/swarmd.cjs'), 'data-plane'],
+  argv: [process.execPath, join(projectRoot, 'bin/swarmd.cjs'), 'data-plane'],
   env: {},
 } as const;
 const SLOW = { timeoutMs: 30_000 };
@@ -70,7 +70,7 @@ function daemonSide(t: TestContext, dataDir: string, options: Partial<DataPlaneO
 
 async function serve({ plane }: Side, state: RoutingState): Promise<void> {
   await plane.start();
-  await Promise.all([plane.configureDns(NO_DNS_FACTS), plane.update(state, true)]);
+  await Promise.all([plane.configureDns(NO_DNS_SETTINGS), plane.update(state, true)]);
 }
 
 /** A service whose one task echoes over TCP and UDP, published on a free port. */

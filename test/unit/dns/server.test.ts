@@ -10,8 +10,8 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import type { DnsListenerStatus } from '../../../src/dns/binding.ts';
-import { type DnsClient, type DnsFacts, NO_DNS_FACTS } from '../../../src/dns/settings.ts';
-import { ASKERS_MAX, DnsForwarder } from '../../../src/dns/forwarder.ts';
+import { type DnsClient, type DnsSettings, NO_DNS_SETTINGS } from '../../../src/dns/settings.ts';
+import { WAITING_CLIENTS_MAX, DnsForwarder } from '../../../src/dns/forwarder.ts';
 import { type DnsDependencies, type DnsOptions, DnsServer } from '../../../src/dns/server.ts';
 import type { AssignedNetwork } from '../../../src/model/session/messages.ts';
 import { dnsGateways } from '../../../src/network/plan/resolvers.ts';
@@ -397,7 +397,7 @@ test('while no manager is heard, a task whose address is silent is in no answer'
     parse(await udpExchange(port, question('web'))).addresses.toSorted();
   assert.deepEqual(await found(), ['10.16.0.1', '10.16.0.2']);
   assert.deepEqual(checked, []);
-  await server.update(routing(webTasks(2)), { ...NO_DNS_FACTS, isCutOff: true });
+  await server.update(routing(webTasks(2)), { ...NO_DNS_SETTINGS, isCutOff: true });
   assert.deepEqual(await found(), ['10.16.0.1']);
   assert.deepEqual(
     checked.toSorted((a, b) => (a < b ? -1 : 1)),
@@ -455,7 +455,7 @@ test('those who wait for the same answer of another server are bounded, too', as
   );
   const upstreams = [{ host: '127.0.0.1', port: silent.address().port }];
   const ask = (): Promise<Buffer | null> => forwarder.forward(question('example.com'), 'udp', upstreams);
-  const waiting = Array.from({ length: ASKERS_MAX }, ask);
+  const waiting = Array.from({ length: WAITING_CLIENTS_MAX }, ask);
   assert.equal(await ask(), null);
   forwarder.close();
   await Promise.all(waiting);
@@ -505,9 +505,9 @@ test('an address in use is PORT_IN_USE and named', async (t) => {
 });
 
 /** The facts of a node that listens on these gateways in its own network namespace. */
-function factsOf(networks: readonly AssignedNetwork[], clients: readonly DnsClient[] = []): DnsFacts {
+function factsOf(networks: readonly AssignedNetwork[], clients: readonly DnsClient[] = []): DnsSettings {
   const settings = { onBridge: false, onHost: true, pathMtu: 1_500 };
-  return { ...NO_DNS_FACTS, gateways: dnsGateways(routing({ networks }).networks, settings), clients };
+  return { ...NO_DNS_SETTINGS, gateways: dnsGateways(routing({ networks }).networks, settings), clients };
 }
 
 function clientAt(

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { seededRandom } from '../../../src/base/random.ts';
-import { type Asker, recordTypes, resolveName, type Resolution } from '../../../src/dns/resolve.ts';
+import { type QueryClient, recordTypes, resolveName, type Resolution } from '../../../src/dns/resolve.ts';
 import { canonicalAddress, NameTable } from '../../../src/dns/table.ts';
 import type { RoutingState } from '../../../src/worker/types.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
@@ -10,13 +10,13 @@ import { endpoint, network, routing, service } from '../../support/fixtures/rout
 const front = network('front', 4097);
 const back = network('back', 4098);
 const ingress = network('ingress', 4096, { ingress: true });
-const HOST: Asker = { kind: 'host' };
+const HOST: QueryClient = { kind: 'host' };
 
 function container(
   networkId: string,
   address = '10.9.9.9',
   networkIds: readonly string[] | null = null,
-): Asker {
+): QueryClient {
   return {
     kind: 'container',
     networkId,
@@ -31,12 +31,17 @@ function namesOf(state: RoutingState): NameTable {
   return table;
 }
 
-function ask(state: RoutingState, asker: Asker, name: string, type: number = recordTypes.A): Resolution {
+function ask(
+  state: RoutingState,
+  asker: QueryClient,
+  name: string,
+  type: number = recordTypes.A,
+): Resolution {
   return resolveName(namesOf(state), asker, { name, type }, seededRandom(1));
 }
 
 /** Sorted addresses, or the kind of the answer. */
-function addresses(state: RoutingState, asker: Asker, name: string): string | string[] {
+function addresses(state: RoutingState, asker: QueryClient, name: string): string | string[] {
   const resolution = ask(state, asker, name);
   if (resolution.kind !== 'answer') return resolution.kind;
   return resolution.records.flatMap((record) => ('address' in record ? [record.address] : [])).toSorted();
@@ -159,7 +164,7 @@ test('AAAA and other types of a known name are empty, not unknown', () => {
 });
 
 test('PTR names the task; an address of ours without a task is unknown; others are forwarded', () => {
-  const pointer = (asker: Asker, name: string): Resolution => ask(voting, asker, name, recordTypes.PTR);
+  const pointer = (asker: QueryClient, name: string): Resolution => ask(voting, asker, name, recordTypes.PTR);
   const found = pointer(container(front.id), '6.1.16.10.in-addr.arpa');
   assert.deepEqual(found.kind === 'answer' && found.records, [
     { type: 'PTR', name: '6.1.16.10.in-addr.arpa', target: 'vote_web.2.task-vote_web-2.front' },

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { AddressChecks, CHECK_LIFE_MS, CHECKS_MAX } from '../../../src/dns/address-checks.ts';
-import { AnswerCache, CACHED_ANSWERS_MAX, copyToKeep, lifeOf } from '../../../src/dns/upstream-cache.ts';
+import { AddressChecks, CHECK_TTL_MS, CHECKS_MAX } from '../../../src/dns/address-checks.ts';
+import { UpstreamCache, CACHED_ANSWERS_MAX, copyForCache, ttlOf } from '../../../src/dns/upstream-cache.ts';
 
 const QUESTION = Buffer.from([1, 97, 0, 0, 1, 0, 1]);
 
@@ -43,27 +43,27 @@ test('an answer lives as long as the shortest of its records, one that says "not
     [message(3, []), null],
     [message(0, [a(60)]).subarray(0, -1), null],
   ];
-  for (const [answer, ttlS] of cases) assert.equal(lifeOf(answer)?.ttlS ?? null, ttlS);
+  for (const [answer, ttlS] of cases) assert.equal(ttlOf(answer)?.ttlS ?? null, ttlS);
 });
 
 test('property: any bytes are read to an end', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-      lifeOf(Buffer.from(bytes));
-      lifeOf(Buffer.concat([message(0, []).subarray(0, 12), Buffer.from(bytes)]));
+      ttlOf(Buffer.from(bytes));
+      ttlOf(Buffer.concat([message(0, []).subarray(0, 12), Buffer.from(bytes)]));
     }),
   );
 });
 
 test('what is kept holds its own bytes and no others', () => {
   const answer = message(0, []);
-  const kept = copyToKeep(answer);
+  const kept = copyForCache(answer);
   assert.deepEqual(kept, answer);
   assert.equal(kept.buffer.byteLength, answer.length);
 });
 
 test('kept answers count down and are bounded, the longest unasked go first', () => {
-  const cache = new AnswerCache();
+  const cache = new UpstreamCache();
   const answer = message(0, [record(1, 10, [9, 9, 9, 9])]);
   cache.keep('first', answer, 0);
   assert.equal(cache.find('first', 3_500)?.readUInt32BE(12 + QUESTION.length + 6), 7);
@@ -91,7 +91,7 @@ test('an address is asked once for all who want to know, again after a while, an
     false,
   ]);
   assert.equal(probes, 1);
-  clock.advance(CHECK_LIFE_MS);
+  clock.advance(CHECK_TTL_MS);
   assert.equal(await checks.answers(target, false), true);
   assert.equal(probes, 2);
   const all = Array.from({ length: CHECKS_MAX + 10 }, (_, port) =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Finding } from '../../../src/doctor/core/findings.ts';
-import { judgeCluster } from '../../../src/doctor/core/check-cluster.ts';
+import { checkCluster } from '../../../src/doctor/core/check-cluster.ts';
 import type { NodeView } from '../../../src/model/api.ts';
 import type { ConnectionProbe, NodeExamination, NodeResult } from '../../../src/model/doctor.ts';
 import { aNode } from '../../support/fixtures/builders.ts';
@@ -35,7 +35,7 @@ function judge({ arrives = () => 1500, examinations, results, nodes, omitted = 0
     };
     return { ...healthy, ...results?.[nodeId] } as NodeResult;
   };
-  return judgeCluster({
+  return checkCluster({
     own: null,
     nodes: NAMES.map((name, index) =>
       aNode(name, {

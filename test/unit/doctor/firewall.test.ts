@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { HostFacts } from '../../../src/doctor/core/host-facts.ts';
 import { readIptables } from '../../../src/doctor/core/iptables-rules.ts';
-import { allowCommand, judgeFirewall, suspectFirewalls } from '../../../src/doctor/core/check-firewall.ts';
+import { allowCommand, checkFirewall, suspectFirewalls } from '../../../src/doctor/core/check-firewall.ts';
 import { readNftables } from '../../../src/doctor/core/nftables-rules.ts';
 import { drops, type Packet, type RuleSet } from '../../../src/doctor/core/rule-set.ts';
 import { healthyHost, healthyMember } from '../../support/fixtures/doctor.ts';
@@ -55,7 +55,7 @@ function nftables(chain: object, ...rules: (readonly [string, ...unknown[]])[]):
 }
 
 function judged(ruleSets: readonly RuleSet[], changes: Partial<HostFacts> = {}): string[] {
-  const checks = judgeFirewall(healthyHost({ firewall: ok(ruleSets), ...changes }));
+  const checks = checkFirewall(healthyHost({ firewall: ok(ruleSets), ...changes }));
   return checks.map(
     ({ status, message, remedy }) => `${status}: ${message}${remedy === '' ? '' : ` => ${remedy}`}`,
   );

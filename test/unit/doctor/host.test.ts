@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ok, refuse } from '../../../src/base/result.ts';
 import type { CertificateFacts, DiskFacts, HostFacts } from '../../../src/doctor/core/host-facts.ts';
-import { judgeHost } from '../../../src/doctor/core/check-host.ts';
+import { checkHost } from '../../../src/doctor/core/check-host.ts';
 import { examineHost } from '../../../src/doctor/observe-host.ts';
 import { DAY_MS, healthyHost, healthyMember } from '../../support/fixtures/doctor.ts';
 
@@ -23,7 +23,7 @@ const certificate = (kind: CertificateFacts['kind'], fromDay: number, toDay: num
 
 test('a healthy host passes every check', () => {
   assert.deepEqual(
-    judgeHost(healthyHost()).map(({ id, status }) => `${status} ${id}`),
+    checkHost(healthyHost()).map(({ id, status }) => `${status} ${id}`),
     ['engine', 'kernel', 'tools', 'cgroups', 'firewall', 'disk', 'clock', 'certificates'].map(
       (id) => `ok host.${id}`,
     ),
@@ -36,7 +36,7 @@ test('the oldest supported engine, and no engine by choice, pass', () => {
     engine('100.0.0'),
     { engine: { kind: 'disabled' } } as const,
   ])
-    assert.equal(judgeHost(healthyHost(facts))[0]?.status, 'ok');
+    assert.equal(checkHost(healthyHost(facts))[0]?.status, 'ok');
 });
 
 const cases: readonly (readonly [Partial<HostFacts>, RegExp])[] = [
@@ -66,7 +66,7 @@ const cases: readonly (readonly [Partial<HostFacts>, RegExp])[] = [
 ];
 for (const [facts, expected] of cases) {
   test(`exactly one check reports ${expected.source}`, () => {
-    const [found, ...others] = judgeHost(healthyHost(facts)).filter(({ status }) => status !== 'ok');
+    const [found, ...others] = checkHost(healthyHost(facts)).filter(({ status }) => status !== 'ok');
     assert.match(`${found?.status} ${found?.id}: ${found?.message} => ${found?.remedy}`, expected);
     assert.deepEqual(others, []);
     assert.ok(found?.status === 'skipped' || found?.remedy !== '');

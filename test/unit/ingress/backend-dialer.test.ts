@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { PortBackends } from '../../../src/ingress/backends.ts';
-import { Reach } from '../../../src/ingress/backend-dialer.ts';
+import { BackendDialer } from '../../../src/ingress/backend-dialer.ts';
 import type { Backend } from '../../../src/ingress/table.ts';
 import type { DialOutcome, TcpSocket, TcpSockets } from '../../../src/ingress/tcp-sockets.ts';
 
@@ -16,7 +16,7 @@ interface Dialled {
 
 /** A search among `hosts` with sockets that do as they are told. */
 function search(...hosts: string[]): {
-  readonly reach: Reach;
+  readonly reach: BackendDialer;
   readonly clock: ManualClock;
   readonly backends: PortBackends;
   readonly dialled: Dialled[];
@@ -52,7 +52,7 @@ function search(...hosts: string[]): {
   let found: string | null | undefined;
   let closed = false;
   const deps = { backends, clock, sockets, isClosed: () => closed };
-  const reach = new Reach(
+  const reach = new BackendDialer(
     socket(() => {}),
     { connectMs: 1_000, waitMs: 3_000 },
     deps,

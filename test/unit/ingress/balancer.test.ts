@@ -7,11 +7,11 @@ import {
   backendKey,
   chooseBackend,
   chooseSticky,
-  firstTurn,
-  keepTurn,
-  restBackend,
-  type Turn,
-  wakeBackend,
+  initialBalancer,
+  retainBackends,
+  ejectBackend,
+  type BalancerState,
+  restoreBackend,
 } from '../../../src/ingress/balancer.ts';
 import type { Backend } from '../../../src/ingress/table.ts';
 
@@ -25,7 +25,7 @@ function backends(count: number): Backend[] {
   }));
 }
 
-function chooseMany(turn: Turn, list: readonly Backend[], count: number, nowMs: number): string[] {
+function chooseMany(turn: BalancerState, list: readonly Backend[], count: number, nowMs: number): string[] {
   let current = turn;
   return Array.from({ length: count }, () => {
     const result = chooseBackend(current, list, new Set(), nowMs);
@@ -35,22 +35,30 @@ function chooseMany(turn: Turn, list: readonly Backend[], count: number, nowMs: 
 }
 
 test('each backend answers in turn', () => {
-  assert.deepEqual(chooseMany(firstTurn, backends(3), 7, 0), ['t0', 't1', 't2', 't0', 't1', 't2', 't0']);
+  assert.deepEqual(chooseMany(initialBalancer, backends(3), 7, 0), [
+    't0',
+    't1',
+    't2',
+    't0',
+    't1',
+    't2',
+    't0',
+  ]);
 });
 
 test('a backend that failed is left out until its time is up', () => {
   const list = backends(3);
-  const turn = restBackend(firstTurn, list[1] as Backend, 1_000);
+  const turn = ejectBackend(initialBalancer, list[1] as Backend, 1_000);
   assert.deepEqual(chooseMany(turn, list, 4, 999), ['t0', 't2', 't0', 't2']);
   assert.deepEqual(chooseMany(turn, list, 3, 1_000), ['t0', 't1', 't2']);
-  assert.deepEqual(chooseMany(wakeBackend(turn, list[1] as Backend), list, 3, 0), ['t0', 't1', 't2']);
+  assert.deepEqual(chooseMany(restoreBackend(turn, list[1] as Backend), list, 3, 0), ['t0', 't1', 't2']);
 });
 
 test('when all failed the one whose failure is oldest is tried first', () => {
   const list = backends(3);
-  let turn = restBackend(firstTurn, list[0] as Backend, 300);
-  turn = restBackend(turn, list[1] as Backend, 100);
-  turn = restBackend(turn, list[2] as Backend, 200);
+  let turn = ejectBackend(initialBalancer, list[0] as Backend, 300);
+  turn = ejectBackend(turn, list[1] as Backend, 100);
+  turn = ejectBackend(turn, list[2] as Backend, 200);
   const tried = new Set<string>();
   const order: string[] = [];
   for (;;) {
@@ -65,9 +73,9 @@ test('when all failed the one whose failure is oldest is tried first', () => {
 
 test('failures of backends that are gone are forgotten', () => {
   const list = backends(2);
-  const turn = restBackend(firstTurn, list[1] as Backend, 1_000);
-  assert.equal(keepTurn(turn, list.slice(0, 1)).restingUntilMs.size, 0);
-  assert.equal(keepTurn(turn, list).restingUntilMs.size, 1);
+  const turn = ejectBackend(initialBalancer, list[1] as Backend, 1_000);
+  assert.equal(retainBackends(turn, list.slice(0, 1)).restingUntilMs.size, 0);
+  assert.equal(retainBackends(turn, list).restingUntilMs.size, 1);
 });
 
 test('one connection tries a backend that failed before; the others wait for what comes of it', () => {
@@ -92,10 +100,10 @@ test('property: a connection tries every backend once, whatever has failed', () 
       fc.nat(),
       (count, failed, next) => {
         const list = backends(count);
-        let turn: Turn = { ...firstTurn, next };
+        let turn: BalancerState = { ...initialBalancer, next };
         for (const [order, index] of failed.entries()) {
           const backend = list[index];
-          if (backend !== undefined) turn = restBackend(turn, backend, 100 + order);
+          if (backend !== undefined) turn = ejectBackend(turn, backend, 100 + order);
         }
         const tried = new Set<string>();
         for (let step = 0; step < count; step++) {
@@ -119,7 +127,7 @@ test('property: without failures no backend is ahead of another by more than one
       fc.nat(),
       (count, picks, next) => {
         const counts = new Map<string, number>();
-        for (const id of chooseMany({ ...firstTurn, next }, backends(count), picks, 0)) {
+        for (const id of chooseMany({ ...initialBalancer, next }, backends(count), picks, 0)) {
           counts.set(id, (counts.get(id) ?? 0) + 1);
         }
         const values = backends(count).map(({ taskId }) => counts.get(taskId) ?? 0);
@@ -131,7 +139,7 @@ test('property: without failures no backend is ahead of another by more than one
 
 test('a client keeps its task, whichever node it calls; a task that goes moves only its own clients', () => {
   const list = backends(5);
-  const taskOf = (client: number, from: readonly Backend[], turn = firstTurn): string =>
+  const taskOf = (client: number, from: readonly Backend[], turn = initialBalancer): string =>
     chooseSticky(turn, from, new Set(), 0, `10.1.${client >> 8}.${client & 255}`).backend?.taskId ?? '';
   const clients = Array.from({ length: 1_000 }, (_, index) => index);
   const before = clients.map((client) => taskOf(client, list));
@@ -147,7 +155,7 @@ test('a client keeps its task, whichever node it calls; a task that goes moves o
   // One that failed is left out for a while; one that was tried is not tried again.
   const [first] = before;
   const own = list.find(({ taskId }) => taskId === first) as Backend;
-  assert.notEqual(taskOf(0, list, restBackend(firstTurn, own, 100)), first);
-  assert.equal(taskOf(0, [own], restBackend(firstTurn, own, 100)), first);
-  assert.equal(chooseSticky(firstTurn, [own], new Set([backendKey(own)]), 0, 'x').backend, null);
+  assert.notEqual(taskOf(0, list, ejectBackend(initialBalancer, own, 100)), first);
+  assert.equal(taskOf(0, [own], ejectBackend(initialBalancer, own, 100)), first);
+  assert.equal(chooseSticky(initialBalancer, [own], new Set([backendKey(own)]), 0, 'x').backend, null);
 });

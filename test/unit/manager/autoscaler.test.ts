@@ -5,7 +5,7 @@ import { type Clock, ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { Autoscaler } from '../../../src/manager/autoscaler.ts';
-import { LOOK_MS } from '../../../src/manager/orchestrator/autoscale.ts';
+import { SAMPLE_INTERVAL_MS } from '../../../src/manager/orchestrator/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { ServiceId } from '../../../src/model/ids.ts';
 import type { Service } from '../../../src/model/objects.ts';
@@ -74,7 +74,7 @@ function setUp(spec: Partial<ServiceSpec> = { autoscale }) {
   log.onApplied = (changes) => scaler.changed(changes);
   const look = async (times = 1): Promise<void> => {
     for (let i = 0; i < times; i++) {
-      clock.advance(i === 0 && asked.length === 0 ? 0 : LOOK_MS);
+      clock.advance(i === 0 && asked.length === 0 ? 0 : SAMPLE_INTERVAL_MS);
       for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
     }
   };
@@ -101,7 +101,7 @@ describe('autoscaler', () => {
     assert.deepEqual(rest, restBefore, 'no update: the same version, and the same spec to roll back to');
     assert.deepEqual(spec, { ...specBefore, ...replicated(4) });
     const reason = 'cpu 1 (target 0.5)';
-    assert.deepEqual(autoscaleStatus, { at: 1_000_000 + LOOK_MS, from: 2, to: 4, reason });
+    assert.deepEqual(autoscaleStatus, { at: 1_000_000 + SAMPLE_INTERVAL_MS, from: 2, to: 4, reason });
     assert.equal(log.batches.length, 2);
     assert.equal(scaler.views().get('web' as ServiceId)?.needed, 4);
     await scaler.stop();

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { type Claims, Turns } from '../../../src/manager/keyed-lock.ts';
+import { type Claims, KeyedLock } from '../../../src/manager/keyed-lock.ts';
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** Calls that end when they are told to. */
 function setUp() {
-  const turns = new Turns();
+  const turns = new KeyedLock();
   const running: string[] = [];
   const ends = new Map<string, (error?: Error) => void>();
   const call = (name: string, claims: Claims): Promise<void> =>

@@ -8,7 +8,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { runMethod, withKey } from '../../../src/manager/api/methods.ts';
 import { leaderRefusal, noLeaderError } from '../../../src/manager/membership/errors.ts';
 import { admitNode, parseJoinRequest } from '../../../src/manager/membership/join.ts';
-import { CALL_AGAIN_MS, LEADER_WAIT_MS, LeaderCalls } from '../../../src/manager/leader-forwarder.ts';
+import { CALL_RETRY_MS, LEADER_WAIT_MS, LeaderForwarder } from '../../../src/manager/leader-forwarder.ts';
 import { Leadership } from '../../../src/manager/leadership.ts';
 import { newRaftId } from '../../../src/manager/membership/raft-id.ts';
 import { encodeBatch } from '../../../src/manager/state/codec.ts';
@@ -48,7 +48,7 @@ describe('calls at the leader', () => {
       leader: RaftMember | 'self' | null;
       connect: (member: RaftMember, signal: AbortSignal) => Promise<RpcConnection>;
     } = { leader: null, connect: ({ nodeId }) => Promise.resolve(aConnection(peerOf(nodeId, 'manager'))) };
-    const calls = new LeaderCalls({
+    const calls = new LeaderForwarder({
       clock,
       leader: () => state.leader,
       noLeader: () => noLeaderError(aRaftStatus([member(1), member(2), member(3)])),
@@ -209,13 +209,13 @@ describe('calls at the leader', () => {
       },
     });
     const refused = assert.rejects(call, { code: 'OUTCOME_UNKNOWN' });
-    const steps = (CALL_AGAIN_MS + LEADER_WAIT_MS) / 1_000 + 1;
+    const steps = (CALL_RETRY_MS + LEADER_WAIT_MS) / 1_000 + 1;
     for (let i = 0; i < steps; i++) {
       await settle();
       it.clock.advance(1_000);
     }
     await refused;
-    assert.ok(attempts > CALL_AGAIN_MS / 1_000);
+    assert.ok(attempts > CALL_RETRY_MS / 1_000);
   });
 
   it('never says that nothing was done once a leader was lost under the call and no other one came', async () => {

@@ -8,11 +8,11 @@ import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { systemRandom } from '../../../src/base/random.ts';
-import { firstActions } from '../../../src/manager/initial-state.ts';
+import { initialActions } from '../../../src/manager/initial-state.ts';
 import { Manager, type ManagerOptions } from '../../../src/manager/manager.ts';
 import type { NodeView, ServiceView } from '../../../src/model/api.ts';
 import { type ClusterId, newId, type NodeId } from '../../../src/model/ids.ts';
-import type { JoinAnswer } from '../../../src/model/session/messages.ts';
+import type { JoinResponse } from '../../../src/model/session/messages.ts';
 import { createCertificateAuthority, issueNodeCertificate } from '../../../src/pki/certificate-authority.ts';
 import { parseJoinToken } from '../../../src/pki/join-token.ts';
 import { generatePrivateKey } from '../../../src/pki/key-pair.ts';
@@ -116,7 +116,7 @@ async function newHost(dataDir: string): Promise<Host> {
   const raftId = 11;
   return await Host.start(dataDir, credentials, { nodeId, raftId }, (managerAddress) => ({
     kind: 'init',
-    actions: firstActions(
+    actions: initialActions(
       {
         clusterId,
         nodeId,
@@ -140,7 +140,7 @@ async function askToJoin(
   through: Host,
   token: string,
   over: object = {},
-): Promise<{ answer: JoinAnswer; keyPem: string }> {
+): Promise<{ answer: JoinResponse; keyPem: string }> {
   const parsed = parseJoinToken(token);
   assert.ok(parsed.ok);
   const keyPem = await generatePrivateKey();
@@ -163,7 +163,7 @@ async function askToJoin(
       featureLevel: SUPPORTED_FEATURE_LEVEL,
       ...over,
     };
-    const answer = (await connection.call('node.join', request, { signal: soon() })) as JoinAnswer;
+    const answer = (await connection.call('node.join', request, { signal: soon() })) as JoinResponse;
     return { answer, keyPem };
   } finally {
     connection.close('joined');

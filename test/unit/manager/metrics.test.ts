@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { Durations } from '../../../src/base/duration-stats.ts';
+import { DurationHistogram } from '../../../src/base/duration-stats.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { clusterFigures, MEASURED_SERVICES_MAX, stateFigures } from '../../../src/manager/cluster-metrics.ts';
+import { clusterMetrics, MEASURED_SERVICES_MAX, stateMetrics } from '../../../src/manager/cluster-metrics.ts';
 import { ManagerMetrics } from '../../../src/manager/metrics.ts';
 import { filters } from '../../../src/manager/scheduler/filters.ts';
 import { pendingReasons, reasonsIn } from '../../../src/manager/scheduler/reasons.ts';
@@ -13,14 +13,14 @@ import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
 import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { ServiceId, TaskId } from '../../../src/model/ids.ts';
 import { metricsText } from '../../../src/model/metrics-text.ts';
-import type { Figures } from '../../../src/model/metrics.ts';
+import type { MetricValues } from '../../../src/model/metrics.ts';
 import type { Task } from '../../../src/model/objects.ts';
 import type { RaftStatus } from '../../../src/raft/types.ts';
 import { readMetrics } from '../../support/metrics-text.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
 
 /** Reads figures as a scraper does, which proves their form, too. */
-function told(figures: Figures): (key: string) => number | undefined {
+function told(figures: MetricValues): (key: string) => number | undefined {
   const values = readMetrics(metricsText(figures));
   return (key) => values.get(key);
 }
@@ -53,7 +53,7 @@ describe('why tasks wait', () => {
         makeTask('gone', { status: { state: 'pending', error }, desiredState: 'shutdown' }),
       ],
     });
-    const value = told(clusterFigures(store, new Map()));
+    const value = told(clusterMetrics(store, new Map()));
     const counts = ['allocation', ...pendingReasons].map((reason) => [
       reason,
       value(`swarmd_pending_tasks{reason="${reason}"}`),
@@ -80,7 +80,7 @@ describe('figures of the state', () => {
       ],
     });
     const view = { needed: 12, measured: 1, held: '' };
-    const figures = clusterFigures(store, new Map(), new Map([['web' as ServiceId, view]]));
+    const figures = clusterMetrics(store, new Map(), new Map([['web' as ServiceId, view]]));
     const text = metricsText(figures)
       .split('\n')
       .filter((line) => line.startsWith('swarmd_service_autoscale'));
@@ -111,7 +111,7 @@ describe('figures of the state', () => {
         makeTask('4', { service: 'web', node: 'a', status: { state: 'failed' }, desiredState: 'shutdown' }),
       ],
     });
-    const value = told({ ...stateFigures(store), ...clusterFigures(store, new Map([['web', 7]])) });
+    const value = told({ ...stateMetrics(store), ...clusterMetrics(store, new Map([['web', 7]])) });
     assert.equal(value('swarm_manager_nodes{state="ready"}'), 2);
     assert.equal(value('swarmd_nodes{availability="drain",state="ready"}'), 1);
     assert.equal(value('swarm_manager_tasks_total{state="failed"}'), 1);
@@ -158,7 +158,7 @@ describe('figures of the state', () => {
         makeTask('i', { service: 'migration', ...once, status: { state: 'failed' } }),
       ],
     });
-    const value = told(clusterFigures(store, new Map()));
+    const value = told(clusterMetrics(store, new Map()));
     const wanted = {
       ...{ begun: 1, done: 0, 'all-at-once': 3, nightly: 0, 'not-yet': 0, 'at-night': 2 },
       ...{ everywhere: 1, migration: 1 },
@@ -173,7 +173,7 @@ describe('figures of the state', () => {
 
   it('are bounded, and say so', () => {
     const services = Array.from({ length: MEASURED_SERVICES_MAX + 3 }, (_, i) => makeService(`s${i}`));
-    const figures = clusterFigures(makeStore({ services }), new Map());
+    const figures = clusterMetrics(makeStore({ services }), new Map());
     assert.equal((figures.swarmd_service_desired_tasks as readonly unknown[]).length, MEASURED_SERVICES_MAX);
     assert.equal(figures.swarmd_metrics_services_left_out, 3);
   });
@@ -194,7 +194,7 @@ describe('what a manager counts', () => {
     ],
     expelled: [],
   };
-  const none = new Durations().read();
+  const none = new DurationHistogram().read();
 
   function manager(): {
     metrics: ManagerMetrics;

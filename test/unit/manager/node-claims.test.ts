@@ -5,7 +5,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import {
   DUPLICATE_METHOD,
   nodeFates,
-  refuseDuplicate,
+  rejectDuplicate,
   RESTORED,
 } from '../../../src/manager/membership/node-claims.ts';
 import type { StateView } from '../../../src/manager/state/view.ts';
@@ -35,7 +35,7 @@ function daemonAt(host: string, answer: string | SwarmdError): RpcConnection & {
 
 function open(held: RpcConnection, connection: RpcConnection, previousSession = ''): Promise<void> {
   const context = { connection, signal: new AbortController().signal };
-  return refuseDuplicate({ connectionOf: () => held }, viewOf([aNode('n1')]), { previousSession }, context);
+  return rejectDuplicate({ connectionOf: () => held }, viewOf([aNode('n1')]), { previousSession }, context);
 }
 
 test('a second daemon is refused and told where the first one runs, which may be of 0.1.0', async () => {

@@ -10,7 +10,7 @@ import {
   parseAnnouncement,
   takeAnnouncement,
 } from '../../../src/manager/membership/address-announcer.ts';
-import { retireExpelled } from '../../../src/manager/membership/force-removed.ts';
+import { retireForceRemoved } from '../../../src/manager/membership/force-removed.ts';
 import type { RaftMember, RaftStatus } from '../../../src/raft/types.ts';
 import type { RpcConnection } from '../../../src/rpc/types.ts';
 import { aNode } from '../../support/fixtures/builders.ts';
@@ -38,14 +38,14 @@ describe('managers that were left behind', () => {
   it('are workers in one batch, up or down as they were; the others stay as they are', async () => {
     const log = aLog();
     const before = [log.store.get('node', 'm3'), log.store.get('node', 'w1')];
-    await retireExpelled(apiContext(log), [1, 2, 77], soon);
+    await retireForceRemoved(apiContext(log), [1, 2, 77], soon);
     assert.equal(log.batches.length, 2);
     for (const id of ['m1', 'm2']) {
       const node = log.store.get('node', id);
       assert.deepEqual([node?.manager, node?.spec.role, node?.status.state], [undefined, 'worker', 'ready']);
     }
     assert.deepEqual([log.store.get('node', 'm3'), log.store.get('node', 'w1')], before);
-    await retireExpelled(apiContext(log), [1, 2], soon);
+    await retireForceRemoved(apiContext(log), [1, 2], soon);
     assert.equal(log.batches.length, 2, 'nothing is written twice');
   });
 });

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { LINK_IDLE_MS, WorkerLinks } from '../../../src/manager/reverse-connections.ts';
+import { LINK_IDLE_MS, ReverseConnections } from '../../../src/manager/reverse-connections.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { ChannelRequest } from '../../../src/model/task-io.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../../../src/rpc/types.ts';
-import { ManagerVisits } from '../../../src/worker/connection/reverse-dialer.ts';
+import { ReverseDialer } from '../../../src/worker/connection/reverse-dialer.ts';
 import { aContext } from '../../support/fixtures/manager.ts';
 
 const request: ChannelRequest = { taskId: 'task' as TaskId, purpose: { kind: 'dial', port: 80 } };
@@ -56,7 +56,7 @@ describe("a manager's connections from workers", () => {
 
   it('stay while a channel uses them, and a while longer for the next', async () => {
     const clock = new ManualClock();
-    const links = new WorkerLinks(clock);
+    const links = new ReverseConnections(clock);
     const connection = new FakeConnection();
     await links.accept(connection.context);
     const summon = () => Promise.resolve({ nodeId: 'w1', request });
@@ -77,7 +77,7 @@ describe("a manager's connections from workers", () => {
 
   it('are not closed under a channel that is being opened', async () => {
     const clock = new ManualClock();
-    const links = new WorkerLinks(clock);
+    const links = new ReverseConnections(clock);
     const connection = new FakeConnection();
     await links.accept(connection.context);
     const told = Promise.withResolvers<{ nodeId: string; request: ChannelRequest }>();
@@ -89,7 +89,7 @@ describe("a manager's connections from workers", () => {
   });
 
   it('are asked for anew where the worker believes in one that is gone', async () => {
-    const links = new WorkerLinks(new ManualClock());
+    const links = new ReverseConnections(new ManualClock());
     const asked: boolean[] = [];
     await links.open(async (isNew) => {
       asked.push(isNew);
@@ -111,7 +111,7 @@ describe("a worker's connections to managers", () => {
       made.push(new FakeConnection());
       return Promise.resolve((made.at(-1) as FakeConnection).asRpc);
     };
-    const visits = new ManagerVisits({ connect, handlers, hostname: 'h' });
+    const visits = new ReverseDialer({ connect, handlers, hostname: 'h' });
     const visit = (isNew: boolean) => visits.visit({ address: 'm:1', isNew });
     await Promise.all([visit(false), visit(false)]);
     assert.equal(made.length, 1);
@@ -131,7 +131,7 @@ describe("a worker's connections to managers", () => {
       tries += 1;
       return Promise.reject(new SwarmdError('UNAVAILABLE', 'no route'));
     };
-    const visits = new ManagerVisits({ connect, handlers, hostname: 'h' });
+    const visits = new ReverseDialer({ connect, handlers, hostname: 'h' });
     for (let i = 0; i < 2; i++) {
       await assert.rejects(visits.visit({ address: 'm:1', isNew: false }), {
         code: 'FAILED_PRECONDITION',

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultContainerSpec, defaultTaskSpec } from '../../../src/model/defaults.ts';
-import { engineNeeds, unmetNeed } from '../../../src/model/placement/engine-requirements.ts';
+import { engineRequirements, unmetRequirement } from '../../../src/model/placement/engine-requirements.ts';
 import type { ContainerSpec } from '../../../src/model/spec.ts';
 
 const needs = (container: Partial<ContainerSpec>) =>
-  engineNeeds({ ...defaultTaskSpec, container: { ...defaultContainerSpec, ...container } });
+  engineRequirements({ ...defaultTaskSpec, container: { ...defaultContainerSpec, ...container } });
 
 test('settings that older engines would pass over name the version that honours them', () => {
   const at = { target: '/x', readOnly: true };
@@ -21,9 +21,9 @@ test('settings that older engines would pass over name the version that honours 
       found.map((need) => need.major),
       [major],
     );
-    assert.equal(unmetNeed(found, `${major}.0.1`), undefined);
-    assert.equal(unmetNeed(found, '20.10.24+dfsg1')?.major, major);
-    assert.equal(unmetNeed(found, ''), undefined);
+    assert.equal(unmetRequirement(found, `${major}.0.1`), undefined);
+    assert.equal(unmetRequirement(found, '20.10.24+dfsg1')?.major, major);
+    assert.equal(unmetRequirement(found, ''), undefined);
   }
   assert.deepEqual(
     needs({ mounts: [{ ...at, type: 'bind', source: '/a', bind: { createMountpoint: true } }] }),

@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { Durations } from '../../../src/base/duration-stats.ts';
+import { DurationHistogram } from '../../../src/base/duration-stats.ts';
 import { metricsText } from '../../../src/model/metrics-text.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { metricsPage } from '../../../tools/docs/metrics-table.ts';
 import { readLabels, readMetrics } from '../../support/metrics-text.ts';
 
@@ -29,7 +29,7 @@ describe('the table of metrics', () => {
 });
 
 it('the example alerts name metrics that exist', () => {
-  const alerts = readFileSync(join(projectFolder, 'examples/prometheus/alerts.yml'), 'utf8');
+  const alerts = readFileSync(join(projectRoot, 'examples/prometheus/alerts.yml'), 'utf8');
   const names = [...new Set(alerts.match(/\bswarmd?_\w+/g))];
   assert.ok(names.length > 4);
   for (const name of names) assert.ok(Object.hasOwn(metricDefinitions, name), name);
@@ -71,7 +71,7 @@ swarm_manager_nodes{state="down"} 0
   });
 
   it('adds up durations from the lowest bucket to the highest', () => {
-    const durations = new Durations();
+    const durations = new DurationHistogram();
     for (const ms of [0, 1, 1.5, 7, 900, 20_000, -3]) durations.note(ms);
     const values = readMetrics(metricsText({ swarmd_raft_log_write_seconds: durations.read() }));
     const below = (le: string): number | undefined =>

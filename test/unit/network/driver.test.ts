@@ -15,8 +15,8 @@ import type {
   EngineNetworkSpec,
 } from '../../../src/network/engine-networks.ts';
 import { ENGINE_WAIT_POLL_MS } from '../../../src/network/observe.ts';
-import { detectRung, type NetworkRung } from '../../../src/network/capabilities.ts';
-import { toolView } from '../../../src/network/kernel/iproute/view.ts';
+import { detectCapabilities, type NetworkCapabilities } from '../../../src/network/capabilities.ts';
+import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
 import { aTask } from '../../support/fixtures/builders.ts';
 import { endpoint, network, routing } from '../../support/fixtures/routing.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -109,7 +109,13 @@ function fakeCommands(): FakeKernel {
   return kernel;
 }
 
-const overlayRung: NetworkRung = { rung: 'overlay', reason: '', features: null, missing: [], pathMtu: 1500 };
+const overlayRung: NetworkCapabilities = {
+  rung: 'overlay',
+  reason: '',
+  features: null,
+  missing: [],
+  pathMtu: 1500,
+};
 
 function start(
   t: TestContext,
@@ -131,7 +137,7 @@ function start(
     {
       engine,
       commands: kernel.run,
-      view: toolView(kernel.run),
+      view: iprouteView(kernel.run),
       nft: null,
       wireguard: null,
       watch: (listener) => {
@@ -453,8 +459,8 @@ test('a container that is gone is told of until the managers take it off', async
 test('rung: each thing that is missing costs one step and is named', async () => {
   const kernel = fakeCommands();
   const facts = { isRoot: true, hasEngine: true, address: '192.0.2.1', vxlanPort: 4790 };
-  const rung = (changes: Partial<typeof facts>): ReturnType<typeof detectRung> =>
-    detectRung({ ...facts, ...changes }, kernel.run, signal);
+  const rung = (changes: Partial<typeof facts>): ReturnType<typeof detectCapabilities> =>
+    detectCapabilities({ ...facts, ...changes }, kernel.run, signal);
   const all = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
   assert.deepEqual(await rung({}), {
     rung: 'overlay',
@@ -488,7 +494,10 @@ test('rung: each thing that is missing costs one step and is named', async () =>
     options.input?.includes('ct timeout') === true
       ? Promise.resolve({ exitCode: 1, stdout: '', stderr: 'Operation not supported' })
       : kernel.run(argv, options);
-  assert.deepEqual((await detectRung(facts, untimed, signal)).features, { ...all, connectionTimes: false });
+  assert.deepEqual((await detectCapabilities(facts, untimed, signal)).features, {
+    ...all,
+    connectionTimes: false,
+  });
   kernel.fail = /^nft/;
   const without = await rung({});
   assert.deepEqual([without.rung, without.features], ['overlay', null]);
@@ -497,7 +506,7 @@ test('rung: each thing that is missing costs one step and is named', async () =>
   assert.match((await rung({})).reason, /VXLAN device cannot be made: Operation not permitted/);
   const absent: CommandRunner = () =>
     Promise.reject(new SwarmdError('NOT_FOUND', 'the command "ip" is not installed'));
-  assert.equal((await detectRung(facts, absent, signal)).reason, 'the command "ip" is not installed');
+  assert.equal((await detectCapabilities(facts, absent, signal)).reason, 'the command "ip" is not installed');
 });
 
 test('commands: output, exit code, input, absence, cancellation', async () => {

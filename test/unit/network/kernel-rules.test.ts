@@ -7,7 +7,7 @@ import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
 import { parseKernelEvent } from '../../../src/network/kernel/monitor.ts';
 import { kernelNetworks, parseBridgeNetworks } from '../../../src/network/kernel/bridges.ts';
 import { ServiceRules } from '../../../src/network/service-rules.ts';
-import { toolView } from '../../../src/network/kernel/iproute/view.ts';
+import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
 const signal = new AbortController().signal;
@@ -45,7 +45,7 @@ function start(answers: Readonly<Record<string, string>> = {}) {
   const clock = new ManualClock();
   const rules = new ServiceRules(
     { nodeId: 'node-a', address: '192.0.2.1', features },
-    { nft, commands, view: toolView(commands), clock, logger: silentLogger },
+    { nft, commands, view: iprouteView(commands), clock, logger: silentLogger },
   );
   const next = (): string[] => told.splice(0);
   return { rules, next, state, clock };

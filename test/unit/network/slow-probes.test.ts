@@ -2,18 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
-import { detectRung, type NetworkRung } from '../../../src/network/capabilities.ts';
+import { detectCapabilities, type NetworkCapabilities } from '../../../src/network/capabilities.ts';
 import { Wireguard } from '../../../src/network/wireguard.ts';
 
 /** Probes a host on which every command succeeds, except that `slow` times out the first `times` times. */
-function detect(slow: string, times: number): Promise<NetworkRung> {
+function detect(slow: string, times: number): Promise<NetworkCapabilities> {
   let left = times;
   const commands: CommandRunner = async (argv) => {
     if (argv.join(' ').startsWith(slow) && left-- > 0) throw new SwarmdError('TIMEOUT', 'too slow');
     return { exitCode: 0, stdout: '[]', stderr: '' };
   };
   const facts = { isRoot: true, hasEngine: true, address: '192.0.2.1', vxlanPort: 4790 };
-  return detectRung(facts, commands, new AbortController().signal);
+  return detectCapabilities(facts, commands, new AbortController().signal);
 }
 
 test('a command that is slow at boot costs the node no network feature', async () => {

@@ -9,7 +9,7 @@ import {
   createCertificateAuthority,
   crossSign,
   issueNodeCertificate,
-  nodeCertificateLifeMs,
+  nodeCertificateLifetimeMs,
 } from '../../../src/pki/certificate-authority.ts';
 import { generatePrivateKey, importKeyPair } from '../../../src/pki/key-pair.ts';
 import {
@@ -73,7 +73,7 @@ describe('certificates', () => {
         nodeId: 'a1b2c3',
         role,
         clusterId: 'cluster1',
-        certificateExpiresAtMs: nowMs + nodeCertificateLifeMs,
+        certificateExpiresAtMs: nowMs + nodeCertificateLifetimeMs,
       });
       const certificate = new X509Certificate(pem);
       assert.match(certificate.subject, new RegExp(`OU=swarm-${role}`));

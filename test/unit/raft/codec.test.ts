@@ -6,7 +6,7 @@ import {
   decodeFrame,
   encodeAck,
   encodeChunk,
-  encodeContactList,
+  encodePeerAddressList,
   encodeMessage,
 } from '../../../src/raft/transport/codec.ts';
 import {
@@ -15,7 +15,7 @@ import {
   encodeConfigChange,
 } from '../../../src/raft/core/config-codec.ts';
 import { type Entry, type Message, message, type WireMessageType } from '../../../src/raft/core/types.ts';
-import { encodeContacts, parseContacts } from '../../../src/raft/members.ts';
+import { encodePeerAddresses, parsePeerAddresses } from '../../../src/raft/members.ts';
 import {
   decodeEntry,
   decodeHardState,
@@ -95,7 +95,7 @@ describe('messages', () => {
   });
 
   test('carry configuration changes that can be applied, and no others', () => {
-    const context = encodeContacts([{ id: 5, nodeId: 'n', address: 'h:1' }]);
+    const context = encodePeerAddresses([{ id: 5, nodeId: 'n', address: 'h:1' }]);
     const good = encodeConfigChange({ transition: 'auto', steps: [{ kind: 'add-voter', id: 5 }], context });
     const bad = [
       Uint8Array.of(9),
@@ -142,7 +142,7 @@ describe('messages', () => {
     const ack = { from: 1, to: 2, index: 3, term: 4, next: 5 };
     assert.deepEqual(decodeFrame(encodeAck(ack)), { kind: 'snapshot-ack', ack });
     const list = { to: 7, index: 9, contacts: [{ id: 1, nodeId: 'ä', address: '[::1]:4' }] };
-    assert.deepEqual(decodeFrame(encodeContactList(list)), { kind: 'contacts', list });
+    assert.deepEqual(decodeFrame(encodePeerAddressList(list)), { kind: 'contacts', list });
   });
 
   test('of any bytes are decoded or refused, but never throw', () => {
@@ -190,7 +190,7 @@ describe('configuration changes', () => {
 
   test('of any bytes are decoded or refused', () => {
     fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeConfigChange(bytes)));
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => void parseContacts(bytes)));
+    fc.assert(fc.property(fc.uint8Array(), (bytes) => void parsePeerAddresses(bytes)));
   });
 });
 

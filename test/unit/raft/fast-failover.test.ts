@@ -4,7 +4,7 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import type { Role } from '../../../src/raft/core/types.ts';
-import { Succession } from '../../../src/raft/fast-failover.ts';
+import { FastFailover } from '../../../src/raft/fast-failover.ts';
 
 /** A member that follows 1; `campaigns` holds when it campaigned. */
 function aFollower(onCampaign: (state: { role: Role; leader: number }) => void = () => {}) {
@@ -12,8 +12,8 @@ function aFollower(onCampaign: (state: { role: Role; leader: number }) => void =
   const state = { role: 'follower' as Role, leader: 1 };
   const campaigns: number[] = [];
   const core = { state, forgetLeader: () => (state.leader = 0) };
-  const succession = new Succession(
-    core as unknown as ConstructorParameters<typeof Succession>[0],
+  const succession = new FastFailover(
+    core as unknown as ConstructorParameters<typeof FastFailover>[0],
     { clock, random: seededRandom(1), log: silentLogger },
     () => {
       campaigns.push(clock.monotonicMs());

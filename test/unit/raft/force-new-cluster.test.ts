@@ -6,12 +6,12 @@ import { configChangeOf, encodeConfigChange } from '../../../src/raft/core/confi
 import type { ConfigChange } from '../../../src/raft/core/membership.ts';
 import { EMPTY_BYTES, EMPTY_CONFIG, type Entry } from '../../../src/raft/core/types.ts';
 import {
-  committedGroup,
+  committedMembers,
   FORCED_TERM_LEAP,
   forcedStart,
   withBatch,
 } from '../../../src/raft/force-new-cluster.ts';
-import { decodeContacts, encodeContacts, MemberTable } from '../../../src/raft/members.ts';
+import { decodePeerAddresses, encodePeerAddresses, MemberTable } from '../../../src/raft/members.ts';
 import type { StorageStep } from '../../../src/raft/storage/memory-storage.ts';
 import type { StoredState } from '../../../src/raft/storage/interface.ts';
 import { SimCluster } from '../../raft/cluster.ts';
@@ -165,7 +165,7 @@ describe('what is written to go on alone', () => {
     data: encodeConfigChange({
       transition: 'auto',
       steps: [],
-      context: contacts.length === 0 ? EMPTY_BYTES : encodeContacts(contacts.map(row)),
+      context: contacts.length === 0 ? EMPTY_BYTES : encodePeerAddresses(contacts.map(row)),
       ...change,
     }),
   });
@@ -279,7 +279,7 @@ describe('what is written to go on alone', () => {
       index: 10,
       term: 2,
       config: { ...EMPTY_CONFIG, voters: [1, 2, 3] },
-      data: encodeContacts([1, 2, 3].map(row)),
+      data: encodePeerAddresses([1, 2, 3].map(row)),
     };
     const state = stored([], 8, { snapshot, compactedIndex: 10, compactedTerm: 2 });
     const after = forced(state);
@@ -322,7 +322,7 @@ describe('what is written to go on alone', () => {
           const whole = stored(entries, commit);
           // The same history, of which a part is in a snapshot only.
           const cut = snapshotDraw % (commit + 1);
-          const table = committedGroup(stored(entries, cut));
+          const table = committedMembers(stored(entries, cut));
           const snapshot = { index: cut, term: 1, config: table.config, data: table.encode() };
           const compacted =
             cut === 0
@@ -331,7 +331,7 @@ describe('what is written to go on alone', () => {
           for (const state of [whole, compacted]) {
             const batch = forcedStart(state, 1);
             const after = batch === null ? state : withBatch(state, batch);
-            const group = committedGroup(after);
+            const group = committedMembers(after);
             assert.equal(forcedStart(after, 1), null, 'a second time there is nothing to write');
             if (batch === null) continue;
             assert.deepEqual(
@@ -339,7 +339,7 @@ describe('what is written to go on alone', () => {
               [[1, true]],
             );
             const last = { ...state, hardState: { ...state.hardState, commit: entries.length } };
-            for (const { id } of committedGroup(last).list) assert.equal(group.isExpelled(id), id !== 1);
+            for (const { id } of committedMembers(last).list) assert.equal(group.isExpelled(id), id !== 1);
             assert.deepEqual(
               after.entries.slice(0, state.entries.length),
               state.entries,
@@ -354,6 +354,6 @@ describe('what is written to go on alone', () => {
 
   test('the list of contacts carries who was expelled, and nothing else new', () => {
     const rows = [row(1), { ...row(2), expelled: true as const }];
-    assert.deepEqual(decodeContacts(encodeContacts(rows)), rows);
+    assert.deepEqual(decodePeerAddresses(encodePeerAddresses(rows)), rows);
   });
 });

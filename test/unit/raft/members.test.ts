@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { ConfigChange } from '../../../src/raft/core/membership.ts';
 import { EMPTY_CONFIG } from '../../../src/raft/core/types.ts';
-import { type Contact, encodeContacts, MemberTable } from '../../../src/raft/members.ts';
+import { type PeerAddress, encodePeerAddresses, MemberTable } from '../../../src/raft/members.ts';
 
-const row = (id: number, address = `host${id}:1`): Contact => ({ id, nodeId: `node${id}`, address });
+const row = (id: number, address = `host${id}:1`): PeerAddress => ({ id, nodeId: `node${id}`, address });
 const config = { ...EMPTY_CONFIG, voters: [1, 2, 3] };
-const change = (...contacts: readonly Contact[]): ConfigChange => ({
+const change = (...contacts: readonly PeerAddress[]): ConfigChange => ({
   transition: 'auto',
   steps: [],
-  context: encodeContacts(contacts),
+  context: encodePeerAddresses(contacts),
 });
 
 it('a member that says where it is is reached there, until the log says where', () => {

@@ -5,18 +5,18 @@ import { cpSync, globSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFil
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder, readSources } from '../../../tools/imports/check.ts';
+import { projectRoot, readSources } from '../../../tools/imports/check.ts';
 
 const SOURCE = ['bin', 'src', 'tools'];
 const EVERYTHING = [...SOURCE, 'test', 'bench', 'examples'];
-const tool = (name: string): string => join(projectFolder, 'node_modules/.bin', name);
+const tool = (name: string): string => join(projectRoot, 'node_modules/.bin', name);
 
 function typeCheckedFiles(project: string): string[] {
   const args = ['--listFilesOnly', '--project', project];
-  return execFileSync(tool('tsc'), args, { cwd: projectFolder, encoding: 'utf8' })
+  return execFileSync(tool('tsc'), args, { cwd: projectRoot, encoding: 'utf8' })
     .split('\n')
     .filter((path) => path !== '' && !path.includes('/node_modules/'))
-    .map((path) => relative(projectFolder, path));
+    .map((path) => relative(projectRoot, path));
 }
 
 test('the type checker reads every source file, and no test, benchmark or example', () => {
@@ -28,7 +28,7 @@ test('the type checker reads every source file, and no test, benchmark or exampl
 });
 
 test('the linter reads every TypeScript file', () => {
-  const linted = execFileSync(tool('oxlint'), ['--debug=files'], { cwd: projectFolder, encoding: 'utf8' });
+  const linted = execFileSync(tool('oxlint'), ['--debug=files'], { cwd: projectRoot, encoding: 'utf8' });
   const paths = new Set(linted.split('\n'));
   const omitted = readSources(`{${EVERYTHING.join(',')}}/**/*.ts`).filter(({ path }) => !paths.has(path));
   assert.deepEqual(
@@ -47,9 +47,9 @@ test('type-aware rules fire in every directory, with the compiler options of the
   const copy = mkdtempSync(join(tmpdir(), 'swarmd-lint-'));
   t.after(() => rmSync(copy, { recursive: true }));
   const configs = ['.oxlintrc.json', '.gitignore', 'package.json', 'tsconfig.json', '*/tsconfig.json'];
-  for (const path of globSync(configs, { cwd: projectFolder }))
-    cpSync(join(projectFolder, path), join(copy, path));
-  symlinkSync(join(projectFolder, 'node_modules'), join(copy, 'node_modules'));
+  for (const path of globSync(configs, { cwd: projectRoot }))
+    cpSync(join(projectRoot, path), join(copy, path));
+  symlinkSync(join(projectRoot, 'node_modules'), join(copy, 'node_modules'));
   for (const directory of EVERYTHING) {
     mkdirSync(join(copy, directory, 'lib'), { recursive: true });
     writeFileSync(join(copy, directory, 'lib/faulty.ts'), FAULTY);

@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 
 let root: string;
 
@@ -45,7 +45,7 @@ function fetchEngine(
     PACKAGE: join(root, 'package'),
     SWARMD_CI_CACHE: join(root, 'cache'),
   };
-  return spawnSync('bash', [join(projectFolder, '.ci/fetch-engine'), '28'], { env, encoding: 'utf8' });
+  return spawnSync('bash', [join(projectRoot, '.ci/fetch-engine'), '28'], { env, encoding: 'utf8' });
 }
 
 function cachedVersion(): string {

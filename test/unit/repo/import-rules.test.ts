@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { importViolations, importsOf, projectFolder, readSources } from '../../../tools/imports/check.ts';
+import { importViolations, importsOf, projectRoot, readSources } from '../../../tools/imports/check.ts';
 import { lintConfig } from '../../../tools/imports/lint-config.ts';
 
 function judge(path: string, text: string): string[] {
@@ -174,15 +174,15 @@ test('the linter finds each kind of violation', () => {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-lint-'));
   try {
     for (const name of ['.oxlintrc.json', 'tsconfig.json', 'package.json']) {
-      cpSync(join(projectFolder, name), join(folder, name));
+      cpSync(join(projectRoot, name), join(folder, name));
     }
-    symlinkSync(join(projectFolder, 'node_modules'), join(folder, 'node_modules'));
+    symlinkSync(join(projectRoot, 'node_modules'), join(folder, 'node_modules'));
     for (const [path, source] of lintSamples) {
       mkdirSync(join(folder, dirname(path)), { recursive: true });
       writeFileSync(join(folder, path), `${source}\n`);
     }
     const run = spawnSync(
-      join(projectFolder, 'node_modules/.bin/oxlint'),
+      join(projectRoot, 'node_modules/.bin/oxlint'),
       ['--type-aware', '--format=unix', 'src'],
       { cwd: folder, encoding: 'utf8' },
     );

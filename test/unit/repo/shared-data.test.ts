@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder, readSources } from '../../../tools/imports/check.ts';
+import { projectRoot, readSources } from '../../../tools/imports/check.ts';
 
 const RUNNER_FILES = [
   'package.json',
@@ -45,7 +45,7 @@ interface Scenario {
 function runProject({ files, args = ['unit'], env }: Scenario): { status: number | null; output: string } {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'swarmd-shared-data-')));
   try {
-    for (const path of RUNNER_FILES) cpSync(join(projectFolder, path), join(root, 'project', path));
+    for (const path of RUNNER_FILES) cpSync(join(projectRoot, path), join(root, 'project', path));
     for (const [path, text] of Object.entries({ ...complete, ...files })) {
       if (text === null) continue;
       mkdirSync(dirname(join(root, path)), { recursive: true });

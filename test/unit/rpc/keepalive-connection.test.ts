@@ -6,8 +6,12 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { createRpcCounters } from '../../../src/rpc/counters.ts';
 import { defaultServerLimits } from '../../../src/rpc/limits.ts';
 import type { RpcServer } from '../../../src/rpc/server.ts';
-import type { ServerCredentials, Watch } from '../../../src/rpc/types.ts';
-import { openWatch, WATCH_SILENCE_MS, watchTokenOf } from '../../../src/rpc/keepalive-connection.ts';
+import type { ServerCredentials, KeepaliveConnection } from '../../../src/rpc/types.ts';
+import {
+  openKeepalive,
+  KEEPALIVE_SILENCE_MS,
+  keepaliveTokenOf,
+} from '../../../src/rpc/keepalive-connection.ts';
 import { waitFor } from '../../support/wait.ts';
 import { asNode, createCluster, soon, TestNet } from './cluster.ts';
 
@@ -23,13 +27,13 @@ describe('watches', () => {
     net = new TestNet();
   });
 
-  const open = ({ address }: RpcServer, token: string): Promise<Watch> =>
-    openWatch(`${address.host}:${address.port}`, token, systemClock(), soon());
+  const open = ({ address }: RpcServer, token: string): Promise<KeepaliveConnection> =>
+    openKeepalive(`${address.host}:${address.port}`, token, systemClock(), soon());
 
   /** A server that knows one token; `taken` resolves with the watch that was opened with it. */
   async function aServer() {
-    const { promise: taken, resolve } = Promise.withResolvers<Watch>();
-    const onWatch = (token: string, watch: Watch): boolean => {
+    const { promise: taken, resolve } = Promise.withResolvers<KeepaliveConnection>();
+    const onWatch = (token: string, watch: KeepaliveConnection): boolean => {
       if (token === 'n1.secret') resolve(watch);
       return token === 'n1.secret';
     };
@@ -103,14 +107,16 @@ describe('watches', () => {
     await server.close();
     await assert.rejects(open(server, 'n1.secret'), { code: 'UNAVAILABLE' });
     const signal = AbortSignal.abort();
-    await assert.rejects(openWatch('127.0.0.1:1', 'x', systemClock(), signal), { code: 'CANCELLED' });
-    await assert.rejects(openWatch('nowhere:x', 'x', systemClock(), soon()), { code: 'INVALID_ARGUMENT' });
+    await assert.rejects(openKeepalive('127.0.0.1:1', 'x', systemClock(), signal), { code: 'CANCELLED' });
+    await assert.rejects(openKeepalive('nowhere:x', 'x', systemClock(), soon()), {
+      code: 'INVALID_ARGUMENT',
+    });
   });
 
   it('have a greeting that no TLS client sends', () => {
-    assert.equal(watchTokenOf(Buffer.from('swarmd-watch/1 n1.abc\n')), 'n1.abc');
+    assert.equal(keepaliveTokenOf(Buffer.from('swarmd-watch/1 n1.abc\n')), 'n1.abc');
     for (const other of ['', 'swarmd-watch/1 \n', 'swarmd-watch/1 a', 'swarmd-watch/2 a\n', '\x16\x03\x01'])
-      assert.equal(watchTokenOf(Buffer.from(other, 'latin1')), null);
-    assert.equal(WATCH_SILENCE_MS, 2_000);
+      assert.equal(keepaliveTokenOf(Buffer.from(other, 'latin1')), null);
+    assert.equal(KEEPALIVE_SILENCE_MS, 2_000);
   });
 });

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { it } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
-import { isDeserted } from '../../../src/rpc/port-probe.ts';
+import { isPortClosed } from '../../../src/rpc/port-probe.ts';
 import { soon } from './cluster.ts';
 
 it('a port is deserted when its machine says so, and not while somebody listens or nothing is known', async () => {
@@ -11,7 +11,8 @@ it('a port is deserted when its machine says so, and not while somebody listens 
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const look = (where: string, signal = soon()): Promise<boolean> => isDeserted(where, systemClock(), signal);
+  const look = (where: string, signal = soon()): Promise<boolean> =>
+    isPortClosed(where, systemClock(), signal);
   assert.equal(await look(address), false);
   const during = look(address);
   server.close();

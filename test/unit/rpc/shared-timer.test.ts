@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { Ticks } from '../../../src/rpc/shared-timer.ts';
+import { SharedTimer } from '../../../src/rpc/shared-timer.ts';
 
 describe('ticks', () => {
   it('reach all who follow, and keep no timer once nobody does', () => {
     const clock = new ManualClock(0);
-    const ticks = new Ticks(clock, 1_000);
+    const ticks = new SharedTimer(clock, 1_000);
     const seen: string[] = [];
     const leaveFirst = ticks.follow(() => seen.push('first'));
     clock.advance(500);
@@ -26,7 +26,7 @@ describe('ticks', () => {
 
   it('leave out one who rests, and do not come back to one who left meanwhile', () => {
     const clock = new ManualClock(0);
-    const ticks = new Ticks(clock, 1_000);
+    const ticks = new SharedTimer(clock, 1_000);
     const seen: number[] = [];
     const leave = ticks.follow(() => assert.fail('it left'), 2);
     ticks.follow(() => seen.push(clock.monotonicMs()), 2);

@@ -13,7 +13,7 @@ import {
 } from '../../../src/rpc/frame.ts';
 import { batchBytes, messageDepthMax } from '../../../src/rpc/limits.ts';
 import { decodeValue, encodeOnce, encodeValue } from '../../../src/rpc/message-pack.ts';
-import { Outbox } from '../../../src/rpc/send-queue.ts';
+import { SendQueue } from '../../../src/rpc/send-queue.ts';
 import { fromWireError, toWireError } from '../../../src/rpc/wire-error.ts';
 
 /** The decoder gives a member called `__proto__` another name: it must not become a prototype. */
@@ -152,7 +152,7 @@ describe('the wire format', () => {
 describe('the outbox', () => {
   it('packs a turn into one frame, and cuts at the batch size', async () => {
     const frames: { bytes: number; done: () => void }[] = [];
-    const outbox = new Outbox(
+    const outbox = new SendQueue(
       (frame, done) => frames.push({ bytes: frame.byteLength, done }),
       () => {},
     );

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SOCK_CLOEXEC, SOCK_NONBLOCK, systemLibrary } from '../../../src/system/libc.ts';
+import { SOCK_CLOEXEC, SOCK_NONBLOCK, loadLibc } from '../../../src/system/libc.ts';
 import { readSocketAddress, writeSocketAddress } from '../../../src/system/socket-address.ts';
-import { EPOLLET, EPOLLIN, type Watched, Watcher } from '../../../src/system/epoll.ts';
+import { EPOLLET, EPOLLIN, type EpollTarget, Epoll } from '../../../src/system/epoll.ts';
 
-const library = systemLibrary();
+const library = loadLibc();
 
 /** A pipe: what is written to `input` can be read from `output`. */
 function pipe(): { readonly output: number; readonly input: number } {
@@ -18,9 +18,9 @@ test('an event of a closed descriptor does not reach who has its number now', {
 }, async () => {
   assert.ok(library !== null);
   const { functions } = library;
-  const watcher = new Watcher(library);
+  const watcher = new Epoll(library);
   const heard: string[] = [];
-  const watched = (name: string, fd: number, then = (): void => {}): Watched => ({
+  const watched = (name: string, fd: number, then = (): void => {}): EpollTarget => ({
     fd,
     watchSlot: 0,
     watchNumber: 0,
@@ -30,7 +30,7 @@ test('an event of a closed descriptor does not reach who has its number now', {
     },
   });
   const [one, two] = [pipe(), pipe()];
-  let successor: Watched | null = null;
+  let successor: EpollTarget | null = null;
   // Both have an event in the same turn; the first closes the second and takes its number.
   const second = watched('second', two.output);
   const first = watched('first', one.output, () => {

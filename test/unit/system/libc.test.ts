@@ -10,12 +10,12 @@ import {
   SOCK_CLOEXEC,
   SOCK_DGRAM,
   SOCK_NONBLOCK,
-  type SystemLibrary,
-  systemLibrary,
+  type Libc,
+  loadLibc,
 } from '../../../src/system/libc.ts';
 
 /** A socket of the library on the loopback, with its port. */
-function boundSocket({ functions }: SystemLibrary): { readonly fd: number; readonly port: number } {
+function boundSocket({ functions }: Libc): { readonly fd: number; readonly port: number } {
   const fd = functions.socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   const address = Buffer.alloc(16);
   address.writeUInt16LE(AF_INET, 0);
@@ -28,7 +28,7 @@ function boundSocket({ functions }: SystemLibrary): { readonly fd: number; reado
 const modulePath = new URL('../../../src/system/libc.ts', import.meta.url).pathname;
 
 function loadWith(...flags: string[]): string {
-  const program = `import { systemLibrary } from ${JSON.stringify(modulePath)}; console.log(systemLibrary() !== null);`;
+  const program = `import { loadLibc } from ${JSON.stringify(modulePath)}; console.log(loadLibc() !== null);`;
   return execFileSync(process.execPath, [...flags, '--input-type=module-typescript', '-e', program], {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -36,7 +36,7 @@ function loadWith(...flags: string[]): string {
 }
 
 test('a socket of the library is heard in the event loop until it is left', async () => {
-  const library = systemLibrary();
+  const library = loadLibc();
   assert.ok(library !== null, 'the Node of the project on Linux has it');
   const { functions } = library;
   const { fd, port } = boundSocket(library);
@@ -59,7 +59,7 @@ test('a socket of the library is heard in the event loop until it is left', asyn
 });
 
 test('a listener may settle promises and throw, as anywhere else', async () => {
-  const library = systemLibrary();
+  const library = loadLibc();
   assert.ok(library !== null);
   const { fd, port } = boundSocket(library);
   const seen: string[] = [];
@@ -82,16 +82,16 @@ test('a listener may settle promises and throw, as anywhere else', async () => {
 
   // A descriptor that can always be read: the first call throws, and the process hears of it as of any exception.
   const program = `
-    import { systemLibrary } from ${JSON.stringify(modulePath)};
+    import { loadLibc } from ${JSON.stringify(modulePath)};
     process.on('uncaughtException', ({ message }) => process.exit(message === 'told' ? 7 : 1));
-    systemLibrary().onReadable(process.stdin.fd, () => { throw new Error('told'); });
+    loadLibc().onReadable(process.stdin.fd, () => { throw new Error('told'); });
     setTimeout(() => {}, 10_000);`;
   const child = spawnSync(process.execPath, ['--input-type=module', '-e', program], { input: 'x' });
   assert.equal(child.status, 7, String(child.stderr));
 });
 
 test('an error that waits at a socket is heard, and so is what comes after it', async () => {
-  const library = systemLibrary();
+  const library = loadLibc();
   assert.ok(library !== null);
   const { fd, port } = boundSocket(library);
   const { functions } = library;
@@ -134,8 +134,8 @@ test('an error that waits at a socket is heard, and so is what comes after it', 
 
 test('the process ends as it should with sockets that are listened to', () => {
   const program = `
-    import { systemLibrary } from ${JSON.stringify(modulePath)};
-    const { functions, onReadable } = systemLibrary();
+    import { loadLibc } from ${JSON.stringify(modulePath)};
+    const { functions, onReadable } = loadLibc();
     const fd = functions.socket(${AF_INET}, ${SOCK_DGRAM | SOCK_NONBLOCK}, 0);
     const address = Buffer.from([${AF_INET}, 0, 0, 0, 127, 0, 0, 1, ...Buffer.alloc(8)]);
     functions.bind(fd, address, 16);

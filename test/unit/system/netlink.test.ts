@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
-import { systemLibrary } from '../../../src/system/libc.ts';
+import { loadLibc } from '../../../src/system/libc.ts';
 import {
   NETLINK_ROUTE,
   NetlinkSocket,
@@ -15,7 +15,7 @@ const IFLA_IFNAME = 3;
 const ENODEV = 19;
 
 function open(): NetlinkSocket {
-  const library = systemLibrary();
+  const library = loadLibc();
   assert.ok(library !== null, 'the Node of the project on Linux has it');
   return new NetlinkSocket(library, NETLINK_ROUTE);
 }

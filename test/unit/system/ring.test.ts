@@ -8,14 +8,14 @@ import {
   SOCK_CLOEXEC,
   SOCK_NONBLOCK,
   SOCK_STREAM,
-  type SystemLibrary,
-  systemLibrary,
+  type Libc,
+  loadLibc,
 } from '../../../src/system/libc.ts';
 import { openRing, type RingSocket } from '../../../src/system/ring.ts';
 import { writeSocketAddress } from '../../../src/system/socket-address.ts';
 import { waitFor } from '../../support/wait.ts';
 
-const library = systemLibrary();
+const library = loadLibc();
 const firstRing = library === null ? null : openRing(library);
 firstRing?.close();
 const needs = { skip: firstRing === null };
@@ -124,7 +124,7 @@ test('a kernel that refuses any part of a ring leaves none, and nothing open', n
   const { functions } = library;
   let calls = 0;
   /** The library with a kernel that refuses the call of this number. */
-  const refusing = (refused: number): SystemLibrary => {
+  const refusing = (refused: number): Libc => {
     calls = 0;
     const syscall = (...args: Parameters<typeof functions.syscall>): bigint =>
       ++calls === refused ? -1n : functions.syscall(...args);

@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { getHeapStatistics } from 'node:v8';
 import { releaseFreeMemory, shrinkHeap, unmapProgramPages } from '../../../src/system/trim-memory.ts';
-import { systemLibrary } from '../../../src/system/libc.ts';
+import { loadLibc } from '../../../src/system/libc.ts';
 
 test('what the C library keeps of freed memory goes back to the system', (t) => {
-  const library = systemLibrary();
+  const library = loadLibc();
   if (library === null) return t.skip('no library here');
   const { functions, memoryAt } = library;
   // Too small to be given back one by one; the last one stays in use, and the others before it.
@@ -35,7 +35,7 @@ test('a heap that garbage has grown shrinks', () => {
 });
 
 test('pages of the program file are unmapped, and the program goes on', (t) => {
-  if (systemLibrary() === null) return t.skip('no library here');
+  if (loadLibc() === null) return t.skip('no library here');
   const mappedKb = () => Number(/RssFile:\s+(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]);
   // Locale data and the code that reads it: a part of Node that is not needed again until the end of this test.
   const format = () => new Intl.NumberFormat('de').format(1234.5);

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { systemLibrary } from '../../../src/system/libc.ts';
+import { loadLibc } from '../../../src/system/libc.ts';
 
 /** Tests of what uses the system's library, from this folder. */
 const users = ['./datagrams.test.ts', '../dns/server.test.ts'];
@@ -9,7 +9,7 @@ const users = ['./datagrams.test.ts', '../dns/server.test.ts'];
 for (const user of users) {
   test(`${user} holds without the system's library`, (t) => {
     // There it runs so already, and Node does not know the flag.
-    if (systemLibrary() === null) return t.skip('no library here');
+    if (loadLibc() === null) return t.skip('no library here');
     const { NODE_TEST_CONTEXT: _, ...env } = process.env;
     const { status, stdout } = spawnSync(
       process.execPath,

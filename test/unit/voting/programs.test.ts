@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
 import { encodeCommand, encodeValue, parseValue } from '../../../examples/voting/images/resp.ts';
-import { projectFolder } from '../../../tools/imports/check.ts';
+import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
 
 interface Program {
@@ -24,7 +24,7 @@ async function start(
   env: Record<string, string>,
   sign = /listens on port (\d+)/,
 ): Promise<Program> {
-  const child = spawn(process.execPath, [join(projectFolder, `examples/voting/images/${name}.ts`)], {
+  const child = spawn(process.execPath, [join(projectRoot, `examples/voting/images/${name}.ts`)], {
     env: { PORT: '0', DATA_DIR: folder, ...env },
     stdio: ['ignore', 'pipe', 'inherit'],
   });

@@ -15,7 +15,7 @@ import { RootShell } from '../../../remote/root-shell.ts';
 import { parseSshAddress, type SshAddress } from '../../../remote/ssh-address.ts';
 import { printable } from '../../../remote/text.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
-import type { Outside } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import { CLUSTER_PORT, parseAddress } from '../../flags/daemon.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { withApi } from '../../connection/host.ts';
@@ -42,7 +42,7 @@ interface Request {
   readonly settings: Readonly<Record<string, string>>;
 }
 
-export async function addNode(outside: Outside, command: SwarmdCommand, url: string): Promise<number> {
+export async function addNode(outside: CliEnv, command: SwarmdCommand, url: string): Promise<number> {
   const flags = new FlagReader(command.opts());
   const request = requestOf(command, flags, url);
   const settings = await rolloutSettings(outside, flags);

@@ -18,10 +18,10 @@ import { printable } from '../../../remote/text.ts';
 import { Tunnel } from '../../../remote/tunnel.ts';
 import { isHealthy } from '../../../remote/upgrade-order.ts';
 import { parseYaml } from '../../../compose/yaml/tree.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import type { FlagReader } from '../../flags/values.ts';
-import { onLatest } from '../../connection/conflict-retry.ts';
-import { bytesText, printLine } from '../../output/format.ts';
+import { retryOnConflict } from '../../connection/conflict-retry.ts';
+import { formatBytes, printLine } from '../../output/format.ts';
 
 /** The node label that records how a node is reached. */
 export const SSH_LABEL = 'swarmd.ssh';
@@ -33,7 +33,7 @@ const POLL_MS = 200;
 
 /** What the steps of one command work with. */
 export interface Rollout {
-  readonly outside: Outside;
+  readonly outside: CliEnv;
   /** A manager of the cluster. */
   readonly api: ApiConnection;
   readonly binaries: BinarySet;
@@ -41,14 +41,14 @@ export interface Rollout {
 }
 
 /** Reads `--binary` and `--timeout`. */
-export async function rolloutSettings(outside: Outside, flags: FlagReader): Promise<Omit<Rollout, 'api'>> {
+export async function rolloutSettings(outside: CliEnv, flags: FlagReader): Promise<Omit<Rollout, 'api'>> {
   const timeoutMs = flags.durationMs('timeout') ?? NODE_READY_MS;
   const paths = flags.list('binary').map((path) => resolve(outside.cwd, path));
   return { outside, timeoutMs, binaries: await BinarySet.load(paths, outside.executable) };
 }
 
 /** Prints one line of progress about a host. */
-export function report(outside: Outside, name: string, text: string): void {
+export function report(outside: CliEnv, name: string, text: string): void {
   printLine(outside, printable(`${name}: ${text}`));
 }
 
@@ -79,7 +79,7 @@ export function configuredDataDir(config: string, hostName: string): string {
 
 /** Copies, installs and restarts as `change` says, and reports the progress under `name`. */
 export async function applyChange(
-  outside: Outside,
+  outside: CliEnv,
   shell: RootShell,
   name: string,
   change: HostChange,
@@ -94,12 +94,12 @@ export async function applyChange(
   await shell.run(changeScript(change), { ...options, input: () => upload(outside, name, binary) });
 }
 
-function upload(outside: Outside, name: string, binary: Binary): Readable {
+function upload(outside: CliEnv, name: string, binary: Binary): Readable {
   const { terminal } = outside;
   report(
     outside,
     name,
-    `copying swarmd ${binary.version} for ${binary.architecture} (${bytesText(binary.sizeBytes)})`,
+    `copying swarmd ${binary.version} for ${binary.architecture} (${formatBytes(binary.sizeBytes)})`,
   );
   const file = createReadStream(binary.path, { highWaterMark: 1024 * 1024 });
   // A failed read truncates the upload, which the host then rejects.
@@ -188,7 +188,7 @@ export async function rememberAddress(
   { url }: SshAddress,
 ): Promise<void> {
   const options = { signal: outside.interrupt };
-  await onLatest(async () => {
+  await retryOnConflict(async () => {
     const { meta, spec } = await api.call('node.inspect', { ref: nodeId }, options);
     if (spec.labels[SSH_LABEL] === url) return;
     const labels = { ...spec.labels, [SSH_LABEL]: url };

@@ -3,11 +3,11 @@ import type { NodeView } from '../../../model/api.ts';
 import type { NodeSpec } from '../../../model/spec.ts';
 import { FlagReader, keyValues } from '../../flags/values.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { onLatest } from '../../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../connection/conflict-retry.ts';
 import { forEachRef, withNearestName } from '../../connection/lookup.ts';
 import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
 import { prettyNode } from '../../output/pretty.ts';
@@ -32,7 +32,7 @@ export function registerNode(program: SwarmdCommand, run: Run): void {
 }
 
 /** `self` is the node that answers. */
-export async function inspectNode(outside: Outside, api: ApiConnection, ref: string): Promise<NodeView> {
+export async function inspectNode(outside: CliEnv, api: ApiConnection, ref: string): Promise<NodeView> {
   const options = { signal: outside.interrupt };
   if (ref === 'self') {
     const { nodeId } = await api.call('info', {}, options);
@@ -99,7 +99,7 @@ function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeS
     return withApi(self, outside, (api) =>
       forEachRef(
         refs,
-        async (ref) => printLine(outside, await onLatest(() => setRole(outside, api, ref, role))),
+        async (ref) => printLine(outside, await retryOnConflict(() => setRole(outside, api, ref, role))),
         (error) => printError(outside, `Error: ${error.message}`),
       ),
     );
@@ -107,7 +107,7 @@ function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeS
 }
 
 async function setRole(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   ref: string,
   role: NodeSpec['role'],
@@ -173,7 +173,7 @@ function registerList(parent: SwarmdCommand, run: Run): void {
 const WARNINGS_MAX = 5;
 
 /** What a node that is down said last may be over. */
-function printWarnings(outside: Outside, nodes: readonly NodeView[]): void {
+function printWarnings(outside: CliEnv, nodes: readonly NodeView[]): void {
   const lines = nodes
     .filter(({ status }) => status.state !== 'down')
     .flatMap(({ description: { hostname, warnings = [] } }) =>
@@ -244,7 +244,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
       }
       const removed = new Set(flags.list('label-rm'));
       const added = keyValues('label-add', flags.list('label-add'));
-      await onLatest(async () => {
+      await retryOnConflict(async () => {
         const { id, meta, spec: before } = await inspectNode(outside, api, args[0] ?? '');
         const kept = Object.entries(before.labels).filter(([name]) => !removed.has(name));
         const spec: NodeSpec = {

@@ -21,7 +21,7 @@ import {
   upgradeRoleOf,
 } from '../../../remote/upgrade-order.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
-import type { Endpoint, Outside } from '../../context.ts';
+import type { Endpoint, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
 import { formatTable, printLine } from '../../output/format.ts';
@@ -66,7 +66,7 @@ interface Routes {
 }
 
 export async function upgradeNodes(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   refs: readonly string[],
 ): Promise<number> {
@@ -167,7 +167,7 @@ async function upgradeTargets(
   }
 }
 
-function printPlan(outside: Outside, targets: readonly Target[], version: string): void {
+function printPlan(outside: CliEnv, targets: readonly Target[], version: string): void {
   const rows = targets.map(({ node, address }) =>
     [
       node.description.hostname,

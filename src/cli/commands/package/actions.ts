@@ -1,7 +1,7 @@
 /** What the `package` commands do. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { systemRandom } from '../../../base/random.ts';
-import { sameData } from '../../../base/deep-equal.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
 import { didYouMean } from '../../../compose/compose-error.ts';
 import { parseEnvFile } from '../../../compose/env-file.ts';
 import { notesOf, planPackage } from '../../../compose/package/plan.ts';
@@ -10,15 +10,15 @@ import {
   type OptionValues,
   type Package,
   rangeOf,
-  refuseValues,
+  rejectValues,
 } from '../../../compose/package/package.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
-import { deployStack, isRefusal } from '../stack/apply.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
+import { deployStack, isRejection } from '../stack/apply.ts';
 import { withApi } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
 import {
-  durationWords,
+  humanDuration,
   formatTable,
   labelsText,
   naturalCompare,
@@ -43,7 +43,7 @@ import { removeStack } from '../stack/stack.ts';
 
 /** Gives the exit code. */
 type Action = (
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   args: readonly (string | undefined)[],
 ) => Promise<number>;
@@ -143,13 +143,13 @@ const COLUMNS = [
   ['DEPLOYED', 'Deployed'],
 ] as const;
 
-function rowOf({ clock }: Outside, { stack, number, name, version, at }: Revision): Record<string, string> {
+function rowOf({ clock }: CliEnv, { stack, number, name, version, at }: Revision): Record<string, string> {
   return {
     Name: stack,
     Revision: String(number),
     Package: name,
     Version: version,
-    Deployed: `${durationWords(clock.nowMs() - at)} ago`,
+    Deployed: `${humanDuration(clock.nowMs() - at)} ago`,
   };
 }
 
@@ -190,7 +190,7 @@ interface Installation {
 }
 
 async function installed(
-  { interrupt }: Outside,
+  { interrupt }: CliEnv,
   api: ApiConnection,
   stack: string,
 ): Promise<Required<Installation>> {
@@ -208,7 +208,7 @@ async function installed(
   );
 }
 
-async function givenValues(outside: Outside, command: SwarmdCommand): Promise<OptionValues> {
+async function givenValues(outside: CliEnv, command: SwarmdCommand): Promise<OptionValues> {
   const { options, set } = command.opts<PackageFlags>();
   const values = new Map<string, string>();
   for (const file of options) {
@@ -231,13 +231,13 @@ async function givenValues(outside: Outside, command: SwarmdCommand): Promise<Op
 
 /** What was given before, as far as the next version still has it. */
 function keptValues(
-  outside: Outside,
+  outside: CliEnv,
   current: Release,
   next: Package,
   unset: readonly string[],
 ): OptionValues {
   const unknown = unset.filter((name) => !current.values.has(name) && !next.options.has(name));
-  refuseValues(
+  rejectValues(
     next,
     unknown.map((name) => `there is no option ${name} to unset.${didYouMean(name, current.values.keys())}`),
   );
@@ -249,7 +249,7 @@ function keptValues(
 }
 
 async function deploy(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   api: ApiConnection,
   installation: Installation,
@@ -285,13 +285,13 @@ async function asRevision<T>(
 ): Promise<T> {
   if (
     current?.from.text === release.from.text &&
-    sameData(publicValues(current), Object.fromEntries(release.values))
+    deepEqual(publicValues(current), Object.fromEntries(release.values))
   )
     return await work();
   const remove = (ref: string): Promise<null> => api.call('config.remove', { ref }, { signal });
   const id = await writeRevision(api, stack, (revisions.at(-1)?.number ?? 0) + 1, release, signal);
   const done = await work().catch(async (error: unknown) => {
-    if (isRefusal(error)) await remove(id);
+    if (isRejection(error)) await remove(id);
     throw error;
   });
   for (const old of revisions.slice(0, 1 - REVISIONS_MAX)) await remove(old.id);

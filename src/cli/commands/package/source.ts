@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { type Package, PACKAGE_BYTES_MAX, readPackage } from '../../../compose/package/package.ts';
-import type { Outside } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import { readSource } from '../stack/compose-files.ts';
 
 /** Time in which a package must have come, milliseconds. */
@@ -14,7 +14,7 @@ const REDIRECTS_MAX = 5;
  * Throws UNAVAILABLE, INVALID_ARGUMENT or COMPOSE.
  */
 export async function fetchPackage(
-  outside: Outside,
+  outside: CliEnv,
   source: string,
   sha256: string | undefined,
 ): Promise<Package> {

@@ -5,7 +5,7 @@ import { errorMessage } from '../../../base/errors.ts';
 import { randomBase36, systemRandom } from '../../../base/random.ts';
 import { parseEnvFile } from '../../../compose/env-file.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import type { Outside } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import { FlagReader, unwrap } from '../../flags/values.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -34,7 +34,7 @@ export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
   command.run(run, (args, self) => create(run.outside, self, args));
 }
 
-async function create(outside: Outside, command: SwarmdCommand, args: readonly string[]): Promise<number> {
+async function create(outside: CliEnv, command: SwarmdCommand, args: readonly string[]): Promise<number> {
   const flags = new FlagReader(command.opts());
   if (args.length === 0) throw new UsageError('an image is missing', fullName(command), 1);
   const timeoutMs = flags.durationMs('timeout') ?? null;
@@ -84,7 +84,7 @@ async function create(outside: Outside, command: SwarmdCommand, args: readonly s
   });
 }
 
-function readEnvLines(outside: Outside, file: string): string[] {
+function readEnvLines(outside: CliEnv, file: string): string[] {
   let content: Uint8Array;
   try {
     content = readFileSync(resolve(outside.cwd, file));

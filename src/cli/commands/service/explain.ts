@@ -3,7 +3,7 @@ import { escapeValue } from '../../../base/control-characters.ts';
 import type { NodeExplanation, TaskExplanation } from '../../../model/forecast.ts';
 import { autoscaleFacts } from '../../output/autoscale.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import type { Outside } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { formatTable, printLine, shortId } from '../../output/format.ts';
@@ -90,7 +90,7 @@ function isJson(command: SwarmdCommand): boolean {
 }
 
 function printExplanation(
-  outside: Outside,
+  outside: CliEnv,
   tasks: readonly TaskExplanation[],
   nodes: readonly NodeExplanation[],
   subject: string,

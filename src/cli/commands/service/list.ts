@@ -3,7 +3,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { autoscaleFacts, type ScaledView, withAutoscaling } from '../../output/autoscale.ts';
 import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -60,7 +60,7 @@ export function registerServiceList(parent: SwarmdCommand, run: Run): void {
 
 /** Prints services as `service ls` and `stack services` do. */
 export function printServices(
-  outside: Outside,
+  outside: CliEnv,
   services: readonly ServiceView[],
   options: ListFlags,
   moreFilters: readonly string[],
@@ -91,7 +91,7 @@ interface TaskFlags extends ListFlags {
 
 /** Prints tasks as `service ps`, `stack ps` and `node ps` do. */
 export function printTasks(
-  outside: Outside,
+  outside: CliEnv,
   tasks: readonly Task[],
   nodes: readonly ClusterNode[],
   options: TaskFlags,
@@ -158,11 +158,7 @@ function notesOf(service: ScaledView, nowMs: number): string[] {
 }
 
 /** A service by reference; an unknown one is told with the nearest name. */
-export async function inspectService(
-  outside: Outside,
-  api: ApiConnection,
-  ref: string,
-): Promise<ServiceView> {
+export async function inspectService(outside: CliEnv, api: ApiConnection, ref: string): Promise<ServiceView> {
   try {
     return await api.call('service.inspect', { ref }, { signal: outside.interrupt });
   } catch (error) {
@@ -171,7 +167,7 @@ export async function inspectService(
 }
 
 /** The same with what its tasks need, where it scales itself. */
-export async function viewService(outside: Outside, api: ApiConnection, ref: string): Promise<ScaledView> {
+export async function viewService(outside: CliEnv, api: ApiConnection, ref: string): Promise<ScaledView> {
   const service = await inspectService(outside, api, ref);
   const [view = service] = await withAutoscaling(api, [service], outside.interrupt);
   return view;
@@ -179,7 +175,7 @@ export async function viewService(outside: Outside, api: ApiConnection, ref: str
 
 /** The error, with the nearest name where it says that there is no service `ref`. */
 export async function withNearestService(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   error: unknown,
   ref: string,

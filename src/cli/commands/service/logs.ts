@@ -4,7 +4,7 @@ import type { ServiceLogBatch } from '../../../model/api.ts';
 import type { LogRecord } from '../../../model/task-io.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import type { Outside } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { printRaw, shortId } from '../../output/format.ts';
 import { withNearestService } from './list.ts';
@@ -39,7 +39,7 @@ export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, (args, self) => logs(run.outside, self, args[0] ?? ''));
 }
 
-async function logs(outside: Outside, command: SwarmdCommand, ref: string): Promise<number> {
+async function logs(outside: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const flags = command.opts<LogFlags>();
   const params = {
     ref,
@@ -64,7 +64,7 @@ async function logs(outside: Outside, command: SwarmdCommand, ref: string): Prom
 }
 
 /** Prints a batch in as few writes as its changes between stdout and stderr allow. */
-function printBatch(outside: Outside, batch: ServiceLogBatch, flags: LogFlags): void {
+function printBatch(outside: CliEnv, batch: ServiceLogBatch, flags: LogFlags): void {
   const { terminal } = outside;
   if (batch.kind === 'notice') {
     terminal.stderr.write(`${escapeValue(formatNotice(batch, flags))}\n`);

@@ -3,11 +3,11 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { Service } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
-import { onLatest, requireSameSpec } from '../../connection/conflict-retry.ts';
+import { retryOnConflict, requireSameSpec } from '../../connection/conflict-retry.ts';
 import { fetchIds, forEachRef } from '../../connection/lookup.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { type ResolvedImage, resolveImage, withImage } from '../../image-digest.ts';
@@ -32,7 +32,7 @@ export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
   command.run(run, (args, self) => update(run.outside, self, args[0] ?? ''));
 }
 
-async function update(outside: Outside, command: SwarmdCommand, ref: string): Promise<number> {
+async function update(outside: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   if (flags.bool('rollback') === true && flags.bool('dry-run') === true) {
@@ -55,7 +55,7 @@ async function update(outside: Outside, command: SwarmdCommand, ref: string): Pr
       return 0;
     }
     let resolved: ResolvedImage | undefined;
-    const service = await onLatest(async () => {
+    const service = await retryOnConflict(async () => {
       const { service: latest, spec } = await changed();
       const { image } = spec.task.container;
       const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(outside, image) : {};
@@ -74,7 +74,7 @@ async function update(outside: Outside, command: SwarmdCommand, ref: string): Pr
 }
 
 async function waitUnlessDetached(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   { id, updateStatus: before }: Service,
   { ref, flags, timeoutMs }: { ref: string; flags: FlagReader; timeoutMs: number | null },
@@ -99,13 +99,13 @@ export function registerServiceRollback(parent: SwarmdCommand, run: Run): void {
   command.run(run, (args, self) => rollback(run.outside, self, args[0] ?? ''));
 }
 
-async function rollback(outside: Outside, command: SwarmdCommand, ref: string): Promise<number> {
+async function rollback(outside: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   return withApi(command, outside, async (api) => {
     const signal = outside.interrupt;
     const service = await inspectService(outside, api, ref);
-    await onLatest(async () => {
+    await retryOnConflict(async () => {
       const { specVersion, meta } = await inspectService(outside, api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'look at it, then roll it back');
       await api.call('service.rollback', { ref: service.id, version: meta.version }, { signal });
@@ -147,7 +147,7 @@ interface ScaleFlags {
   readonly quiet?: boolean;
 }
 
-async function scale(outside: Outside, command: SwarmdCommand, args: readonly string[]): Promise<number> {
+async function scale(outside: CliEnv, command: SwarmdCommand, args: readonly string[]): Promise<number> {
   const wanted = new Map(
     args.map((text) => parseScale(command, text)).map((entry) => [entry.ref, entry.replicas]),
   );
@@ -161,7 +161,7 @@ async function scale(outside: Outside, command: SwarmdCommand, args: readonly st
       async (ref) => {
         const replicas = wanted.get(ref) ?? 0;
         try {
-          scaled.push(await onLatest(() => scaleOne(outside, api, ref, replicas, dryRun === true)));
+          scaled.push(await retryOnConflict(() => scaleOne(outside, api, ref, replicas, dryRun === true)));
         } catch (error) {
           throw asTyped(error, `${ref}=${replicas}`);
         }
@@ -192,7 +192,7 @@ function asTyped(error: unknown, typed: string): unknown {
 
 /** Scales one service; gives it as it was before. */
 async function scaleOne(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   ref: string,
   replicas: number,

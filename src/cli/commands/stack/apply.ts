@@ -14,9 +14,9 @@ import {
 } from '../../../compose/diff.ts';
 import type { StackPlan } from '../../../compose/load-stack.ts';
 import type { IdsByName } from '../../../compose/resolve.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { chooseVersions, type StackObject, type VersionedPlan } from './file-versions.ts';
-import { OVERTAKEN_MAX } from '../../connection/conflict-retry.ts';
+import { CONFLICT_RETRIES_MAX } from '../../connection/conflict-retry.ts';
 import { fetchIds, listConfigs } from '../../connection/lookup.ts';
 import { printError, printLine } from '../../output/format.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
@@ -52,13 +52,13 @@ export async function deployStack(...job: Parameters<typeof deployOnce>): Promis
     } catch (error) {
       // Another deployment made something first: what is there now may be just what the plan asks for.
       const isOvertaken = error instanceof SwarmdError && error.code === 'ALREADY_EXISTS';
-      if (!isOvertaken || overtaken === OVERTAKEN_MAX) throw error;
+      if (!isOvertaken || overtaken === CONFLICT_RETRIES_MAX) throw error;
     }
   }
 }
 
 async function deployOnce(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   asked: StackPlan,
   options: DeployOptions,
@@ -76,14 +76,14 @@ async function deployOnce(
     return { changed: new Set(changed), before };
   } catch (error) {
     // Left behind, they would stand in the way of the next try: secrets and configs never change.
-    if (isRefusal(error)) await removeUnused(outside, api, made, say);
+    if (isRejection(error)) await removeUnused(outside, api, made, say);
     throw error;
   }
 }
 
 /** Prints what deploying the plan would create, update and remove; changes nothing. */
 export async function previewStack(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   asked: StackPlan,
   { prune, withImages }: DeployOptions,
@@ -128,7 +128,7 @@ function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
 
 /** What the cluster has of services, and what the plan needs besides them. Throws when the plan cannot be deployed. */
 async function compare(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   asked: StackPlan,
 ): Promise<
@@ -160,7 +160,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Whether a deployment failed in a way that is certain to have changed no service. */
-export function isRefusal(error: unknown): boolean {
+export function isRejection(error: unknown): boolean {
   return error instanceof SwarmdError && REFUSALS.has(error.code);
 }
 
@@ -168,7 +168,7 @@ type Say = (line: string) => void;
 
 /** Makes the secrets, configs and networks that the services need, and adds each to `made`. */
 async function makeNeeded(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   needed: Prerequisites,
   say: Say,
@@ -193,7 +193,7 @@ async function makeNeeded(
 
 /** Removes objects, as far as nobody uses them by now. */
 async function removeUnused(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   objects: readonly StackObject[],
   say: Say,
@@ -213,7 +213,7 @@ async function removeUnused(
  * created or changed.
  */
 async function deployServices(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   plan: StackPlan,
   services: readonly Service[],
@@ -244,7 +244,7 @@ interface Step {
   readonly line: string;
 }
 
-function stepOf(outside: Outside, change: ServiceChange, withRegistryAuth: boolean): Step {
+function stepOf(outside: CliEnv, change: ServiceChange, withRegistryAuth: boolean): Step {
   const { spec } = change;
   if (change.kind === 'unchanged') return { wish: null, line: `Service ${spec.name} is up to date` };
   const credentials = withRegistryAuth ? registryAuthFor(outside, spec.task.container.image) : {};

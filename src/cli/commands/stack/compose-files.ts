@@ -9,7 +9,7 @@ import { ok, refuse, type Result } from '../../../base/result.ts';
 import type { LoadStackInput, StackPlan, StackSource } from '../../../compose/load-stack.ts';
 import type { StackWarning } from '../../../compose/yaml/reader.ts';
 import type { ReadFile } from '../../../compose/load-context.ts';
-import type { Outside } from '../../context.ts';
+import type { CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 
 /** Why a file cannot be read, in words. */
@@ -49,17 +49,13 @@ export interface StackFiles {
 }
 
 /** Loads the stack `name`. Throws SwarmdError COMPOSE. */
-export async function readStack(
-  outside: Outside,
-  name: string | null,
-  files: StackFiles,
-): Promise<StackPlan> {
+export async function readStack(outside: CliEnv, name: string | null, files: StackFiles): Promise<StackPlan> {
   return loadSources(outside, await readSources(outside, name, files), files);
 }
 
 /** The plan of files that were read, with a hint where their variables are in a file that was not named. */
 export async function loadSources(
-  outside: Outside,
+  outside: CliEnv,
   input: LoadStackInput,
   files: StackFiles,
 ): Promise<StackPlan> {
@@ -90,7 +86,7 @@ export async function loadSources(
  * said to lack; '' otherwise.
  */
 async function hintOfVariables(
-  outside: Outside,
+  outside: CliEnv,
   { directory }: LoadStackInput,
   { envFile = [] }: StackFiles,
   complaints: readonly string[],
@@ -112,7 +108,7 @@ async function hintOfVariables(
   return `${file} has ${shown}; it is read with --env-file ${file}`;
 }
 
-async function readVariables(outside: Outside, file: string): Promise<Result<ReadonlyMap<string, string>>> {
+async function readVariables(outside: CliEnv, file: string): Promise<Result<ReadonlyMap<string, string>>> {
   const { parseVariables } = await import('../../../compose/variables-file.ts');
   const content = readFile(resolve(outside.cwd, file));
   return content.ok ? parseVariables(content.value, (name) => outside.env[name]) : content;
@@ -120,7 +116,7 @@ async function readVariables(outside: Outside, file: string): Promise<Result<Rea
 
 /** What the loader needs of compose files. */
 export async function readSources(
-  outside: Outside,
+  outside: CliEnv,
   name: string | null,
   { composeFile: files, envFile = [] }: StackFiles,
 ): Promise<LoadStackInput> {
@@ -145,7 +141,7 @@ export async function readSources(
 }
 
 /** The text of a file a flag names. Throws INVALID_ARGUMENT when it cannot be read. */
-export function readGiven(outside: Outside, file: string): string {
+export function readGiven(outside: CliEnv, file: string): string {
   try {
     return readFileSync(resolve(outside.cwd, file), 'utf8');
   } catch (error) {
@@ -154,7 +150,7 @@ export function readGiven(outside: Outside, file: string): string {
 }
 
 /** The text of a compose file; `-` is standard input. Throws COMPOSE. */
-export async function readSource(outside: Outside, file: string): Promise<string> {
+export async function readSource(outside: CliEnv, file: string): Promise<string> {
   if (file === '-') return Buffer.from(await outside.readStdin()).toString('utf8');
   try {
     return readFileSync(resolve(outside.cwd, file), 'utf8');

@@ -4,7 +4,7 @@ import { SwarmdError } from '../../../base/errors.ts';
 import { parseDurationMs } from '../../../model/quantities.ts';
 import type { StackPlan } from '../../../compose/load-stack.ts';
 import { UsageError, fullName, type Run, type SwarmdCommand } from '../../command.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { deployStack, previewStack, type DeployOptions } from './apply.ts';
 import { unwrap } from '../../flags/values.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
@@ -60,7 +60,7 @@ export function withDeployFlags(command: SwarmdCommand): SwarmdCommand {
   return withConnectionFlags(command);
 }
 
-async function deploy(outside: Outside, command: SwarmdCommand, name: string | null): Promise<number> {
+async function deploy(outside: CliEnv, command: SwarmdCommand, name: string | null): Promise<number> {
   const flags = command.opts<StackFiles>();
   if (flags.composeFile.length === 0) {
     const file = name !== null && /\.ya?ml$/.test(name) ? `: -c ${name}` : '';
@@ -75,7 +75,7 @@ async function deploy(outside: Outside, command: SwarmdCommand, name: string | n
  * @param deploys makes the change itself; a dry run does not call it.
  */
 export function prepareDeployment(
-  outside: Outside,
+  outside: CliEnv,
   command: SwarmdCommand,
   plan: StackPlan,
   deploys = deployStack,
@@ -118,7 +118,7 @@ export function prepareDeployment(
 }
 
 /** Prints warnings, or refuses the stack for them. */
-function reportWarnings(outside: Outside, plan: StackPlan, strict: boolean): void {
+function reportWarnings(outside: CliEnv, plan: StackPlan, strict: boolean): void {
   const lines = plan.warnings.map(warningText);
   if (strict && lines.length > 0) {
     throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);

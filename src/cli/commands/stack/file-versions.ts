@@ -13,7 +13,7 @@ import {
 } from '../../../compose/file-versions.ts';
 import type { StackPlan } from '../../../compose/load-stack.ts';
 import type { ApiConnection } from '../../context.ts';
-import { onLatest } from '../../connection/conflict-retry.ts';
+import { retryOnConflict } from '../../connection/conflict-retry.ts';
 
 /** A secret, config or network of the cluster. */
 export interface StackObject {
@@ -72,7 +72,7 @@ async function firstLike(
   for (const candidate of candidates.filter(({ spec }) => spec.templating === templating)) {
     const ref = candidate.id;
     try {
-      await onLatest(async () => {
+      await retryOnConflict(async () => {
         const { meta, spec } = await api.call(`${kind}.inspect`, { ref }, { signal });
         await api.call(
           `${kind}.update`,

@@ -6,7 +6,7 @@ import { STACK_LABEL } from '../../../model/objects.ts';
 import { didYouMean } from '../../../compose/compose-error.ts';
 import { withAutoscaling } from '../../output/autoscale.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
-import type { ApiConnection, Outside } from '../../context.ts';
+import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
 import { naturalCompare, printError, printLine, printList } from '../../output/format.ts';
@@ -52,13 +52,13 @@ function registerList(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-async function stackServices(outside: Outside, api: ApiConnection, stack: string): Promise<ServiceView[]> {
+async function stackServices(outside: CliEnv, api: ApiConnection, stack: string): Promise<ServiceView[]> {
   const services = await api.call('service.list', { stack }, { signal: outside.interrupt });
   if (services.length > 0) return services;
   throw await noStack(outside, api, stack);
 }
 
-async function noStack(outside: Outside, api: ApiConnection, stack: string): Promise<SwarmdError> {
+async function noStack(outside: CliEnv, api: ApiConnection, stack: string): Promise<SwarmdError> {
   const all = await api.call('service.list', { stack: null }, { signal: outside.interrupt });
   const names = new Set(all.flatMap((service) => service.spec.labels[STACK_LABEL] ?? []));
   return new SwarmdError('NOT_FOUND', `nothing found in stack: ${stack}.${didYouMean(stack, names)}`);
@@ -117,7 +117,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
 
 /** Removes services, then secrets, configs and networks of a stack; false when there was none, or something stays. */
 export async function removeStack(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   stack: string,
   detach: boolean,
@@ -164,7 +164,7 @@ const RETRY_MS = 250;
 
 /** Does `work`, which is refused as long as tasks that still stop hold on to what they use. */
 async function untilFree(
-  outside: Outside,
+  outside: CliEnv,
   api: ApiConnection,
   stack: string,
   work: () => Promise<unknown>,
@@ -186,11 +186,11 @@ async function untilFree(
   }
 }
 
-async function isGone(outside: Outside, api: ApiConnection, stack: string): Promise<boolean> {
+async function isGone(outside: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {
   const params = { service: null, node: null, stack };
   return (await api.call('task.list', params, { signal: outside.interrupt })).length === 0;
 }
 
-async function untilGone(outside: Outside, api: ApiConnection, stack: string): Promise<void> {
+async function untilGone(outside: CliEnv, api: ApiConnection, stack: string): Promise<void> {
   while (!(await isGone(outside, api, stack))) await sleep(outside.clock, RETRY_MS, outside.interrupt);
 }

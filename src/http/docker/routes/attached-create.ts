@@ -6,10 +6,10 @@
  */
 import { SwarmdError } from '../../../base/errors.ts';
 import { type CreateBody, createAttached, removeContainer } from './attached-run.ts';
-import type { EngineDoor } from '../engine-proxy.ts';
+import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
 import { connectContainer, startNetworkRef } from './networks.ts';
-import { type Answer, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
+import { type DockerResponse, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
 import { containerCreate } from '../schema.ts';
 
 function withBody(request: DockerRequest, body: object): DockerRequest {
@@ -19,10 +19,10 @@ function withBody(request: DockerRequest, body: object): DockerRequest {
 /** Null: all networks are the engine's. `url` is the request's path and query, without the version. */
 export async function createOnClusterNetworks(
   swarm: SwarmCalls,
-  engine: EngineDoor,
+  engine: EngineProxy,
   request: DockerRequest,
   url: string,
-): Promise<Answer | null> {
+): Promise<DockerResponse | null> {
   const { version, signal } = request;
   const asked = readBody(request, containerCreate);
   const mode = asked.HostConfig?.NetworkMode ?? '';
@@ -63,7 +63,7 @@ export async function createOnClusterNetworks(
 
 async function connect(
   swarm: SwarmCalls,
-  engine: EngineDoor,
+  engine: EngineProxy,
   request: DockerRequest,
   { id, name, ref, endpoint }: { id: string; name: string; ref: string | null; endpoint: unknown },
 ): Promise<void> {

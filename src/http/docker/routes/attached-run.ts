@@ -21,9 +21,9 @@ import {
   parseResolvConf,
 } from '../../../model/network/resolv-conf.ts';
 import { connectWithNames } from '../../client-attach.ts';
-import type { EngineDoor } from '../engine-proxy.ts';
+import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
-import type { Answer, DockerRequest, SwarmCalls } from '../request.ts';
+import type { DockerResponse, DockerRequest, SwarmCalls } from '../request.ts';
 
 /** Time a new container has to come onto its network, milliseconds. */
 export const JOIN_WAIT_MS = 20_000;
@@ -55,7 +55,7 @@ interface EngineNetwork {
 /** What a container is made with. */
 interface Wish {
   readonly swarm: SwarmCalls;
-  readonly engine: EngineDoor;
+  readonly engine: EngineProxy;
   readonly request: DockerRequest;
   /** Path and query of the request, without its version. */
   readonly url: string;
@@ -64,7 +64,7 @@ interface Wish {
 }
 
 /** Makes the container that `request` describes, on the network `ref` of the cluster. */
-export async function createAttached(wish: Wish): Promise<Answer> {
+export async function createAttached(wish: Wish): Promise<DockerResponse> {
   const { swarm, engine, request } = wish;
   const body = JSON.parse(request.body.toString()) as CreateBody;
   const { nodeId } = await swarm.info(request.signal);
@@ -80,7 +80,7 @@ export async function createAttached(wish: Wish): Promise<Answer> {
 
 interface Made {
   readonly status: number;
-  readonly answer: Answer;
+  readonly answer: DockerResponse;
   readonly id: string;
   readonly gateways: readonly string[];
 }
@@ -150,7 +150,7 @@ async function dnsOptions(own: readonly string[]): Promise<readonly string[]> {
 
 /** Waits until the container is on a network that it was not made with; gives the engine's name of it. */
 async function joined(
-  engine: EngineDoor,
+  engine: EngineProxy,
   id: string,
   network: string,
   { version, signal }: DockerRequest,
@@ -170,7 +170,7 @@ async function joined(
 
 /** This node's addresses on a network of the cluster that it takes part in. */
 async function gatewaysOf(
-  engine: EngineDoor,
+  engine: EngineProxy,
   networkId: string,
   { version, signal }: DockerRequest,
 ): Promise<readonly string[]> {
@@ -186,7 +186,7 @@ function gatewaysIn(network: EngineNetwork | null): readonly string[] {
 }
 
 /** Removes a container, whether or not the caller is still there. */
-export async function removeContainer(engine: EngineDoor, id: string, version: number): Promise<void> {
+export async function removeContainer(engine: EngineProxy, id: string, version: number): Promise<void> {
   await engine.remove(`/containers/${id}?force=1&v=1`, version, AbortSignal.timeout(CLEAN_UP_MS));
 }
 

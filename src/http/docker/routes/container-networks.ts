@@ -4,7 +4,7 @@
  * Invariant: no request fails because the managers do not respond.
  */
 import { type InspectedContainer, networksOf } from '../../../model/attached-container.ts';
-import type { EngineDoor, ResponseHook } from '../engine-proxy.ts';
+import type { EngineProxy, ResponseHook } from '../engine-proxy.ts';
 import type { DockerRequest, SwarmCalls } from '../request.ts';
 
 const NETWORK_LABEL = 'swarmd.network';
@@ -26,7 +26,7 @@ interface Bridge {
   readonly name: string;
 }
 
-async function listBridges(engine: EngineDoor, { version, signal }: DockerRequest): Promise<Bridge[]> {
+async function listBridges(engine: EngineProxy, { version, signal }: DockerRequest): Promise<Bridge[]> {
   const filters = encodeURIComponent(JSON.stringify({ label: [NETWORK_LABEL] }));
   const found = (await engine.json(`/networks?filters=${filters}`, version, signal)) ?? [];
   return (found as readonly EngineNetwork[]).flatMap(({ Id: engineId, Name: engineName = '', Labels }) => {
@@ -43,7 +43,7 @@ async function listBridges(engine: EngineDoor, { version, signal }: DockerReques
  * 64-bit integers; the patterns cannot match inside a JSON string, where quotes are escaped.
  */
 export async function withClusterNetworks(
-  engine: EngineDoor,
+  engine: EngineProxy,
   request: DockerRequest,
   json: string,
 ): Promise<string> {
@@ -64,7 +64,7 @@ export async function withClusterNetworks(
  */
 export async function disconnectAfterRemoval(
   swarm: SwarmCalls,
-  engine: EngineDoor,
+  engine: EngineProxy,
   request: DockerRequest,
 ): Promise<ResponseHook | undefined> {
   const path = `/containers/${encodeURIComponent(request.params['container'] ?? '')}/json`;

@@ -1,7 +1,7 @@
 /** `/events`: the cluster's beside those of the node's engine, as they happen. */
 import { Readable } from 'node:stream';
 import type { ClusterEvent } from '../../../model/api.ts';
-import type { EngineDoor } from '../engine-proxy.ts';
+import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
 import type { EventFeed, WrittenEvent } from '../event-feed.ts';
 import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
@@ -19,7 +19,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 /** Streams events, one JSON object a line, from `since` to `until` (for ever without one). */
 export async function followEvents(
   feed: EventFeed,
-  engine: EngineDoor | null,
+  engine: EngineProxy | null,
   request: DockerRequest,
 ): Promise<Readable> {
   const { query, signal } = request;
@@ -76,7 +76,7 @@ function clusterEvents(feed: EventFeed, { sinceMs, untilMs, signal, write }: Spa
 
 /** The engine's events in whole lines. An engine that goes away ends its part of the stream alone. */
 async function engineEvents(
-  engine: EngineDoor,
+  engine: EngineProxy,
   { query, version, signal }: DockerRequest,
   write: (lines: Buffer) => void,
 ): Promise<void> {

@@ -2,16 +2,16 @@
 import { systemClock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { containerNames, type InspectedContainer } from '../../../model/attached-container.ts';
-import { nodeNetwork } from '../../../model/network/predefined-networks.ts';
+import { predefinedNetwork } from '../../../model/network/predefined-networks.ts';
 import type { Network } from '../../../model/objects.ts';
 import { type NetworkDriver, type NetworkSpec } from '../../../model/spec.ts';
 import { connectWithNames, networksChanged } from '../../client-attach.ts';
 import { withEcho } from '../convert/echo.ts';
 import { DockerError, managerError, NOT_A_MANAGER } from '../errors.ts';
-import type { EngineDoor } from '../engine-proxy.ts';
+import type { EngineProxy } from '../engine-proxy.ts';
 import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
 import { networkToDocker } from '../convert/objects.ts';
-import { type Answer, type DockerRequest, param, readBody, type SwarmCalls } from '../request.ts';
+import { type DockerResponse, type DockerRequest, param, readBody, type SwarmCalls } from '../request.ts';
 import { type DockerNetworkCreate, networkConnect, networkCreate } from '../schema.ts';
 import { nameProblem } from '../convert/service-checks.ts';
 import { compact, filled, given } from '../convert/values.ts';
@@ -29,7 +29,7 @@ interface EngineNetwork {
 
 export async function listNetworks(
   swarm: SwarmCalls,
-  engine: EngineDoor | null,
+  engine: EngineProxy | null,
   request: DockerRequest,
 ): Promise<Iterable<object>> {
   const text = param(request.query, 'filters');
@@ -60,7 +60,7 @@ const predefined: readonly string[] = ['bridge', HOST, 'none'];
  */
 export async function resolveTargets(
   swarm: SwarmCalls,
-  engine: EngineDoor | null,
+  engine: EngineProxy | null,
   targets: readonly string[],
   request: Pick<DockerRequest, 'signal' | 'version'>,
 ): Promise<ReadonlyMap<string, string>> {
@@ -101,7 +101,7 @@ function notForServices(name: string): DockerError {
 }
 
 async function makeHostNetwork(swarm: SwarmCalls, signal: AbortSignal): Promise<string> {
-  const spec = nodeNetwork(HOST) as NetworkSpec;
+  const spec = predefinedNetwork(HOST) as NetworkSpec;
   const { id } = await swarm.call('network.create', { spec }, signal);
   return id;
 }
@@ -147,7 +147,7 @@ export async function findNetwork(
 
 /** `docker service create --network host` asks for it in the swarm's scope, before the cluster has an object for it. */
 export async function hostNetworkForServices(
-  engine: EngineDoor,
+  engine: EngineProxy,
   { params, query, version, signal }: DockerRequest,
 ): Promise<object | null> {
   if (params['id'] !== HOST || param(query, 'scope') !== 'swarm') return null;
@@ -165,7 +165,7 @@ export function networkNotFound(id: string): DockerError {
  */
 export async function clusterNetworkRef(
   swarm: SwarmCalls,
-  engine: EngineDoor,
+  engine: EngineProxy,
   request: DockerRequest,
 ): Promise<string | null> {
   const { params, version, signal } = request;
@@ -178,11 +178,11 @@ export async function clusterNetworkRef(
 /** Puts a container of this node on a network of the cluster, or takes it off. */
 export async function connectContainer(
   swarm: SwarmCalls,
-  engine: EngineDoor,
+  engine: EngineProxy,
   request: DockerRequest,
   ref: string,
   isOn: boolean,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   const { version, signal } = request;
   const asked = readBody(request, networkConnect);
   const path = `/containers/${encodeURIComponent(asked.Container ?? '')}/json`;
@@ -208,7 +208,7 @@ export async function connectContainer(
  */
 export async function startNetworkRef(
   swarm: SwarmCalls,
-  engine: EngineDoor,
+  engine: EngineProxy,
   { version, signal }: DockerRequest,
   mode: string,
 ): Promise<string | null> {
@@ -231,7 +231,7 @@ export function isClusterNetwork({ Driver, Scope, Ingress }: DockerNetworkCreate
   return Driver === 'overlay' || Scope === 'swarm' || Ingress === true;
 }
 
-export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const asked = readBody(request, networkCreate);
   const spec = await withEcho(networkFromDocker(asked), networkEcho(asked), swarm, request.signal);
   let networks: readonly Network[];
@@ -242,7 +242,7 @@ export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): 
     if (!isWorkers || error.details['isMember'] === false) throw error;
     throw new DockerError(403, NOT_A_MANAGER);
   }
-  const isNodes = spec.driver === 'overlay' && nodeNetwork(spec.name) !== null;
+  const isNodes = spec.driver === 'overlay' && predefinedNetwork(spec.name) !== null;
   if (isNodes || networks.some((network) => network.spec.name === spec.name)) {
     throw new DockerError(409, `network with name ${spec.name} already exists`);
   }
@@ -322,7 +322,7 @@ export async function removeNetwork(
   swarm: SwarmCalls,
   network: Network,
   signal: AbortSignal,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   if (network.spec.ingress) await requireUnused(swarm, signal);
   await swarm.call('network.remove', { ref: network.id }, signal);
   return { status: 204 };

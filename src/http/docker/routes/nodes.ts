@@ -7,7 +7,7 @@ import { DockerError, managerError } from '../errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from '../filters.ts';
 import { nodeToDocker } from '../convert/objects.ts';
 import {
-  type Answer,
+  type DockerResponse,
   type DockerRequest,
   flag,
   objectVersion,
@@ -52,13 +52,16 @@ function isWanted({ id, spec, description }: NodeView, filters: Filters): boolea
   );
 }
 
-export async function inspectNode(swarm: SwarmCalls, { params, signal }: DockerRequest): Promise<Answer> {
+export async function inspectNode(
+  swarm: SwarmCalls,
+  { params, signal }: DockerRequest,
+): Promise<DockerResponse> {
   const node = await swarm.call('node.inspect', { ref: params['id'] ?? '' }, signal);
   const trust = trustOf(await swarm.call('cluster.inspect', {}, signal));
   return { status: 200, body: nodeToDocker(node, trust) };
 }
 
-export async function updateNode(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+export async function updateNode(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const version = objectVersion(request.query, 'node');
   const asked = readBody(request, nodeSpec);
   const spec = await withEcho(nodeSpecFromDocker(asked), { Name: given(asked.Name) }, swarm, request.signal);
@@ -79,7 +82,7 @@ function nodeSpecFromDocker({ Labels = {}, Role = '', Availability = '' }: Docke
 export async function removeNode(
   swarm: SwarmCalls,
   { params, query, signal }: DockerRequest,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   const node = await swarm.call('node.inspect', { ref: params['id'] ?? '' }, signal);
   const force = flag(query, 'force');
   if (node.managerStatus !== undefined) {

@@ -8,7 +8,7 @@ import { managerError } from '../errors.ts';
 import { matchesLabels, matchesPrefix, parseFilters } from '../filters.ts';
 import { payloadToDocker } from '../convert/objects.ts';
 import {
-  type Answer,
+  type DockerResponse,
   type DockerRequest,
   objectVersion,
   param,
@@ -74,7 +74,7 @@ export async function inspectPayload(
   kind: PayloadKind,
   swarm: SwarmCalls,
   { params, signal }: DockerRequest,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   const object = await swarm.call(`${kind}.inspect`, { ref: params['id'] ?? '' }, signal);
   return { status: 200, body: payloadToDocker(object) };
 }
@@ -85,7 +85,7 @@ export async function createPayload(
   kind: PayloadKind,
   swarm: SwarmCalls,
   request: DockerRequest,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   const asked = readBody(request, payloadSpec);
   const { Name: name = '', Data: data = '', Labels: labels = {} } = asked;
   const problem = nameProblem(name) ?? dataProblem(kind, data);
@@ -130,7 +130,7 @@ export async function updatePayload(
   kind: PayloadKind,
   swarm: SwarmCalls,
   request: DockerRequest,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   const { signal, params } = request;
   const version = objectVersion(request.query, kind);
   const asked = readBody(request, payloadSpec);
@@ -153,7 +153,7 @@ export async function removePayload(
   kind: PayloadKind,
   swarm: SwarmCalls,
   { params, signal }: DockerRequest,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   await swarm.call(`${kind}.remove`, { ref: params['id'] ?? '' }, signal);
   return { status: 204 };
 }

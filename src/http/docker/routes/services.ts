@@ -4,13 +4,13 @@ import type { NetworkId } from '../../../model/ids.ts';
 import { volumeAffinityWarning } from '../../../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import { withEcho } from '../convert/echo.ts';
-import type { EngineDoor } from '../engine-proxy.ts';
+import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError, managerError } from '../errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from '../filters.ts';
 import { resolveTargets } from './networks.ts';
 import { serviceText, serviceToDocker } from '../convert/objects.ts';
 import {
-  type Answer,
+  type DockerResponse,
   type DockerRequest,
   flag,
   objectVersion,
@@ -49,7 +49,7 @@ function isWanted({ id, spec }: ServiceView, filters: Filters): boolean {
   );
 }
 
-export async function inspectService(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+export async function inspectService(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { params, query, signal } = request;
   const service = await swarm.call('service.inspect', { ref: params['id'] ?? '' }, signal);
   const insertDefaults = flag(query, 'insertDefaults');
@@ -59,8 +59,8 @@ export async function inspectService(swarm: SwarmCalls, request: DockerRequest):
 export async function createService(
   swarm: SwarmCalls,
   request: DockerRequest,
-  engine: EngineDoor | null,
-): Promise<Answer> {
+  engine: EngineProxy | null,
+): Promise<DockerResponse> {
   const asked = forVersion(readBody(request, serviceSpec), request.version);
   const read = serviceSpecFromDocker({ ...asked, Name: asked.Name ?? inventedName() });
   await check(swarm, asked, read, request.signal);
@@ -84,7 +84,7 @@ function credentialsOf({ headers }: DockerRequest): { readonly registryAuth?: st
 /** The spec with its networks named by the cluster's ids. */
 async function withNetworks(
   swarm: SwarmCalls,
-  engine: EngineDoor | null,
+  engine: EngineProxy | null,
   spec: ServiceSpec,
   request: DockerRequest,
 ): Promise<ServiceSpec> {
@@ -134,8 +134,8 @@ const authSources: readonly string[] = ['', 'spec', 'previous-spec'];
 export async function updateService(
   swarm: SwarmCalls,
   request: DockerRequest,
-  engine: EngineDoor | null,
-): Promise<Answer> {
+  engine: EngineProxy | null,
+): Promise<DockerResponse> {
   const { query, signal, params } = request;
   const asked = forVersion(readBody(request, serviceSpec), request.version);
   const version = objectVersion(query, 'service');
@@ -175,7 +175,10 @@ function requireSameKind({ spec: before }: ServiceView, spec: ServiceSpec): void
   }
 }
 
-export async function removeService(swarm: SwarmCalls, { params, signal }: DockerRequest): Promise<Answer> {
+export async function removeService(
+  swarm: SwarmCalls,
+  { params, signal }: DockerRequest,
+): Promise<DockerResponse> {
   await swarm.call('service.remove', { ref: params['id'] ?? '' }, signal);
   return { status: 200 };
 }

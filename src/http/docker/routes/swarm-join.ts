@@ -5,7 +5,7 @@ import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
 import type { ClusterSpec } from '../../../model/spec.ts';
 import { withEcho } from '../convert/echo.ts';
 import { DockerError, SWARM_LOCKED } from '../errors.ts';
-import { type Answer, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
+import { type DockerResponse, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
 import { initRequest, joinRequest } from '../schema.ts';
 import { clusterSpecFromDocker, DOCKERS_DATA_PATH_PORT } from './swarm.ts';
 import { given, some } from '../convert/values.ts';
@@ -42,7 +42,7 @@ async function requireNoCluster(swarm: SwarmCalls, signal: AbortSignal): Promise
   if (role !== 'none') throw new DockerError(503, ALREADY_MEMBER);
 }
 
-export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { signal } = request;
   const asked = readBody(request, initRequest);
   const force = asked.ForceNewCluster === true;
@@ -78,7 +78,7 @@ export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Prom
   return { status: 200, body: nodeId };
 }
 
-export async function joinSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+export async function joinSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { signal } = request;
   const asked = readBody(request, joinRequest);
   await requireNoCluster(swarm, signal);

@@ -6,7 +6,7 @@ import type { ClusterSpec } from '../../../model/spec.ts';
 import { echoOf, withEcho } from '../convert/echo.ts';
 import { DockerError, managerError } from '../errors.ts';
 import {
-  type Answer,
+  type DockerResponse,
   type DockerRequest,
   flag,
   objectVersion,
@@ -124,14 +124,14 @@ export function clusterToDocker(cluster: ClusterView): object {
   };
 }
 
-export async function inspectSwarm(swarm: SwarmCalls, { signal }: DockerRequest): Promise<Answer> {
+export async function inspectSwarm(swarm: SwarmCalls, { signal }: DockerRequest): Promise<DockerResponse> {
   const cluster = await swarm.call('cluster.inspect', {}, signal);
   const tokens = await swarm.call('cluster.tokens', { rotate: null }, signal);
   const JoinTokens = { Worker: tokens.worker, Manager: tokens.manager };
   return { status: 200, body: { ...clusterToDocker(cluster), JoinTokens } };
 }
 
-export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { query, signal } = request;
   const version = objectVersion(query, 'swarm');
   const asked = readBody(request, swarmSpec);
@@ -196,12 +196,12 @@ async function rotateRoot(
   await swarm.call('cluster.rotate-root', root, signal);
 }
 
-export async function unlockKey(swarm: SwarmCalls, { signal }: DockerRequest): Promise<Answer> {
+export async function unlockKey(swarm: SwarmCalls, { signal }: DockerRequest): Promise<DockerResponse> {
   const { unlockKey: key } = await swarm.call('cluster.unlock-key', { rotate: false }, signal);
   return { status: 200, body: { UnlockKey: key ?? '' } };
 }
 
-export async function unlockSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<Answer> {
+export async function unlockSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { signal } = request;
   if ((await swarm.info(signal)).isLocked !== true) throw new DockerError(409, 'swarm is not locked');
   const { UnlockKey: key = '' } = readBody(request, unlockRequest);
@@ -212,7 +212,10 @@ export async function unlockSwarm(swarm: SwarmCalls, request: DockerRequest): Pr
 const LEAVE_LAST =
   'You are attempting to leave the swarm on a node that is participating as a manager. Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ';
 
-export async function leaveSwarm(swarm: SwarmCalls, { query, signal }: DockerRequest): Promise<Answer> {
+export async function leaveSwarm(
+  swarm: SwarmCalls,
+  { query, signal }: DockerRequest,
+): Promise<DockerResponse> {
   const force = flag(query, 'force');
   const { raft, role, isLocked } = await swarm.info(signal);
   if (role === 'none' && isLocked !== true) throw new DockerError(503, 'This node is not part of a swarm');

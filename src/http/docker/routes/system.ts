@@ -2,8 +2,14 @@
 import { arch, availableParallelism, hostname, platform, release, totalmem } from 'node:os';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { InfoView } from '../../../model/api.ts';
-import type { EngineDoor } from '../engine-proxy.ts';
-import { type Answer, type DockerRequest, type SwarmCalls, VERSION_MAX, VERSION_MIN } from '../request.ts';
+import type { EngineProxy } from '../engine-proxy.ts';
+import {
+  type DockerResponse,
+  type DockerRequest,
+  type SwarmCalls,
+  VERSION_MAX,
+  VERSION_MIN,
+} from '../request.ts';
 import { clusterToDocker } from './swarm.ts';
 
 /** Docker's names of the architectures that Node names otherwise. */
@@ -27,7 +33,7 @@ export const serverHeaders: Readonly<Record<string, string>> = {
 /** Headers of a ping, by which clients choose version and builder. */
 export async function pingHeaders(
   swarm: SwarmCalls,
-  engine: EngineDoor | null,
+  engine: EngineProxy | null,
   signal: AbortSignal,
 ): Promise<Readonly<Record<string, string>>> {
   const [info, headers] = await Promise.all([swarm.info(signal), engine?.ping(signal) ?? null]);
@@ -54,9 +60,9 @@ interface Component {
 
 export async function version(
   swarm: SwarmCalls,
-  engine: EngineDoor | null,
+  engine: EngineProxy | null,
   request: DockerRequest,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   const info = await swarm.info(request.signal);
   const answer = (await engine?.json('/version', request.version, request.signal)) ?? null;
   const facts = (answer ?? {}) as { readonly Components?: readonly Component[] };
@@ -139,9 +145,9 @@ function machineInfo(info: InfoView): object {
 
 export async function info(
   swarm: SwarmCalls,
-  engine: EngineDoor | null,
+  engine: EngineProxy | null,
   request: DockerRequest,
-): Promise<Answer> {
+): Promise<DockerResponse> {
   const { signal } = request;
   const own = await swarm.info(signal);
   const [facts, Swarm] = await Promise.all([

@@ -1,10 +1,10 @@
 /** `/tasks`. */
 import type { ServiceView } from '../../../model/api.ts';
-import { isMadeFrom } from '../../../model/task-currency.ts';
+import { isUpToDate } from '../../../model/task-currency.ts';
 import type { Task } from '../../../model/objects.ts';
 import { DockerError } from '../errors.ts';
 import { type Filters, matchesLabels, matchesOne, matchesPrefix, parseFilters } from '../filters.ts';
-import { type Answer, type DockerRequest, param, type SwarmCalls } from '../request.ts';
+import { type DockerResponse, type DockerRequest, param, type SwarmCalls } from '../request.ts';
 import { type NetworkText, networkTexts, taskText } from '../convert/task-json.ts';
 
 const filterKeys = [
@@ -81,7 +81,7 @@ async function currentTasks(
   return (task) => {
     const service = versions.get(task.serviceId);
     const isSameRun = (service?.jobIteration ?? 0) === (task.jobIteration ?? 0);
-    return service !== undefined && isSameRun && isMadeFrom(service, task);
+    return service !== undefined && isSameRun && isUpToDate(service, task);
   };
 }
 
@@ -89,7 +89,10 @@ async function networks(swarm: SwarmCalls, signal: AbortSignal): Promise<Network
   return networkTexts(await swarm.call('network.list', { stack: null }, signal));
 }
 
-export async function inspectTask(swarm: SwarmCalls, { params, signal }: DockerRequest): Promise<Answer> {
+export async function inspectTask(
+  swarm: SwarmCalls,
+  { params, signal }: DockerRequest,
+): Promise<DockerResponse> {
   const task = await swarm.call('task.inspect', { ref: params['id'] ?? '' }, signal);
   return { status: 200, body: JSON.parse(taskText(task, await networks(swarm, signal))) as object };
 }

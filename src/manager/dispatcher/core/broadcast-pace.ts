@@ -12,7 +12,7 @@ const TELL_APART_MS = 0.5;
 /** New services without tasks, which nobody can reach yet, gather for four times as long, and for this long at least. */
 const TELL_QUIET_MS = 100;
 
-export class TellPace {
+export class BroadcastPace {
   #urgentAtMs = 0;
   #quietAtMs = TELL_QUIET_MS;
 

@@ -1,5 +1,5 @@
 /** PURE: which nodes a change of the state concerns, and what they are sent. */
-import { sameData } from '../../../base/deep-equal.ts';
+import { deepEqual } from '../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
 import { compareTaskStates, isTerminalState } from '../../../model/task-state.ts';
@@ -63,7 +63,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
 function serviceChanged(sink: ChangeSink, id: string, before: Service | null, after: Service | null): void {
   const item = after && serviceItem(after);
   // Nodes know little of a service: not its number of tasks, nor how far its update is.
-  if (sameData(before && serviceItem(before), item)) return;
+  if (deepEqual(before && serviceItem(before), item)) return;
   sink.broadcast(`service/${id}`, item, before !== null);
 }
 
@@ -84,7 +84,7 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
   const was = before === null ? null : endpointOf(view, before);
   const is = after === null ? null : endpointOf(view, after);
   // A deleted task is always withdrawn: its node may be gone from the view too.
-  if (after !== null && sameData(was, is)) return;
+  if (after !== null && deepEqual(was, is)) return;
   if (after === null && before?.status.state !== 'running') return;
   endpointChanged(sink, view, id, after);
 }
@@ -105,12 +105,12 @@ function nodeChanged(
   const id = (after ?? before)?.id;
   if (id === undefined) return;
   sink.memberChanged(id, before, after);
-  const attachmentsChanged = !sameData(before?.attachments, after?.attachments);
+  const attachmentsChanged = !deepEqual(before?.attachments, after?.attachments);
   const own = [...(before?.attachments ?? []), ...(after?.attachments ?? [])];
-  if (attachmentsChanged || !sameData(before?.containers, after?.containers))
+  if (attachmentsChanged || !deepEqual(before?.containers, after?.containers))
     for (const { networkId } of own) markNetwork(sink, view, id, networkId);
   const peer = peerOf(after);
-  if (!sameData(peerOf(before), peer)) {
+  if (!deepEqual(peerOf(before), peer)) {
     sink.broadcast(`peer/${id}`, peer && { kind: 'peer', id, value: peer }, true);
     for (const { networkId } of own) networks.add(networkId);
   }

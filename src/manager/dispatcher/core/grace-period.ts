@@ -1,5 +1,5 @@
 /** PURE: how long a leader waits for a node that it does not hear. */
-import { type Contact, heardUntil } from '../../../model/session/liveness.ts';
+import { type Liveness, aliveUntil } from '../../../model/session/liveness.ts';
 import { HEARTBEATS_MISSED_MAX } from '../../../model/defaults.ts';
 import {
   CONNECT_TIMEOUT_MS,
@@ -10,7 +10,7 @@ import {
 
 /** What a leader knows of a node that is silent. */
 export interface Silence {
-  readonly contact: Contact;
+  readonly contact: Liveness;
   readonly heartbeatMs: number;
   /** Time since it was heard of in which the leader itself did not run. */
   readonly excusedMs: number;
@@ -31,7 +31,7 @@ export function unreachableManagerMs(heartbeatMs: number): number {
 
 /** When the node counts as gone, should nothing be heard of it. */
 export function expiryOf({ contact, excusedMs, heartbeatMs, grace }: Silence): number {
-  return Math.max(heardUntil(contact) + excusedMs + heartbeatMs * HEARTBEATS_MISSED_MAX, grace?.untilMs ?? 0);
+  return Math.max(aliveUntil(contact) + excusedMs + heartbeatMs * HEARTBEATS_MISSED_MAX, grace?.untilMs ?? 0);
 }
 
 /**
@@ -68,13 +68,13 @@ export function afterPause(
 /** How long a node that arrives puts off the loss of any other, in heartbeat periods. */
 const ARRIVAL_PERIODS = 0.05;
 /** How far ahead such patience reaches at most, in heartbeat periods. */
-export const PATIENCE_PERIODS_MAX = 10;
+export const GRACE_PERIODS_MAX = 10;
 
 /**
  * Until when no node counts as gone, after one more has arrived. A crowd, as it comes to a new leader, keeps its own members
  * waiting; to replace their tasks would keep the rest waiting longer still. A few nodes make no difference.
  */
-export function patientUntil(untilMs: number, nowMs: number, heartbeatMs: number): number {
+export function graceUntil(untilMs: number, nowMs: number, heartbeatMs: number): number {
   const longer = Math.max(untilMs, nowMs) + heartbeatMs * ARRIVAL_PERIODS;
-  return Math.min(longer, nowMs + heartbeatMs * PATIENCE_PERIODS_MAX);
+  return Math.min(longer, nowMs + heartbeatMs * GRACE_PERIODS_MAX);
 }

@@ -6,7 +6,7 @@
  */
 
 /** What a node that was heard of is to do next. */
-export interface NextBeat {
+export interface NextHeartbeat {
   /** Time until its next heartbeat, milliseconds. */
   readonly nextMs: number;
   /** How much longer than a period it may be silent. */
@@ -18,17 +18,17 @@ export interface NextBeat {
 }
 
 /** Heartbeats a second that a leader wants at most, unless it is told otherwise. */
-export const BEATS_A_SECOND = 100;
+export const HEARTBEATS_PER_SECOND = 100;
 /** Periods between two heartbeats at most: they alone show that a daemon hangs while its machine answers. */
-export const BEAT_PERIODS_MAX = 8;
+export const HEARTBEAT_PERIODS_MAX = 8;
 /** The shortest period with watches: the loss of one shows after two seconds, so heartbeats that are closer see more. */
-export const WATCHED_HEARTBEAT_MS_MIN = 1_000;
+export const KEEPALIVE_HEARTBEAT_MS_MIN = 1_000;
 /** Moments at which nodes are heard of, in the time from one heartbeat to the next. */
 const BEATS_TOGETHER = 4;
 
 /** Whether a watch shows more than heartbeats do. */
-export function watchesHelp(heartbeatMs: number): boolean {
-  return heartbeatMs >= WATCHED_HEARTBEAT_MS_MIN;
+export function keepalivesHelp(heartbeatMs: number): boolean {
+  return heartbeatMs >= KEEPALIVE_HEARTBEAT_MS_MIN;
 }
 
 /**
@@ -36,14 +36,18 @@ export function watchesHelp(heartbeatMs: number): boolean {
  * more so by the work of replacing its tasks, is not lost.
  */
 export function restOfWatched(heartbeatMs: number): number {
-  return (BEAT_PERIODS_MAX - 1) * heartbeatMs;
+  return (HEARTBEAT_PERIODS_MAX - 1) * heartbeatMs;
 }
 
 /** Periods between the heartbeats of a node with a watch, in a cluster of so many nodes; 1: watches are of no use. */
-export function beatPeriods(nodes: number, heartbeatMs: number, beatsASecond = BEATS_A_SECOND): number {
-  if (!watchesHelp(heartbeatMs)) return 1;
+export function heartbeatPeriods(
+  nodes: number,
+  heartbeatMs: number,
+  beatsASecond = HEARTBEATS_PER_SECOND,
+): number {
+  if (!keepalivesHelp(heartbeatMs)) return 1;
   const wanted = Math.ceil((nodes * 1_000) / (heartbeatMs * beatsASecond));
-  return Math.min(BEAT_PERIODS_MAX, Math.max(1, wanted));
+  return Math.min(HEARTBEAT_PERIODS_MAX, Math.max(1, wanted));
 }
 
 /** Part of a period after which nodes are heard of where they are few. */
@@ -53,16 +57,20 @@ const SOON = 0.65;
  * Time between the heartbeats of a node without a watch. In a small cluster it is shorter than a period: by that a node
  * that is cut off knows within a second that it does not hear of tasks that end (ADR 11).
  */
-export function plainBeat(nodes: number, heartbeatMs: number, beatsASecond = BEATS_A_SECOND): number {
+export function plainHeartbeat(
+  nodes: number,
+  heartbeatMs: number,
+  beatsASecond = HEARTBEATS_PER_SECOND,
+): number {
   const areFew = nodes * 1_000 <= (heartbeatMs * beatsASecond) / 2;
-  return areFew && heartbeatMs >= WATCHED_HEARTBEAT_MS_MIN ? heartbeatMs * SOON : heartbeatMs;
+  return areFew && heartbeatMs >= KEEPALIVE_HEARTBEAT_MS_MIN ? heartbeatMs * SOON : heartbeatMs;
 }
 
 /**
  * Time until a node that is heard of now should send its next heartbeat: at most `intervalMs`, and together with many
  * others, since to wake up a thousand times costs the leader several times what a thousand heartbeats do.
  */
-export function nextBeat(nowMs: number, intervalMs: number): number {
+export function nextHeartbeat(nowMs: number, intervalMs: number): number {
   const apartMs = intervalMs / BEATS_TOGETHER;
   return Math.max(1, Math.floor((nowMs + intervalMs) / apartMs) * apartMs - nowMs);
 }
@@ -71,7 +79,7 @@ export function nextBeat(nowMs: number, intervalMs: number): number {
 const OFFERS_A_SECOND = 100;
 
 /** Says who may open a watch now. What was not used is kept for a moment, since heartbeats come in groups. */
-export class WatchOffers {
+export class KeepaliveOffers {
   #nextMs = 0;
 
   take(nowMs: number): boolean {

@@ -1,5 +1,5 @@
 /** PURE: what the leader keeps of one node's session, and the differences that are that node's alone. */
-import type { Contact } from '../../../model/session/liveness.ts';
+import type { Liveness } from '../../../model/session/liveness.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import type { AssignmentItem } from '../../../model/session/messages.ts';
 import type { StateView } from '../../state/view.ts';
@@ -15,7 +15,7 @@ export interface Session {
   readonly nodeId: NodeId;
   /** @see SessionRequest.takesPeers */
   readonly takesPeers: boolean;
-  contact: Contact;
+  contact: Liveness;
   isWatched: boolean;
   /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
   keepalive: { readonly everyMs: number; readonly dueMs: number } | null;
@@ -41,7 +41,7 @@ export interface Session {
 }
 
 /** Whether something waits that only this node is to be told. */
-export function hasOwnNews({ pending, unrouted }: Session): boolean {
+export function hasOwnUpdates({ pending, unrouted }: Session): boolean {
   return pending.network.size + pending.task.size + unrouted.length > 0;
 }
 

@@ -13,7 +13,7 @@
  *    No node expires before its liveness notice could arrive through a follower, and one that sent it may reconnect (ADR 34).
  * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
  */
-import { withoutWatch } from '../../../model/session/liveness.ts';
+import { withoutKeepalive } from '../../../model/session/liveness.ts';
 import type { NodeId } from '../../../model/ids.ts';
 import type { ClusterNode, Task } from '../../../model/objects.ts';
 import {
@@ -26,23 +26,23 @@ import type { AssignmentItem, SessionMessage } from '../../../model/session/mess
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import {
-  BEAT_PERIODS_MAX,
-  beatPeriods,
-  type NextBeat,
-  nextBeat,
-  plainBeat,
+  HEARTBEAT_PERIODS_MAX,
+  heartbeatPeriods,
+  type NextHeartbeat,
+  nextHeartbeat,
+  plainHeartbeat,
   restOfWatched,
-  watchesHelp,
-  WatchOffers,
+  keepalivesHelp,
+  KeepaliveOffers,
 } from './heartbeat-period.ts';
 import { Broadcasts, messages, partsOf } from './broadcasts.ts';
 import { type ChangeSink, isLeaving, markNetwork, routeChanges } from './changes.ts';
-import { hasOwnNews, type OwnKind, type Session, takePending } from './session.ts';
+import { hasOwnUpdates, type OwnKind, type Session, takePending } from './session.ts';
 import {
   afterPause,
   expiryOf,
   noticeDeadline,
-  patientUntil,
+  graceUntil,
   RESTART_PERIODS_MAX,
   unreachableManagerMs,
 } from './grace-period.ts';
@@ -54,7 +54,7 @@ type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 export interface DispatcherCoreOptions {
   readonly heartbeatMs: number;
   readonly nowMs: number;
-  /** Heartbeats a second from which on nodes are to have watches; default {@link BEATS_A_SECOND}. */
+  /** Heartbeats a second from which on nodes are to have watches; default {@link HEARTBEATS_PER_SECOND}. */
   readonly beatsASecond?: number | undefined;
   /** The leader's own node: with it this leader is lost, too, so that it is heard of rarely. */
   readonly ownNode?: NodeId | undefined;
@@ -77,7 +77,7 @@ export class DispatcherCore {
   readonly #broadcasts = new Broadcasts();
   /** Number of the latest news that cannot wait. */
   #urgent = 0;
-  readonly #offers = new WatchOffers();
+  readonly #offers = new KeepaliveOffers();
   readonly #sink: ChangeSink = {
     mark: (nodeId, kind, id, item) => this.#mark(nodeId, kind, id, item),
     broadcast: (key, item, isUrgent) => this.#broadcast(key, item, isUrgent),
@@ -125,7 +125,7 @@ export class DispatcherCore {
     const files = sentFiles(view, node.id);
     // One that only renews its session does not count: it could go on for ever.
     if (this.#sessions.get(node.id)?.excusedMs !== 0)
-      this.#patientUntilMs = patientUntil(this.#patientUntilMs, nowMs, this.#heartbeatMs);
+      this.#patientUntilMs = graceUntil(this.#patientUntilMs, nowMs, this.#heartbeatMs);
     this.#awaited.delete(node.id);
     this.#release(this.#withdrawals.seal());
     this.#withdrawals.join(node.id);
@@ -167,21 +167,21 @@ export class DispatcherCore {
   }
 
   /** The node was heard of. Null: not in its current session. */
-  heartbeat(nodeId: NodeId, sessionId: string, nowMs: number): NextBeat | null {
+  heartbeat(nodeId: NodeId, sessionId: string, nowMs: number): NextHeartbeat | null {
     const session = this.#sessions.get(nodeId);
     if (session === undefined || session.id !== sessionId) return null;
     const heartbeatMs = this.#heartbeatMs;
     const periods = this.#periodsOf(session);
     // Those of managers are as close as in a small cluster, but among many others they cost nothing over the watch.
     const mayBeShort = session.isWatched && (periods > 1 || this.#beatPeriods(this.#sessions.size) > 1);
-    const plainMs = plainBeat(this.#sessions.size, heartbeatMs, this.#beatsASecond);
-    const nextMs = mayBeShort ? heartbeatMs * periods : nextBeat(nowMs, plainMs);
+    const plainMs = plainHeartbeat(this.#sessions.size, heartbeatMs, this.#beatsASecond);
+    const nextMs = mayBeShort ? heartbeatMs * periods : nextHeartbeat(nowMs, plainMs);
     const restMs = session.isWatched ? restOfWatched(heartbeatMs) : Math.max(0, nextMs - heartbeatMs);
     session.contact = { heardMs: nowMs, restMs };
     session.keepalive = mayBeShort ? { everyMs: nextMs, dueMs: nowMs + nextMs } : null;
     session.excusedMs = 0;
     session.heartbeatMs = heartbeatMs;
-    const wantsWatch = watchesHelp(heartbeatMs) && !session.isWatched && this.#offers.take(nowMs);
+    const wantsWatch = keepalivesHelp(heartbeatMs) && !session.isWatched && this.#offers.take(nowMs);
     return { nextMs, restMs, wantsWatch, mayBeShort };
   }
 
@@ -196,12 +196,12 @@ export class DispatcherCore {
   }
 
   #periodsOf({ nodeId, isManager }: Session): number {
-    if (nodeId === this.#ownNode) return watchesHelp(this.#heartbeatMs) ? BEAT_PERIODS_MAX : 1;
+    if (nodeId === this.#ownNode) return keepalivesHelp(this.#heartbeatMs) ? HEARTBEAT_PERIODS_MAX : 1;
     return isManager ? 1 : this.#beatPeriods(this.#sessions.size);
   }
 
   #beatPeriods(nodes: number): number {
-    return beatPeriods(nodes, this.#heartbeatMs, this.#beatsASecond);
+    return heartbeatPeriods(nodes, this.#heartbeatMs, this.#beatsASecond);
   }
 
   #reconnectMs(dialsConcurrently: boolean, periodsApart: number): number {
@@ -260,7 +260,7 @@ export class DispatcherCore {
     const session = this.#sessions.get(nodeId);
     if (session?.isWatched !== true) return;
     session.isWatched = false;
-    session.contact = withoutWatch(session.contact, seenMs);
+    session.contact = withoutKeepalive(session.contact, seenMs);
     session.keepalive &&= isSilent
       ? { ...session.keepalive, dueMs: Math.min(session.keepalive.dueMs, seenMs + KEEPALIVE_LAG_MS) }
       : null;
@@ -347,7 +347,8 @@ export class DispatcherCore {
     let told = this.#broadcasts.version;
     for (const nodeId of tellsAll ? this.#sessions.keys() : this.#due) {
       const session = this.#sessions.get(nodeId);
-      if (session === undefined || !(hasOwnNews(session) || (tellsAll && !this.#knowsAll(session)))) continue;
+      if (session === undefined || !(hasOwnUpdates(session) || (tellsAll && !this.#knowsAll(session))))
+        continue;
       if (!accepts(nodeId)) {
         told = Math.min(told, session.told);
         continue;
@@ -369,8 +370,8 @@ export class DispatcherCore {
   acceptsAgain(nodeId: NodeId): boolean {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return false;
-    if (hasOwnNews(session)) this.#due.add(nodeId);
-    if (this.#knowsAll(session)) return hasOwnNews(session);
+    if (hasOwnUpdates(session)) this.#due.add(nodeId);
+    if (this.#knowsAll(session)) return hasOwnUpdates(session);
     this.isBehind = true;
     this.isUrgent ||= session.withdrawal !== this.#withdrawals.version || session.told < this.#urgent;
     return true;

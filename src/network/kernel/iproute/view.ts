@@ -7,10 +7,10 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { CommandRunner } from '../commands.ts';
 import type { BridgePort, KernelView } from '../view.ts';
 import { number, parseList, record, text } from '../../plan/json.ts';
-import { parseRouting, type RouteEntry, routingQuestions } from '../../plan/routes.ts';
+import { parseRouting, type RouteEntry, routingQueries } from '../../plan/routes.ts';
 import { type ForwardingEntry, type ObservedDevice, type ObservedRoute } from '../../plan/types.ts';
 
-export function toolView(commands: CommandRunner): KernelView {
+export function iprouteView(commands: CommandRunner): KernelView {
   const read = async (signal: AbortSignal, ...argv: string[]): Promise<string> => {
     const result = await commands(argv, { signal });
     if (result.exitCode !== 0) {
@@ -46,7 +46,7 @@ export function toolView(commands: CommandRunner): KernelView {
       ] as const) {
         // A family or a kind of entry that the kernel lacks holds nothing.
         const argv = ['ip', flag, '-j', '-force', '-batch', '-'];
-        const { stdout } = await commands(argv, { signal, input: routingQuestions[family] });
+        const { stdout } = await commands(argv, { signal, input: routingQueries[family] });
         for (const [key, entry] of parseRouting(family, stdout)) found.set(key, entry);
       }
       return found;

@@ -10,7 +10,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { SwarmdError } from '../../../base/errors.ts';
 import { parseIpAddress } from '../../../model/network/ip-address.ts';
-import { systemLibrary } from '../../../system/libc.ts';
+import { loadLibc } from '../../../system/libc.ts';
 import {
   NETLINK_ROUTE,
   NetlinkSocket,
@@ -75,7 +75,7 @@ export async function carryOutBatch(
   family: keyof typeof FAMILY,
   input: string,
 ): Promise<CommandResult | null> {
-  const library = systemLibrary();
+  const library = loadLibc();
   if (library === null) return null;
   let socket: NetlinkSocket | null = null;
   try {

@@ -5,7 +5,7 @@
  *
  * @see linux/include/uapi/linux/rtnetlink.h, netfilter/nfnetlink.h
  */
-import { systemLibrary } from '../../../system/libc.ts';
+import { loadLibc } from '../../../system/libc.ts';
 import {
   NETLINK_NETFILTER,
   NETLINK_ROUTE,
@@ -24,7 +24,7 @@ import {
   neighbourRecord,
   routeRecord,
 } from './records.ts';
-import { isDoorChain } from '../../plan/frontends.ts';
+import { isFrontendChain } from '../../plan/frontends.ts';
 import { forwardingRemoval } from '../../plan/vxlan.ts';
 import { ownEntries, ROUTE_PROTOCOL } from '../../plan/routes.ts';
 import { TABLE } from '../../plan/services.ts';
@@ -47,8 +47,8 @@ const FRA_PROTOCOL = 21;
 const [NFTA_TABLE_NAME, NFTA_RULE_CHAIN, NFTA_CHAIN_NAME] = [1, 2, 3];
 
 /** Tells `listener` until the returned function is called; null where this cannot be had. */
-export function watchByNetlink(listener: (event: KernelEvent) => void): (() => void) | null {
-  const library = systemLibrary();
+export function monitorByNetlink(listener: (event: KernelEvent) => void): (() => void) | null {
+  const library = loadLibc();
   if (library === null) return null;
   const ends: (() => void)[] = [];
   const end = (): void => {
@@ -122,7 +122,7 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
       const table = readText(rule.get(NFTA_TABLE_NAME));
       const chain = readText(rule.get(type === NEWCHAIN ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN));
       // A flush deletes rules. swarmd changes its own rules for services constantly, so those do not count.
-      if (table === TABLE) return type === DELFILTER && !isDoorChain(chain) ? { kind: 'lost' } : null;
+      if (table === TABLE) return type === DELFILTER && !isFrontendChain(chain) ? { kind: 'lost' } : null;
       const isShared = table === ENGINE_TABLE || table === FIREWALLD_TABLE || SHARED_CHAIN.test(chain);
       return isShared || (type === DELFILTER && chain === 'INPUT') ? { kind: 'firewall' } : null;
     }

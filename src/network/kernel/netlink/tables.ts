@@ -8,7 +8,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import { parseIpAddress } from '../../../model/network/ip-address.ts';
-import { systemLibrary } from '../../../system/libc.ts';
+import { loadLibc } from '../../../system/libc.ts';
 import {
   NETLINK_NETFILTER,
   NetlinkSocket,
@@ -64,7 +64,7 @@ export async function loadMuch(wanted: NftTable, current: NftTable | null): Prom
   );
   let table = current;
   let transactions = 0;
-  const library = systemLibrary();
+  const library = loadLibc();
   const writer = new NetlinkWriter();
   let socket: NetlinkSocket | null = null;
   try {

@@ -7,7 +7,7 @@
  * @see linux/include/uapi/linux/if_link.h, rtnetlink.h, neighbour.h, fib_rules.h, netfilter/nf_tables.h
  */
 import { readFile } from 'node:fs/promises';
-import { systemLibrary, type SystemLibrary } from '../../../system/libc.ts';
+import { loadLibc, type Libc } from '../../../system/libc.ts';
 import {
   NETLINK_NETFILTER,
   NETLINK_ROUTE,
@@ -31,7 +31,7 @@ import {
 } from './records.ts';
 import { ownEntries, ROUTE_PROTOCOL } from '../../plan/routes.ts';
 import type { ForwardingEntry, ObservedDevice, ObservedRoute } from '../../plan/types.ts';
-import { toolView } from '../iproute/view.ts';
+import { iprouteView } from '../iproute/view.ts';
 
 const [RTM_GETLINK, RTM_GETROUTE, RTM_GETNEIGH, RTM_GETRULE] = [18, 26, 30, 34];
 const NFT_MSG_GETGEN = 0x0a10;
@@ -53,13 +53,13 @@ type Attributes = ReadonlyMap<number, Buffer>;
 
 /** The view of this machine: netlink where it can be spoken, else the tools alone. */
 export function kernelView(commands: CommandRunner): KernelView {
-  const tools = toolView(commands);
-  const library = systemLibrary();
+  const tools = iprouteView(commands);
+  const library = loadLibc();
   return library === null ? tools : netlinkView(library, tools);
 }
 
 /** With `tools` for what netlink does not tell. */
-export function netlinkView(library: SystemLibrary, tools: KernelView): KernelView {
+export function netlinkView(library: Libc, tools: KernelView): KernelView {
   /** What `look` finds, null when the kernel refuses. A socket costs less than to keep one. */
   const ask = <T>(protocol: number, look: (socket: NetlinkSocket) => T): T | null => {
     let socket: NetlinkSocket | null = null;

@@ -58,10 +58,10 @@ export class DockerChannels {
       case 'attach':
         return await this.#attach(info, purpose, signal);
       case 'copy-out':
-        refuseInMemory(info, purpose.path);
+        rejectTmpfsPath(info, purpose.path);
         return await this.#copyOut(info.Id, purpose.path, signal);
       case 'copy-in':
-        refuseInMemory(info, purpose.path);
+        rejectTmpfsPath(info, purpose.path);
         return await this.#copyIn(info.Id, purpose.path, signal);
     }
   }
@@ -198,7 +198,7 @@ export class DockerChannels {
   async stats(taskId: TaskId, info: Dockerode.ContainerInspectInfo, signal: AbortSignal): Promise<TaskStats> {
     const path = `/containers/${info.Id}/stats?stream=false&one-shot=true`;
     const stats = await this.#get<Dockerode.ContainerStats>(path, signal);
-    return containerUse(taskId, this.#clock.nowMs(), stats, info.HostConfig.Memory ?? 0);
+    return containerUsage(taskId, this.#clock.nowMs(), stats, info.HostConfig.Memory ?? 0);
   }
 
   async #resize(path: string, { columns, rows }: TerminalSize, tries = 1): Promise<void> {
@@ -229,7 +229,7 @@ export class DockerChannels {
 }
 
 /** Engines copy below a tmpfs, not into it: what is sent there would be lost without a word. */
-export function refuseInMemory(
+export function rejectTmpfsPath(
   { Mounts: mounts }: Pick<Dockerode.ContainerInspectInfo, 'Mounts'>,
   path: string,
 ): void {
@@ -337,7 +337,7 @@ export function containerAddress(info: Dockerode.ContainerInspectInfo, port: num
 }
 
 /** The engine's counters as ours. Caches that the kernel gives back at will are not counted as used. */
-export function containerUse(
+export function containerUsage(
   taskId: TaskId,
   atMs: number,
   stats: Dockerode.ContainerStats,

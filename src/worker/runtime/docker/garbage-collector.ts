@@ -61,7 +61,7 @@ function keyOf({ kind, name, serviceId }: Leftover): string {
 }
 
 /** The leftovers of one engine. */
-export class DockerGarbage {
+export class GarbageCollector {
   readonly #engine: DockerEngine;
   readonly #path: string;
   readonly #keep: KeepTimes;

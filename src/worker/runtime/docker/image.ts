@@ -12,7 +12,7 @@ import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
 import type { DockerEngine } from './engine.ts';
 import { engineText, pullError, statusOf } from './errors.ts';
 import { atIntervals, PullProgress } from '../pull-progress.ts';
-import { type OnProgress, SharedFetches } from '../single-flight.ts';
+import { type OnProgress, SingleFlight } from '../single-flight.ts';
 
 /** A pull may take as long as it likes, but not be silent for longer than this. */
 export const PULL_SILENCE_MS = 120_000;
@@ -59,7 +59,7 @@ interface Pull {
 export class DockerImages {
   readonly #engine: DockerEngine;
   readonly #clock: Pick<Clock, 'setTimer' | 'monotonicMs'>;
-  readonly #fetches = new SharedFetches<EnsuredImage>();
+  readonly #fetches = new SingleFlight<EnsuredImage>();
   /** By registry, its last outage and when to ask it again. */
   readonly #outages = new Map<string, { readonly reason: string; readonly retryAtMs: number }>();
   /** By repository, the image id that its registry was last seen to have. */

@@ -4,24 +4,24 @@ import type Dockerode from 'dockerode';
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/log.ts';
 import { isId, type TaskId } from '../../../model/ids.ts';
-import type { Remnant } from '../../core/former-nodes.ts';
+import type { Orphan } from '../../core/former-nodes.ts';
 import { CLUSTER_LABEL, DATA_DIR_LABEL, NODE_LABEL, TASK_LABEL } from './container-options.ts';
 import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { DockerTaskFiles } from './task-files.ts';
 
 /** A task of another node, and the way to end it. */
-export interface TaskRemnant extends Remnant {
+export interface OrphanedTask extends Orphan {
   /** Stops it with its stop signal and removes it. */
   remove(signal: AbortSignal): Promise<void>;
 }
 
 /** Lists them. Rejects while the engine does not respond. */
-export async function containerRemnants(
+export async function orphanedContainers(
   own: { readonly engineHost: string; readonly nodeId: string; readonly dataDir: string },
   dependencies: { readonly clock: Clock; readonly log: Logger },
   signal: AbortSignal,
-): Promise<TaskRemnant[]> {
+): Promise<OrphanedTask[]> {
   const engine = new DockerEngine(own.engineHost, {
     ...dependencies,
     labels: [],
@@ -32,7 +32,7 @@ export async function containerRemnants(
   const found = await engine.call('list containers', signal, (abortSignal) =>
     engine.changes.listContainers({ all: true, filters, abortSignal } as Dockerode.ContainerListOptions),
   );
-  return found.flatMap(({ Id, Names, Labels }): TaskRemnant[] => {
+  return found.flatMap(({ Id, Names, Labels }): OrphanedTask[] => {
     const nodeId = Labels[NODE_LABEL] ?? own.nodeId;
     const taskId = Labels[TASK_LABEL] ?? '';
     // A user's container has these labels too if its image was committed from a task, but not the task's name.

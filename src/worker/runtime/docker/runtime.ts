@@ -9,7 +9,7 @@ import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { engineNeeds, unmetNeed } from '../../../model/placement/engine-requirements.ts';
+import { engineRequirements, unmetRequirement } from '../../../model/placement/engine-requirements.ts';
 import { parseId, type TaskId } from '../../../model/ids.ts';
 import type { ContainerStatus, NodeDescription, Task } from '../../../model/objects.ts';
 import type { LogBatch, LogRequest, TaskChannel, TaskStats } from '../../../model/task-io.ts';
@@ -27,7 +27,7 @@ import {
 import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { engineError, engineOutage, statusOf } from './errors.ts';
 import { DockerExits } from './exits.ts';
-import { DockerGarbage, type KeepTimes } from './garbage-collector.ts';
+import { GarbageCollector, type KeepTimes } from './garbage-collector.ts';
 import { DockerImages } from './image.ts';
 import { DockerLiveness, hasProcess, seesProcessesOf } from './liveness.ts';
 import { logBatches, parsePosition, sinceOf } from './logs.ts';
@@ -85,7 +85,7 @@ export class DockerRuntime implements Runtime {
   readonly #exits: DockerExits;
   readonly #liveness: DockerLiveness;
   readonly #images: DockerImages;
-  readonly #garbage: DockerGarbage | null;
+  readonly #garbage: GarbageCollector | null;
   readonly #files: DockerTaskFiles;
   readonly #volumes: DockerVolumes;
   readonly #channels: DockerChannels;
@@ -123,7 +123,7 @@ export class DockerRuntime implements Runtime {
     this.#garbage =
       garbage === undefined
         ? null
-        : new DockerGarbage(this.#engine, garbage.path, garbage.keep, dependencies.log);
+        : new GarbageCollector(this.#engine, garbage.path, garbage.keep, dependencies.log);
     this.#channels = new DockerChannels(this.#engine, dependencies.clock);
     const { taskApi: api } = dependencies;
     this.#apiMounts = api === undefined ? null : new ApiMounts(options.engineHost, { ...dependencies, api });
@@ -216,7 +216,7 @@ export class DockerRuntime implements Runtime {
   /** The managers choose a node whose engine is new enough; an engine may have been replaced since. */
   #requireVersion(task: Task): void {
     const version = this.#engine.factsNow?.engineVersion ?? '';
-    const need = unmetNeed(engineNeeds(task.spec), version);
+    const need = unmetRequirement(engineRequirements(task.spec), version);
     if (need === undefined) return;
     throw new SwarmdError(
       'FAILED_PRECONDITION',

@@ -38,7 +38,7 @@ export interface WrittenFiles {
 }
 
 /** The directories of one node, one on each tmpfs. */
-export class SecretFolder {
+export class SecretDirectory {
   readonly #roots: readonly string[];
 
   private constructor(roots: readonly string[]) {
@@ -46,14 +46,14 @@ export class SecretFolder {
   }
 
   /** Null where this process may not create such files, or the host has no place for them. */
-  static async open(nodeId: string): Promise<SecretFolder | null> {
+  static async open(nodeId: string): Promise<SecretDirectory | null> {
     if (process.getuid?.() !== 0) return null;
     const roots: string[] = [];
     for (const place of PLACES) {
       const { type } = await statfs(place).catch(() => ({ type: 0 }));
       if (type === TMPFS_MAGIC) roots.push(join(place, DIRECTORY_NAME, nodeId));
     }
-    return roots.length === 0 ? null : new SecretFolder(roots);
+    return roots.length === 0 ? null : new SecretDirectory(roots);
   }
 
   /** Writes the task's files to the first tmpfs on which the executable ones can run, or else to the last. */

@@ -16,7 +16,7 @@ import { type DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { type ArchiveFile, FILES_VOLUME_PREFIX, isExecutable, tarArchive } from './files.ts';
 import { mountPointSettings, withFileMounts } from './mounts.ts';
-import { isMemoryPath, SecretFolder, type WrittenFiles } from './secrets.ts';
+import { isMemoryPath, SecretDirectory, type WrittenFiles } from './secrets.ts';
 
 /** The container whose files are being prepared. */
 interface Job {
@@ -39,7 +39,7 @@ function isNotFound(error: unknown): boolean {
 export class DockerTaskFiles {
   readonly #engine: DockerEngine;
   readonly #nodeId: string;
-  readonly #memory: Promise<SecretFolder | null>;
+  readonly #memory: Promise<SecretDirectory | null>;
   /** Whether the engine sees a directory in memory, found out with its first task. */
   readonly #isSeen = new Map<string, boolean>();
   /** Tasks whose container this process created, and whether their files are in a volume. */
@@ -48,7 +48,7 @@ export class DockerTaskFiles {
   constructor(engine: DockerEngine, nodeId: string) {
     this.#engine = engine;
     this.#nodeId = nodeId;
-    this.#memory = SecretFolder.open(nodeId);
+    this.#memory = SecretDirectory.open(nodeId);
   }
 
   /** Writes the plan's files. Returns the plan with their mounts. */

@@ -19,7 +19,7 @@ import { type Command, exitCodeOf, keepOutput, startCommand } from './command.ts
 import { pathBelow } from './files.ts';
 import type { ProcessUser } from './sandbox/user.ts';
 import { atIntervals, downloadText } from '../pull-progress.ts';
-import type { OnProgress, SharedFetches } from '../single-flight.ts';
+import type { OnProgress, SingleFlight } from '../single-flight.ts';
 import { requireInside } from './safe-paths.ts';
 import type { TaskSetup } from '../../types.ts';
 
@@ -39,7 +39,7 @@ export function downloadsOf(container: ContainerSpec, taskId: string): string[] 
 /** Where downloads are kept, and those under way. */
 export interface Downloads {
   readonly folder: string;
-  readonly fetches: SharedFetches<void>;
+  readonly fetches: SingleFlight<void>;
   readonly clock: Pick<Clock, 'setTimer'>;
 }
 

@@ -14,13 +14,13 @@ import { FrameChannel, unexpectedFrame, writeBytes } from '../frame-channel.ts';
 import { bytesOf } from '../log-lines.ts';
 import {
   type Command,
-  commandBeside,
+  execCommand,
   discardOutput,
   exitCodeOf,
   keepOutput,
   signalCommand,
   startCommand,
-  type TaskSurroundings,
+  type TaskSandbox,
 } from './command.ts';
 import { sendSignal } from './shim.ts';
 import { startOnTerminal, type TerminalProcess } from './terminal.ts';
@@ -35,7 +35,7 @@ async function* framesOf(source: AsyncIterable<Buffer>, stream?: 'stderr'): Asyn
 }
 
 /** A process task as channels see it. */
-export interface ProcessTask extends TaskSurroundings {
+export interface ProcessTask extends TaskSandbox {
   readonly isRunning: boolean;
   /** Its output from now on, until it ends. */
   follow(signal: AbortSignal): AsyncIterable<LogBatch>;
@@ -64,7 +64,7 @@ export async function openProcessChannel(task: ProcessTask, purpose: TaskPurpose
 
 /** Runs a command in the task's surroundings. */
 async function execChannel(task: ProcessTask, purpose: Purpose<'exec'>): Promise<TaskChannel> {
-  const command = await commandBeside(task, purpose.command, purpose);
+  const command = await execCommand(task, purpose.command, purpose);
   if (purpose.detach) {
     const child = await startCommand(command, 'ignore');
     child.unref();
@@ -168,7 +168,7 @@ function attachChannel(purpose: Purpose<'attach'>, task: ProcessTask): TaskChann
 /** What is at a path of the task: `folder`, `file`, or nothing. As the task sees it, so the task's own shell looks. */
 async function kindOf(task: ProcessTask, path: string): Promise<'folder' | 'file' | null> {
   const look = 'if [ -d "$0" ]; then exit 10; elif [ -e "$0" ] || [ -L "$0" ]; then exit 11; fi; exit 12';
-  const command = await commandBeside(task, ['/bin/sh', '-c', look, path], { dir: '/' });
+  const command = await execCommand(task, ['/bin/sh', '-c', look, path], { dir: '/' });
   const code = await exitCodeOf(await startCommand(command, 'ignore'));
   return code === 10 ? 'folder' : code === 11 ? 'file' : null;
 }
@@ -180,7 +180,7 @@ async function copyOutChannel(task: ProcessTask, { path }: Purpose<'copy-out'>):
   if (kind === null) throw new SwarmdError('NOT_FOUND', `${path} is not there in the task`);
   const name = basename(absolute) === '' ? '.' : basename(absolute);
   const argv = ['tar', '--create', '--file=-', `--directory=${dirname(absolute)}`, '--', name];
-  const child = await startCommand(await commandBeside(task, argv, { dir: '/' }), ['ignore', 'pipe', 'pipe']);
+  const child = await startCommand(await execCommand(task, argv, { dir: '/' }), ['ignore', 'pipe', 'pipe']);
   const archive = keepOutput(child.stdout as Readable);
   return archiveChannel(child, null, async function* () {
     yield { kind: 'file', name, isFolder: kind === 'folder' };
@@ -194,7 +194,7 @@ async function copyInChannel(task: ProcessTask, { path }: Purpose<'copy-in'>): P
   if ((await kindOf(task, folder)) !== 'folder')
     throw new SwarmdError('NOT_FOUND', `${path} is no folder in the task`);
   const argv = ['tar', '--extract', '--file=-', '--no-same-owner', `--directory=${folder}`];
-  const child = await startCommand(await commandBeside(task, argv, { dir: '/' }), ['pipe', 'ignore', 'pipe']);
+  const child = await startCommand(await execCommand(task, argv, { dir: '/' }), ['pipe', 'ignore', 'pipe']);
   // It ends when the archive was read.
   return archiveChannel(child, child.stdin, async function* () {});
 }

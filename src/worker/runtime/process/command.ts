@@ -44,7 +44,7 @@ export interface CommandOverrides {
 }
 
 /** A process task that commands are run beside. */
-export interface TaskSurroundings {
+export interface TaskSandbox {
   readonly record: ProcessRecord;
   /** null: it does not run; commands run on the node itself. */
   readonly run: ProcessRun | null;
@@ -53,8 +53,8 @@ export interface TaskSurroundings {
 }
 
 /** `argv` as it runs inside the task: with its files, limits, environment and user. */
-export async function commandBeside(
-  { record, run, cgroups, clock }: TaskSurroundings,
+export async function execCommand(
+  { record, run, cgroups, clock }: TaskSandbox,
   argv: readonly string[],
   overrides: CommandOverrides = {},
 ): Promise<Command> {

@@ -25,9 +25,9 @@ import { healthPlan } from '../../core/health.ts';
 import { apiHostOf } from './sandbox/api-socket.ts';
 import { downloadsOf, unpackArtifacts } from './artifacts.ts';
 import { SECRETS_PATH, writeConfigs, writeSecrets } from './files.ts';
-import { partialFolder, type ProcessRecord, taskFolder, writeRecord } from './task-directory.ts';
+import { partialDirectory, type ProcessRecord, taskDirectory, writeRecord } from './task-directory.ts';
 import { mapPorts, portEnvironment, type PortRange } from './ports.ts';
-import type { Surroundings, TaskMount } from './sandbox/namespaces.ts';
+import type { Sandbox, TaskMount } from './sandbox/namespaces.ts';
 import { groupIds, type ProcessUser, userOf } from './sandbox/user.ts';
 import { logBytesOf } from './log-options.ts';
 import { signalName } from '../signal-name.ts';
@@ -85,7 +85,7 @@ export async function withPorts(
 }
 
 /** Makes the complete folder of a task. INVALID_ARGUMENT says what a process cannot have. */
-export async function makeTaskFolder(
+export async function createTaskDirectory(
   root: string,
   task: Task,
   setup: TaskSetup,
@@ -96,8 +96,8 @@ export async function makeTaskFolder(
   if (setup.networking.namespace !== undefined) refuseNodePorts(task);
   const user = await userOf(container.user);
   const groups = await groupIds(container.groups ?? []);
-  const partial = partialFolder(root, task.id);
-  const folder = taskFolder(root, task.id);
+  const partial = partialDirectory(root, task.id);
+  const folder = taskDirectory(root, task.id);
   await rm(partial, { recursive: true, force: true });
   await makeFolders(root, partial, user);
   const work = join(partial, 'work');
@@ -205,7 +205,7 @@ async function surroundingsOf(
   partial: string,
   folder: string,
   secrets: string,
-): Promise<Surroundings> {
+): Promise<Sandbox> {
   const { container } = task.spec;
   const over = (source: string, target: string): TaskMount => ({
     source,

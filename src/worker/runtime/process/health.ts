@@ -8,7 +8,7 @@ import type { ChildProcess } from 'node:child_process';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
 import { afterCheck, type HealthPlan, type HealthState, initialHealth } from '../../core/health.ts';
-import { commandBeside, exitCodeOf, startCommand, type TaskSurroundings } from './command.ts';
+import { execCommand, exitCodeOf, startCommand, type TaskSandbox } from './command.ts';
 import { sendSignal } from './shim.ts';
 
 /** Kept of what a check prints, bytes. */
@@ -17,7 +17,7 @@ const OUTPUT_BYTES_MAX = 4_096;
 /** The checks of one task. */
 export class HealthMonitor {
   readonly #plan: HealthPlan;
-  readonly #task: TaskSurroundings;
+  readonly #task: TaskSandbox;
   readonly #clock: Clock;
   readonly #changed: () => void;
   #state: HealthState;
@@ -27,7 +27,7 @@ export class HealthMonitor {
 
   constructor(
     plan: HealthPlan,
-    task: TaskSurroundings,
+    task: TaskSandbox,
     dependencies: { readonly clock: Clock; readonly startedAtMs: number; changed(): void },
   ) {
     this.#plan = plan;
@@ -69,7 +69,7 @@ export class HealthMonitor {
     const argv = command.kind === 'argv' ? command.argv : ['/bin/sh', '-c', command.line];
     let child: ChildProcess;
     try {
-      child = await startCommand(await commandBeside(this.#task, argv), ['ignore', 'pipe', 'pipe']);
+      child = await startCommand(await execCommand(this.#task, argv), ['ignore', 'pipe', 'pipe']);
     } catch (error) {
       return { passed: false, output: errorMessage(error) };
     }

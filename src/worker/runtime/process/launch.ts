@@ -14,7 +14,7 @@ import type { TaskCgroups } from './sandbox/cgroup.ts';
 import { type ProcessRecord, type ProcessRun, writeRun } from './task-directory.ts';
 import { withHiddenFiles } from './sandbox/hidden-paths.ts';
 import { logPath } from './logs.ts';
-import { insideNamespace, makeNamespace } from './sandbox/network.ts';
+import { insideNamespace, createNamespace } from './sandbox/network.ts';
 import { startShim, supervised, type WaitingShim } from './shim.ts';
 import { asUser } from './sandbox/namespaces.ts';
 
@@ -56,7 +56,7 @@ export async function prepareLaunch(
     const prefix = isolated ? asUser({ uid, gid, groups, noNewPrivileges }) : [];
     const command = supervised([...prefix, ...record.argv], surroundings, record.cwd);
     const { namespace, taskId } = record;
-    if (namespace !== undefined) await makeNamespace(taskId, namespace);
+    if (namespace !== undefined) await createNamespace(taskId, namespace);
     // Namespaces are made and entered by root, who then becomes the user.
     const isRoot = isolated || namespace !== undefined;
     const late = isolated ? { uid: null, gid: null } : { uid, gid };

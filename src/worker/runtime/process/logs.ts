@@ -24,7 +24,7 @@ export const logStreams: readonly LogStream[] = ['stdout', 'stderr'];
 /** Kept of each stream at least; up to twice as much is on disk. */
 export const PROCESS_LOG_BYTES_MAX = 10 * 1024 * 1024;
 /** Growth is looked at no more often than this, milliseconds: also how exact the times of lines are. */
-export const LOG_LOOK_INTERVAL_MS = 20;
+export const LOG_POLL_INTERVAL_MS = 20;
 /** The newest notes are kept in memory, for those who follow. */
 const NOTES_IN_MEMORY = 512;
 /** Holes are made of whole blocks. */
@@ -211,7 +211,7 @@ export class LogRecorder implements LogFacts {
   /** A busy task writes thousands of times a second. */
   #lookSoon(): void {
     if (this.#timer !== null || this.#watcher === null) return;
-    const wait = this.#lookedAtMs + LOG_LOOK_INTERVAL_MS - this.#clock.monotonicMs();
+    const wait = this.#lookedAtMs + LOG_POLL_INTERVAL_MS - this.#clock.monotonicMs();
     if (wait <= 0) {
       void this.look();
       return;

@@ -6,7 +6,7 @@ import { readdir, readFile, readlink, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { isId } from '../../../model/ids.ts';
-import type { TaskRemnant } from '../docker/orphans.ts';
+import type { OrphanedTask } from '../docker/orphans.ts';
 import { hostCgroupLayout, TaskCgroups } from './sandbox/cgroup.ts';
 import { removeSecrets, secretsRoot } from './files.ts';
 import type { ProcessRun } from './task-directory.ts';
@@ -15,7 +15,7 @@ import { killSession, signalTask, STOP_POLL_MS } from './session.ts';
 import { isAlive, readBootId, readStat } from './shim.ts';
 
 /** Time between SIGTERM and SIGKILL for a task whose own settings are lost, milliseconds. */
-export const REMNANT_GRACE_MS = 10_000;
+export const ORPHAN_GRACE_MS = 10_000;
 
 /** This node. */
 interface Own {
@@ -33,9 +33,9 @@ interface Supervisor {
 }
 
 /** Lists those that this process may inspect. */
-export async function processRemnants(own: Own, clock: Clock): Promise<TaskRemnant[]> {
+export async function orphanedProcesses(own: Own, clock: Clock): Promise<OrphanedTask[]> {
   const ownDirectory = await realpath(own.dataDir);
-  const remnants: TaskRemnant[] = [];
+  const remnants: OrphanedTask[] = [];
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
     const found = await supervisorAt(pid).catch(() => null);
     if (found === null || found.nodeId === own.nodeId) continue;
@@ -71,7 +71,7 @@ async function removeTask(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
-  const deadline = clock.monotonicMs() + REMNANT_GRACE_MS;
+  const deadline = clock.monotonicMs() + ORPHAN_GRACE_MS;
   if (isAlive(run)) await signalTask(run, 'SIGTERM');
   while (isAlive(run) && clock.monotonicMs() < deadline) await sleep(clock, STOP_POLL_MS, signal);
   await killSession(run, clock, signal);

@@ -16,7 +16,7 @@ export interface TakenPorts {
 }
 
 /** The ports of all tasks of a node. */
-export class PortBook {
+export class PortRegistry {
   readonly #range: PortRange;
   readonly #random: Random;
   readonly #ports = new Map<TaskId, readonly number[]>();

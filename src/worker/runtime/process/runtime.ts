@@ -18,17 +18,17 @@ import { TaskApiSocket } from './sandbox/api-socket.ts';
 import { downloadsOf, fetchArtifacts, removeDownloads } from './artifacts.ts';
 import { hostCgroupLayout, TaskCgroups } from './sandbox/cgroup.ts';
 import { openProcessChannel } from './channels.ts';
-import { makeTaskFolder } from './create.ts';
+import { createTaskDirectory } from './create.ts';
 import { removeSecrets, removeStraySecrets, secretsRoot } from './files.ts';
 import {
-  listFolders,
+  listTaskDirectories,
   type ProcessRecord,
   type ProcessRun,
   readExit,
   readRun,
-  removeFolder,
-  removePartialFolders,
-  taskFolder,
+  removeTaskDirectory,
+  removePartialDirectories,
+  taskDirectory,
   writeRecord,
 } from './task-directory.ts';
 import { HealthMonitor } from './health.ts';
@@ -37,14 +37,14 @@ import { prepareLaunch, setupFailure } from './launch.ts';
 import { endOfLogs, readLogs } from './log-reader.ts';
 import { LogRecorder } from './logs.ts';
 import { removeNamespace } from './sandbox/network.ts';
-import { PortBook } from './port-registry.ts';
+import { PortRegistry } from './port-registry.ts';
 import { type PortRange, PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from './ports.ts';
 import { readRelocatedRecord } from './relocate.ts';
 import { killMembers, killSession, signalTask, STOP_POLL_MS, taskMembers } from './session.ts';
 import { isAlive } from './shim.ts';
-import { useOf } from './stats.ts';
+import { usageOf } from './stats.ts';
 import { canIsolate } from './sandbox/namespaces.ts';
-import { type OnProgress, SharedFetches } from '../single-flight.ts';
+import { type OnProgress, SingleFlight } from '../single-flight.ts';
 import type { Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } from '../../types.ts';
 
 export interface ProcessRuntimeOptions {
@@ -94,8 +94,8 @@ export class ProcessRuntime implements Runtime {
   readonly #startedAtMs: number;
   readonly #cgroups: TaskCgroups;
   readonly #watches = new Map<TaskId, Watch>();
-  readonly #ports: PortBook;
-  readonly #fetches = new SharedFetches<void>();
+  readonly #ports: PortRegistry;
+  readonly #fetches = new SingleFlight<void>();
   /** Downloads of tasks that were prepared and are not made yet: no other task's end takes them away. */
   readonly #awaited = new Map<TaskId, readonly string[]>();
   readonly #listeners: ((taskId: TaskId) => void)[] = [];
@@ -111,7 +111,7 @@ export class ProcessRuntime implements Runtime {
     this.#socketPath = options.socketPath ?? join(options.dataDir, 'swarmd.sock');
     this.#cgroups = new TaskCgroups(hostCgroupLayout(options.hasDelegatedCgroup === true));
     const range = options.portRange ?? { first: PROCESS_PORT_FIRST, last: PROCESS_PORT_LAST };
-    this.#ports = new PortBook(range, dependencies.random);
+    this.#ports = new PortRegistry(range, dependencies.random);
   }
 
   /** Fetches what the task is made of from other machines. */
@@ -135,12 +135,12 @@ export class ProcessRuntime implements Runtime {
 
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    if ((await readRelocatedRecord(taskFolder(this.#root, task.id))) !== null) return;
+    if ((await readRelocatedRecord(taskDirectory(this.#root, task.id))) !== null) return;
     const facts = await this.#begin();
     const hasNode = setup.networking.namespace === undefined;
     const { ports, fixed } = hasNode ? await this.#ports.take(task) : { ports: [], fixed: [] };
     try {
-      await makeTaskFolder(this.#root, task, setup, {
+      await createTaskDirectory(this.#root, task, setup, {
         ...facts,
         nodeId: this.#options.nodeId,
         path: this.#options.path ?? DEFAULT_TASK_PATH,
@@ -153,7 +153,7 @@ export class ProcessRuntime implements Runtime {
       this.#ports.release(task.id);
       await removeSecrets(join(facts.secretsRoot, task.id));
       // Nobody removes a task that was never made, and its artifacts may be large.
-      await removeFolder(this.#root, task.id);
+      await removeTaskDirectory(this.#root, task.id);
       if (systemErrorCode(error) !== 'ENOSPC') throw error;
       const message = `the disk of ${this.#root} on this node is full; free some space there`;
       throw new SwarmdError('RESOURCE_EXHAUSTED', message, { cause: error });
@@ -164,7 +164,7 @@ export class ProcessRuntime implements Runtime {
 
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    const folder = taskFolder(this.#root, taskId);
+    const folder = taskDirectory(this.#root, taskId);
     const record = await readRelocatedRecord(folder);
     if (record === null) {
       throw new SwarmdError('NOT_FOUND', `task ${taskId} has no folder on this node; it cannot be started`);
@@ -186,7 +186,7 @@ export class ProcessRuntime implements Runtime {
   }
 
   async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const folder = taskFolder(this.#root, taskId);
+    const folder = taskDirectory(this.#root, taskId);
     const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
     if (record === null || run === null) return;
     const { clock } = this.#dependencies;
@@ -202,7 +202,7 @@ export class ProcessRuntime implements Runtime {
   }
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const folder = taskFolder(this.#root, taskId);
+    const folder = taskDirectory(this.#root, taskId);
     const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
     if (run !== null) await killSession(run, this.#dependencies.clock, signal);
     const watch = this.#watches.get(taskId);
@@ -211,13 +211,13 @@ export class ProcessRuntime implements Runtime {
     await this.#cgroups.remove(taskId);
     if (record?.namespace !== undefined) await removeNamespace(taskId);
     if (record?.secretsFolder !== undefined) await removeSecrets(record.secretsFolder);
-    await removeFolder(this.#root, taskId);
+    await removeTaskDirectory(this.#root, taskId);
     if ((record?.downloads ?? []).length > 0) await this.#removeDownloads();
   }
 
   async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     signal.throwIfAborted();
-    const folder = taskFolder(this.#root, taskId);
+    const folder = taskDirectory(this.#root, taskId);
     const record = await readRelocatedRecord(folder);
     if (record === null) return null;
     const base = { taskId, ports: record.ports };
@@ -252,7 +252,7 @@ export class ProcessRuntime implements Runtime {
 
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
     const states: RuntimeTaskState[] = [];
-    for (const id of await listFolders(this.#root)) {
+    for (const id of await listTaskDirectories(this.#root)) {
       const state = await this.inspect(id, signal);
       if (state !== null) states.push(state);
     }
@@ -274,22 +274,22 @@ export class ProcessRuntime implements Runtime {
       throw new SwarmdError('NOT_FOUND', `task ${request.taskId} has no output on this node`);
     }
     const recorder = this.#watches.get(request.taskId)?.recorder ?? null;
-    yield* readLogs(taskFolder(this.#root, request.taskId), recorder, request, { clock, signal });
+    yield* readLogs(taskDirectory(this.#root, request.taskId), recorder, request, { clock, signal });
   }
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
     const record = await this.#held(taskId);
-    const after = await endOfLogs(taskFolder(this.#root, taskId));
+    const after = await endOfLogs(taskDirectory(this.#root, taskId));
     const isRunning = (await this.inspect(taskId, signal))?.phase === 'running';
     const task = {
       record,
       isRunning,
-      run: isRunning ? await readRun(taskFolder(this.#root, taskId)) : null,
+      run: isRunning ? await readRun(taskDirectory(this.#root, taskId)) : null,
       cgroups: this.#cgroups,
       clock: this.#dependencies.clock,
       follow: (inner: AbortSignal) =>
         this.logs({ taskId, follow: true, tail: null, sinceMs: null, after }, inner),
-      exitCode: async () => (await readExit(taskFolder(this.#root, taskId)))?.code ?? null,
+      exitCode: async () => (await readExit(taskDirectory(this.#root, taskId)))?.code ?? null,
     };
     return await openProcessChannel(task, purpose);
   }
@@ -310,16 +310,16 @@ export class ProcessRuntime implements Runtime {
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
     signal.throwIfAborted();
     const { limits } = await this.#held(taskId);
-    const run = await readRun(taskFolder(this.#root, taskId));
+    const run = await readRun(taskDirectory(this.#root, taskId));
     if (run === null || !isAlive(run)) return null;
     const pids = (await taskMembers(run)).map(({ pid }) => pid);
     const atMs = this.#dependencies.clock.nowMs();
     const memoryLimitBytes = limits?.memoryBytes ?? 0;
-    return { taskId, atMs, ...(await useOf(pids)), memoryLimitBytes, pids: pids.length };
+    return { taskId, atMs, ...(await usageOf(pids)), memoryLimitBytes, pids: pids.length };
   }
 
   async #held(taskId: TaskId): Promise<ProcessRecord> {
-    const record = await readRelocatedRecord(taskFolder(this.#root, taskId));
+    const record = await readRelocatedRecord(taskDirectory(this.#root, taskId));
     if (record !== null) return record;
     throw new SwarmdError('NOT_FOUND', `this node holds nothing of task ${taskId}`);
   }
@@ -349,10 +349,10 @@ export class ProcessRuntime implements Runtime {
   /** Looks once at what an earlier life of the daemon left, and at what this node can do. */
   #begin(): Promise<{ readonly isolate: boolean; readonly secretsRoot: string }> {
     this.#facts ??= (async () => {
-      await removePartialFolders(this.#root);
-      const ids = await listFolders(this.#root);
+      await removePartialDirectories(this.#root);
+      const ids = await listTaskDirectories(this.#root);
       for (const id of ids) {
-        const record = await readRelocatedRecord(taskFolder(this.#root, id));
+        const record = await readRelocatedRecord(taskDirectory(this.#root, id));
         if (record !== null) this.#ports.note(id, record.ports);
       }
       const secrets = await secretsRoot(this.#root);
@@ -368,7 +368,7 @@ export class ProcessRuntime implements Runtime {
     // Before the records: a task that is made meanwhile is in one or the other.
     const awaited = [...this.#awaited.values()];
     const records = await Promise.all(
-      (await listFolders(this.#root)).map((id) => readRelocatedRecord(taskFolder(this.#root, id))),
+      (await listTaskDirectories(this.#root)).map((id) => readRelocatedRecord(taskDirectory(this.#root, id))),
     );
     const used = [...awaited, ...records.map((record) => record?.downloads ?? [])];
     await removeDownloads(this.#downloads, new Set(used.flat()));
@@ -457,7 +457,7 @@ export class ProcessRuntime implements Runtime {
       return `out of memory (limit ${record.limits?.memoryBytes} bytes)`;
     }
     if (exitCode === 125) {
-      const reason = setupFailure(taskFolder(this.#root, taskId));
+      const reason = setupFailure(taskDirectory(this.#root, taskId));
       if (reason !== '') return `its surroundings could not be made: ${reason}`;
     }
     if (unseen) return 'its supervisor was killed, or the machine restarted';

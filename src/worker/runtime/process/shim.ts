@@ -12,7 +12,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { systemErrorCode } from '../../../base/errors.ts';
-import { quoted, setupScript, type Surroundings, unshareCommand } from './sandbox/namespaces.ts';
+import { quoted, setupScript, type Sandbox, unshareCommand } from './sandbox/namespaces.ts';
 
 /** Waits for a line, so that the task's limits are set before anything of it runs. */
 const GATE = 'read -r go || exit 125; unset go; exec "$@"';
@@ -37,11 +37,7 @@ const TRAPS =
   'trap : HUP INT QUIT USR1 USR2 ALRM VTALRM PROF; swarmd_end=exited; trap swarmd_end=signalled TERM\n';
 
 /** What a supervisor runs: `argv[0]` is an absolute path, so that the shell takes it for no builtin. */
-export function supervised(
-  argv: readonly string[],
-  surroundings: Surroundings | null,
-  folder: string,
-): string[] {
+export function supervised(argv: readonly string[], surroundings: Sandbox | null, folder: string): string[] {
   if (surroundings === null) return ['/bin/sh', '-c', TRAPS + SUPERVISE, 'swarmd-task', ...argv];
   // What goes wrong is read by the daemon; the exit code 125 leads it there.
   // The working folder is entered anew: what was mounted since may be in its place.

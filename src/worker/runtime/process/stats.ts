@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 /** Clock ticks a second in /proc/PID/stat: fixed for programs by Linux, whatever the kernel counts in. */
 const TICKS_PER_SECOND = 100;
 
-export interface ProcessUse {
+export interface ProcessUsage {
   readonly cpuNanos: number;
   readonly memoryBytes: number;
 }
@@ -25,7 +25,7 @@ export function ownMemoryOf(status: string): number {
 }
 
 /** The sum over processes; those that end meanwhile count nothing. */
-export async function useOf(pids: readonly number[]): Promise<ProcessUse> {
+export async function usageOf(pids: readonly number[]): Promise<ProcessUsage> {
   const uses = await Promise.all(
     pids.map(async (pid) => {
       const [stat, status] = await Promise.all(

@@ -13,7 +13,7 @@ import { isId, type TaskId } from '../../../model/ids.ts';
 import type { PortMapping } from '../../../model/objects.ts';
 import type { ContainerSpec, HealthCheck, ResourceAmount } from '../../../model/spec.ts';
 import type { ProcessIdentity } from './shim.ts';
-import type { Surroundings } from './sandbox/namespaces.ts';
+import type { Sandbox } from './sandbox/namespaces.ts';
 import type { TaskNamespace } from '../../types.ts';
 import { decodeWorkerFile, encodeWorkerFile, writeFileAtomically } from '../../store.ts';
 
@@ -34,7 +34,7 @@ export interface ProcessRecord {
   readonly ulimits?: ContainerSpec['ulimits'];
   readonly oomScoreAdj?: number;
   /** null or absent: it shares everything with the node. */
-  readonly surroundings?: Surroundings | null;
+  readonly surroundings?: Sandbox | null;
   /** Its service asked for the API socket. */
   readonly apiAccess?: boolean;
   /** Where its secrets are, in memory. */
@@ -70,16 +70,16 @@ export interface ProcessExit {
 }
 
 /** Where a task's folder is, and the one while it is made. */
-export function taskFolder(root: string, taskId: string): string {
+export function taskDirectory(root: string, taskId: string): string {
   return join(root, taskId);
 }
 
-export function partialFolder(root: string, taskId: string): string {
+export function partialDirectory(root: string, taskId: string): string {
   return join(root, `${taskId}.partial`);
 }
 
 /** Ids of all tasks with a complete folder. */
-export async function listFolders(root: string): Promise<TaskId[]> {
+export async function listTaskDirectories(root: string): Promise<TaskId[]> {
   try {
     return (await readdir(root)).filter(isId) as TaskId[];
   } catch (error) {
@@ -90,8 +90,8 @@ export async function listFolders(root: string): Promise<TaskId[]> {
 
 /** Paths of the files that state a format; that of task.json covers the rest of its task's directory. */
 export async function processFiles(root: string): Promise<string[]> {
-  const ids = await listFolders(root).catch(() => []);
-  return ids.flatMap((id) => ['task.json', 'run.json'].map((name) => join(taskFolder(root, id), name)));
+  const ids = await listTaskDirectories(root).catch(() => []);
+  return ids.flatMap((id) => ['task.json', 'run.json'].map((name) => join(taskDirectory(root, id), name)));
 }
 
 export function readRecord(folder: string): Promise<ProcessRecord | null> {
@@ -120,13 +120,13 @@ export async function readExit(folder: string): Promise<ProcessExit | null> {
   return how === '' ? exit : { ...exit, wasSignalled: how === 'signalled' };
 }
 
-export async function removeFolder(root: string, taskId: string): Promise<void> {
-  await rm(partialFolder(root, taskId), { recursive: true, force: true });
-  await rm(taskFolder(root, taskId), { recursive: true, force: true });
+export async function removeTaskDirectory(root: string, taskId: string): Promise<void> {
+  await rm(partialDirectory(root, taskId), { recursive: true, force: true });
+  await rm(taskDirectory(root, taskId), { recursive: true, force: true });
 }
 
 /** Removes what an earlier life of the daemon began to make and did not finish. */
-export async function removePartialFolders(root: string): Promise<void> {
+export async function removePartialDirectories(root: string): Promise<void> {
   const names = await readdir(root).catch(() => []);
   for (const name of names) {
     if (name.endsWith('.partial')) await rm(join(root, name), { recursive: true, force: true });

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import type * as Library from '@lydell/node-pty';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
-import { Handover } from '../../../base/fan-in.ts';
+import { FanIn } from '../../../base/fan-in.ts';
 import type { TerminalSize } from '../../../model/task-io.ts';
 import type { Command } from './command.ts';
 
@@ -23,7 +23,7 @@ const DEFAULT_SIZE: TerminalSize = { columns: 80, rows: 24 };
 /** Starts a command on a new terminal. Throws where this machine has no library for it. */
 export function startOnTerminal(command: Command, size: TerminalSize = DEFAULT_SIZE): TerminalProcess {
   const terminal = spawn(command, size);
-  const chunks = new Handover<Buffer>();
+  const chunks = new FanIn<Buffer>();
   let unread = 0;
   terminal.onData((data) => {
     // Bytes, because no encoding is set.

@@ -10,7 +10,7 @@ import { silentLogger } from '../../../../src/base/log.ts';
 import { systemRandom } from '../../../../src/base/random.ts';
 import { parseCopyEnd } from '../../../../src/cli/commands/copy.ts';
 import { parseForward } from '../../../../src/cli/commands/exec.ts';
-import { KeyWatch, parseDetachKeys } from '../../../../src/cli/flags/detach-keys.ts';
+import { DetachKeyScanner, parseDetachKeys } from '../../../../src/cli/flags/detach-keys.ts';
 import { ClientChannel } from '../../../../src/http/channel-client.ts';
 import type { TaskChannelParams } from '../../../../src/model/api.ts';
 import { ProcessRuntime } from '../../../../src/worker/runtime/process/runtime.ts';
@@ -174,7 +174,7 @@ describe('the words of these commands', () => {
     assert.deepEqual(parseDetachKeys('ctrl-p,ctrl-q'), Uint8Array.of(16, 17));
     assert.deepEqual(parseDetachKeys('ctrl-],x'), Uint8Array.of(29, 120));
     assert.equal(parseDetachKeys('ctrl-1'), null);
-    const keys = new KeyWatch(Uint8Array.of(1, 2));
+    const keys = new DetachKeyScanner(Uint8Array.of(1, 2));
     assert.deepEqual(keys.take(Uint8Array.of(7, 1)), { bytes: Uint8Array.of(7), detached: false });
     assert.deepEqual(keys.take(Uint8Array.of(1)), { bytes: Uint8Array.of(1), detached: false });
     assert.deepEqual(keys.take(Uint8Array.of(2, 9)), { bytes: Uint8Array.of(), detached: true });

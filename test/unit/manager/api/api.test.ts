@@ -21,7 +21,7 @@ import { STACK_LABEL } from '../../../../src/model/objects.ts';
 import type { ServiceSpec } from '../../../../src/model/spec.ts';
 import {
   createCertificateAuthority,
-  nodeCertificateLifeMs,
+  nodeCertificateLifetimeMs,
 } from '../../../../src/pki/certificate-authority.ts';
 import { parseJoinToken } from '../../../../src/pki/join-token.ts';
 import type { RaftMember } from '../../../../src/raft/types.ts';
@@ -657,7 +657,7 @@ describe('API: nodes', () => {
     });
     await api.call('node.remove', { ref: 'w2', force: false });
     await api.call('node.remove', { ref: 'w1', force: true });
-    const until = api.log.nowMs + nodeCertificateLifeMs;
+    const until = api.log.nowMs + nodeCertificateLifetimeMs;
     const blocked = [...api.log.store.all('cluster')][0]?.blockedNodes;
     assert.deepEqual(blocked, [
       { id: 'w2', until },

@@ -7,7 +7,7 @@ import { seededRandom } from '../../../../src/base/random.ts';
 import { parseReports, parseSessionRequest } from '../../../../src/manager/dispatcher/requests.ts';
 import { planners } from '../../../../src/manager/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
-import { attentionOf } from '../../../../src/manager/state/dirty-set.ts';
+import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import { decodeBatch, encodeBatch } from '../../../../src/manager/state/codec.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
@@ -27,7 +27,7 @@ const random = seededRandom(3);
 
 /** Turns of the control loop, through the bytes of the log, until nothing is left to do now. */
 function settle(store: Store): void {
-  const attention = store.derived(attentionOf);
+  const attention = store.derived(dirtySetOf);
   for (let turns = 0; turns < 20; turns++) {
     const actions = store.tentatively(NOW_MS, (apply) => {
       const scope = attention.begin(NOW_MS);

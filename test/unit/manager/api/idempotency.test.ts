@@ -13,7 +13,7 @@ import {
 } from '../../../../src/manager/state/codec.ts';
 import {
   OUTCOME_ENTRIES_MIN,
-  OUTCOME_LIFE_MS,
+  OUTCOME_TTL_MS,
   OUTCOMES_MAX,
 } from '../../../../src/manager/state/idempotency-keys.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
@@ -76,7 +76,7 @@ describe('batches with a key', () => {
     assert.equal(store.outcome(key(2)), undefined);
     assert.notEqual(store.outcome(key(3)), undefined);
     assert.equal(store.contents().outcomes?.length, OUTCOMES_MAX);
-    const later = OUTCOMES_MAX + OUTCOME_LIFE_MS;
+    const later = OUTCOMES_MAX + OUTCOME_TTL_MS;
     store.apply(OUTCOMES_MAX + 3, { at: later, actions: [create('set')] });
     assert.equal(store.contents().outcomes?.length, OUTCOMES_MAX, 'the leader’s clock may have been set');
     store.apply(OUTCOMES_MAX + OUTCOME_ENTRIES_MIN, { at: later, actions: [create('late')], once: key(0) });
@@ -102,7 +102,7 @@ describe('batches with a key', () => {
       object: fc.nat(40),
       name: fc.nat(15),
       remove: fc.boolean(),
-      elapsedMs: fc.oneof(fc.nat(1_000), fc.constant(OUTCOME_LIFE_MS / 2), fc.constant(-5_000)),
+      elapsedMs: fc.oneof(fc.nat(1_000), fc.constant(OUTCOME_TTL_MS / 2), fc.constant(-5_000)),
       checkpoint: fc.boolean(),
     });
     fc.assert(
@@ -134,7 +134,7 @@ describe('batches with a key', () => {
             const known = model.get(key(each.key));
             const isKept =
               known !== undefined &&
-              (known.at > newest - OUTCOME_LIFE_MS || known.index > index - OUTCOME_ENTRIES_MIN);
+              (known.at > newest - OUTCOME_TTL_MS || known.index > index - OUTCOME_ENTRIES_MIN);
             assert.equal(isKept, false, 'a change that is remembered is not made again');
             model.set(key(each.key), { at, index });
           } else if (!first.result.ok && each.key === null) {

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { partsOf } from '../../../../src/manager/dispatcher/core/broadcasts.ts';
 import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
 import { completeSet } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { TellPace } from '../../../../src/manager/dispatcher/core/broadcast-pace.ts';
+import { BroadcastPace } from '../../../../src/manager/dispatcher/core/broadcast-pace.ts';
 import { Throttle } from '../../../../src/manager/dispatcher/throttle.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
@@ -111,7 +111,7 @@ describe('dispatcher: news for many nodes', () => {
   });
 
   it('lets an endpoint wait for the last endpoint, but not for a new service', () => {
-    const pace = new TellPace();
+    const pace = new BroadcastPace();
     pace.told(10_000, 1_000, false);
     assert.ok(pace.nextMs(true) <= 10_000);
     assert.equal(pace.nextMs(false), 12_000);

@@ -112,7 +112,10 @@ describe('a leader that stalled', () => {
 
 describe('a leader whose path to a node may be lost', () => {
   const others = ['m1', 'm2'].map((id, index) =>
-    aNode(id, { status: { state: 'down' }, manager: { raftId: index + 1, address: `${id}:1` } }),
+    aNode(id, {
+      status: { state: 'down', message: '', address: '' },
+      manager: { raftId: index + 1, address: `${id}:1` },
+    }),
   );
 
   /** The node has a keepalive connection, and its last heartbeat at time 0. */

@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  BEAT_PERIODS_MAX,
-  BEATS_A_SECOND,
-  beatPeriods,
-  nextBeat,
-  plainBeat,
-  WatchOffers,
+  HEARTBEAT_PERIODS_MAX,
+  HEARTBEATS_PER_SECOND,
+  heartbeatPeriods,
+  nextHeartbeat,
+  plainHeartbeat,
+  KeepaliveOffers,
 } from '../../../../src/manager/dispatcher/core/heartbeat-period.ts';
 import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
 import { Store } from '../../../../src/manager/state/store.ts';
-import { type Contact, heardUntil, withoutWatch } from '../../../../src/model/session/liveness.ts';
-import { CUT_OFF_HEARTBEATS } from '../../../../src/model/defaults.ts';
+import { type Liveness, aliveUntil, withoutKeepalive } from '../../../../src/model/session/liveness.ts';
+import { PARTITIONED_HEARTBEATS } from '../../../../src/model/defaults.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
 
@@ -20,26 +20,26 @@ const HEARTBEAT_MS = 1_000;
 
 describe('dispatcher: how often nodes are heard of', () => {
   it('every period, until that is too many a second; never more than eight periods apart', () => {
-    const periods = (nodes: number): number => beatPeriods(nodes, HEARTBEAT_MS);
+    const periods = (nodes: number): number => heartbeatPeriods(nodes, HEARTBEAT_MS);
     assert.deepEqual([0, 1, 100, 101, 300, 800, 100_000].map(periods), [1, 1, 1, 2, 3, 8, 8]);
-    assert.equal(beatPeriods(1_000, 5_000), 2);
-    assert.equal(beatPeriods(100_000, 999), 1, 'heartbeats see more than watches');
+    assert.equal(heartbeatPeriods(1_000, 5_000), 2);
+    assert.equal(heartbeatPeriods(100_000, 999), 1, 'heartbeats see more than watches');
   });
 
   it('sooner where there are few nodes and the period is long', () => {
-    const beat = (nodes: number): number => plainBeat(nodes, HEARTBEAT_MS);
+    const beat = (nodes: number): number => plainHeartbeat(nodes, HEARTBEAT_MS);
     assert.deepEqual([1, 50, 51, 1_000].map(beat), [650, 650, 1_000, 1_000]);
-    assert.deepEqual([plainBeat(100, 5_000), plainBeat(1, 200)], [3_250, 200]);
+    assert.deepEqual([plainHeartbeat(100, 5_000), plainHeartbeat(1, 200)], [3_250, 200]);
   });
 
   it('brings heartbeats together, never further apart than was asked for', () => {
-    const next = (nowMs: number): number => nowMs + nextBeat(nowMs, HEARTBEAT_MS);
+    const next = (nowMs: number): number => nowMs + nextHeartbeat(nowMs, HEARTBEAT_MS);
     assert.deepEqual([2_001, 2_100, 2_249, 3_003].map(next), [3_000, 3_000, 3_000, 4_000]);
     assert.equal(next(2_250), 3_250);
   });
 
   it('asks for a hundred watches a second, a second’s worth at once at most', () => {
-    const offers = new WatchOffers();
+    const offers = new KeepaliveOffers();
     const taken = (nowMs: number): number =>
       Array.from({ length: 1_000 }, () => offers.take(nowMs)).filter(Boolean).length;
     assert.equal(taken(60_000), 101);
@@ -53,7 +53,7 @@ const n0 = 'n0' as NodeId;
 /** The leader of one node, which it wants to hear of every eighth period as if there were many. */
 function aLeader(
   role: 'manager' | 'worker' = 'worker',
-  beatsASecond = 1 / BEAT_PERIODS_MAX,
+  beatsASecond = 1 / HEARTBEAT_PERIODS_MAX,
   ownNode?: NodeId,
 ) {
   const store = new Store();
@@ -118,7 +118,7 @@ describe('dispatcher: nodes with a watch', () => {
   });
 
   it('the leader’s own node is heard of every eighth period in a cluster of any size', () => {
-    const { core, open } = aLeader('manager', BEATS_A_SECOND, n0);
+    const { core, open } = aLeader('manager', HEARTBEATS_PER_SECOND, n0);
     open();
     assert.equal(core.heartbeat(n0, 's', 0)?.wantsWatch, true);
     core.watched(n0);
@@ -127,7 +127,7 @@ describe('dispatcher: nodes with a watch', () => {
   });
 
   it('in a small cluster: one whose daemon is starved is kept, one whose machine is gone is lost as soon as without', () => {
-    const core = aWatchingLeader('worker', BEATS_A_SECOND);
+    const core = aWatchingLeader('worker', HEARTBEATS_PER_SECOND);
     const next = core.heartbeat(n0, 's', 2_000);
     assert.deepEqual([next?.nextMs, next?.mayBeShort], [600, false]);
     assert.equal(core.nextExpiryMs(0), 12_000);
@@ -151,7 +151,7 @@ describe('dispatcher: nodes with a watch', () => {
         const core = aWatchingLeader();
         let nextMs = 0;
         let isWatched = true;
-        let contact: Contact = { heardMs: 0, restMs: 0 };
+        let contact: Liveness = { heardMs: 0, restMs: 0 };
         const beat = (nowMs: number): void => {
           assert.deepEqual(core.expire(nowMs), []);
           const next = core.heartbeat(n0, 's', nowMs);
@@ -178,13 +178,13 @@ describe('dispatcher: nodes with a watch', () => {
         const isCutOff = end.isReset;
         if (isCutOff && isWatched) {
           core.unwatched(n0, goneMs - askedByLeader);
-          contact = withoutWatch(contact, goneMs - askedByNode);
+          contact = withoutKeepalive(contact, goneMs - askedByNode);
         }
         const lostMs = core.nextExpiryMs(0) ?? Number.NaN;
-        assert.ok(lostMs <= goneMs + (isCutOff ? 3 : BEAT_PERIODS_MAX + 2) * HEARTBEAT_MS);
+        assert.ok(lostMs <= goneMs + (isCutOff ? 3 : HEARTBEAT_PERIODS_MAX + 2) * HEARTBEAT_MS);
         // The leader waits for as long as this from then on, and longer, before it starts a fenced task elsewhere.
-        const fenceMs = CUT_OFF_HEARTBEATS * HEARTBEAT_MS;
-        const stopsMs = heardUntil(contact) + fenceMs;
+        const fenceMs = PARTITIONED_HEARTBEATS * HEARTBEAT_MS;
+        const stopsMs = aliveUntil(contact) + fenceMs;
         assert.ok(stopsMs <= lostMs + fenceMs - 2 * HEARTBEAT_MS);
       }),
       { numRuns: 1_000 },

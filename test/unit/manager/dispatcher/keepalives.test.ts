@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
-import { ShortBeats } from '../../../../src/manager/dispatcher/keepalives.ts';
+import { KeepaliveResponder } from '../../../../src/manager/dispatcher/keepalives.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
 import { aWatch } from '../../../support/fixtures/manager.ts';
 
@@ -21,7 +21,7 @@ describe('heartbeats over watches', () => {
       node.nextMs += 8_000;
       return true;
     };
-    const beats = new ShortBeats(clock, (_, nowMs) => {
+    const beats = new KeepaliveResponder(clock, (_, nowMs) => {
       heard.push(nowMs);
       return node.periods;
     });

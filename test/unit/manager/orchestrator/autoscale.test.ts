@@ -7,16 +7,16 @@ import type { Service, Task, UpdateStatus } from '../../../../src/model/objects.
 import type { AutoscaleConfig } from '../../../../src/model/spec.ts';
 import type { TaskStats } from '../../../../src/model/task-io.ts';
 import {
-  judge,
-  type Judgement,
-  LOOK_GAP_MS,
-  LOOK_MS,
-  type Looks,
+  decideScale,
+  type ScalingDecision,
+  SAMPLE_GAP_MS,
+  SAMPLE_INTERVAL_MS,
+  type SampleHistory,
   type Sample,
   SETTLED_MS,
-  type TaskUse,
-  usesOf,
-  withJudgement,
+  type TaskUsage,
+  usageOf,
+  withDecision,
 } from '../../../../src/manager/orchestrator/autoscale.ts';
 import { makeService, makeTask, makeTaskSpec, NOW_MS } from '../../../support/fixtures/planner.ts';
 
@@ -35,12 +35,12 @@ function configOf(more: Partial<AutoscaleConfig> = {}): AutoscaleConfig {
 }
 
 /** Tasks that are up for long, each with its CPU in cores. */
-const using = (...cores: readonly number[]): TaskUse[] =>
+const using = (...cores: readonly number[]): TaskUsage[] =>
   cores.map((core) => ({ cpu: core * 1e9, memory: 10, isSettled: true }));
 
 /** What the first look finds. */
-const atFirst = (replicas: number, uses: readonly TaskUse[], config = configOf()): Judgement =>
-  judge(serviceOf(replicas), config, uses, 0, null);
+const atFirst = (replicas: number, uses: readonly TaskUsage[], config = configOf()): ScalingDecision =>
+  decideScale(serviceOf(replicas), config, uses, 0, null);
 
 describe('one look', () => {
   test('tasks are added until each is at its target', () => {
@@ -89,11 +89,14 @@ describe('one look', () => {
 
   test('nothing changes during an update, and fewer tasks must do for a whole window after it', () => {
     for (const state of ['updating', 'paused', 'rollback_started', 'rollback_paused'] as const) {
-      assert.equal(judge(serviceOf(2, state), configOf(), using(4, 4), 0, null).replicas, 2);
+      assert.equal(decideScale(serviceOf(2, state), configOf(), using(4, 4), 0, null).replicas, 2);
     }
     const { changes, looks } = lookFor(10 * MINUTE_MS, 8, () => 0, { update: 'paused' });
     assert.deepEqual(changes, []);
-    const after = lookFor(10 * MINUTE_MS, 8, () => 0, { before: looks, startMs: 10 * MINUTE_MS + LOOK_MS });
+    const after = lookFor(10 * MINUTE_MS, 8, () => 0, {
+      before: looks,
+      startMs: 10 * MINUTE_MS + SAMPLE_INTERVAL_MS,
+    });
     assert.ok((after.changes[0]?.atMs ?? 0) >= 15 * MINUTE_MS);
   });
 });
@@ -105,23 +108,23 @@ function lookFor(
   coresAt: (atMs: number) => number,
   more: {
     update?: UpdateStatus['state'];
-    before?: Looks | null;
+    before?: SampleHistory | null;
     startMs?: number;
     config?: AutoscaleConfig;
   } = {},
-): { readonly changes: { atMs: number; to: number }[]; readonly looks: Looks | null } {
+): { readonly changes: { atMs: number; to: number }[]; readonly looks: SampleHistory | null } {
   const { update, startMs = 0, config = configOf() } = more;
   let { before: looks = null } = more;
   let service = serviceOf(replicas, update);
   const changes: { atMs: number; to: number }[] = [];
-  for (let atMs = startMs; atMs <= startMs + forMs; atMs += LOOK_MS) {
+  for (let atMs = startMs; atMs <= startMs + forMs; atMs += SAMPLE_INTERVAL_MS) {
     const { mode } = service.spec;
     const count = mode.kind === 'replicated' ? mode.replicas : 0;
     const uses = using(...Array.from({ length: count }, () => coresAt(atMs) / count));
-    const judgement = judge(service, config, uses, atMs, looks);
+    const judgement = decideScale(service, config, uses, atMs, looks);
     ({ looks } = judgement);
     if (judgement.replicas !== count) changes.push({ atMs, to: judgement.replicas });
-    service = withJudgement(service, judgement, NOW_MS + atMs);
+    service = withDecision(service, judgement, NOW_MS + atMs);
   }
   return { changes, looks };
 }
@@ -143,19 +146,19 @@ describe('taking tasks away', () => {
 
   test('one busy look in between begins the window anew', () => {
     const { changes } = lookFor(10 * MINUTE_MS, 4, (atMs) => (atMs === 4 * MINUTE_MS ? 2 : 0.5));
-    assert.deepEqual(changes[0], { atMs: 9 * MINUTE_MS + LOOK_MS, to: 2 });
+    assert.deepEqual(changes[0], { atMs: 9 * MINUTE_MS + SAMPLE_INTERVAL_MS, to: 2 });
   });
 
   test('a new leader, looks that failed for long, and a number set by hand begin it anew', () => {
     const { looks } = lookFor(4 * MINUTE_MS, 4, () => 0.5);
-    const on = { startMs: 4 * MINUTE_MS + LOOK_MS };
+    const on = { startMs: 4 * MINUTE_MS + SAMPLE_INTERVAL_MS };
     const firstChange = (more: Parameters<typeof lookFor>[3], replicas = 4): number =>
       lookFor(10 * MINUTE_MS, replicas, () => 0.5, more).changes[0]?.atMs ?? 0;
     assert.equal(firstChange({ ...on, before: looks }), 5 * MINUTE_MS);
     const anew = on.startMs + 5 * MINUTE_MS;
     assert.equal(firstChange({ ...on, before: null }), anew);
     assert.equal(firstChange({ ...on, before: looks }, 9), anew, 'somebody scaled it to 9');
-    const late = 4 * MINUTE_MS + LOOK_GAP_MS + 1;
+    const late = 4 * MINUTE_MS + SAMPLE_GAP_MS + 1;
     assert.equal(firstChange({ startMs: late, before: looks }), late + 5 * MINUTE_MS);
   });
 });
@@ -166,11 +169,11 @@ describe('figures of tasks', () => {
     return { stats: stats as unknown as TaskStats, heardMs };
   };
   const up = makeTask('t', { status: { state: 'running', at: NOW_MS } });
-  const usesWith = (task: Task, before?: Sample, now?: Sample): TaskUse[] =>
-    usesOf([task], new Map(before && [['t', before]]), new Map(now && [['t', now]]));
+  const usesWith = (task: Task, before?: Sample, now?: Sample): TaskUsage[] =>
+    usageOf([task], new Map(before && [['t', before]]), new Map(now && [['t', now]]));
 
   test('are averages between two looks at a task that was up at both', () => {
-    const [from, to] = [sample(NOW_MS + 1, 1e9), sample(NOW_MS + 1 + LOOK_MS, 1e9 + 7.5e9)];
+    const [from, to] = [sample(NOW_MS + 1, 1e9), sample(NOW_MS + 1 + SAMPLE_INTERVAL_MS, 1e9 + 7.5e9)];
     assert.deepEqual(usesWith(up, from, to), [{ cpu: 5e8, memory: 7, isSettled: false }]);
     const older = { ...up, status: { ...up.status, at: NOW_MS - SETTLED_MS } };
     assert.equal(usesWith(older, from, to)[0]?.isSettled, true);
@@ -184,9 +187,9 @@ describe('figures of tasks', () => {
   test('are not known where a clock was set, a counter fell, or nothing new was said', () => {
     const from = sample(NOW_MS + 1, 5e9);
     assert.deepEqual(usesWith(up, from, from), []);
-    assert.deepEqual(usesWith(up, from, sample(NOW_MS + LOOK_MS, 1e9)), []);
-    assert.deepEqual(usesWith(up, from, sample(NOW_MS + 3_600_000, 6e9, LOOK_MS)), []);
-    assert.deepEqual(usesWith(up, from, sample(NOW_MS + LOOK_MS, Number.NaN)), []);
+    assert.deepEqual(usesWith(up, from, sample(NOW_MS + SAMPLE_INTERVAL_MS, 1e9)), []);
+    assert.deepEqual(usesWith(up, from, sample(NOW_MS + 3_600_000, 6e9, SAMPLE_INTERVAL_MS)), []);
+    assert.deepEqual(usesWith(up, from, sample(NOW_MS + SAMPLE_INTERVAL_MS, Number.NaN)), []);
   });
 });
 
@@ -214,18 +217,18 @@ function simulate({ startMs, percent, replicas, missing = 0, loadAt }: Scenario,
   const config = configOf({ cpu: { percent }, max: 100 });
   let service = serviceOf(replicas);
   let upSince: number[] = Array.from({ length: replicas }, () => -SETTLED_MS);
-  let looks: Looks | null = null;
+  let looks: SampleHistory | null = null;
   const moments: Moment[] = [];
-  for (let atMs = 0; atMs <= forMs; atMs += LOOK_MS) {
+  for (let atMs = 0; atMs <= forMs; atMs += SAMPLE_INTERVAL_MS) {
     const load = loadAt(atMs);
     const working = upSince.filter((since) => since <= atMs);
     const each = Math.min(1, load / Math.max(1, working.length)) * 1e9;
     const uses = working
-      .filter((since, i) => since <= atMs - LOOK_MS && randomOf(atMs + i * 7.1) >= missing)
+      .filter((since, i) => since <= atMs - SAMPLE_INTERVAL_MS && randomOf(atMs + i * 7.1) >= missing)
       .map((since) => ({ cpu: each, memory: 1, isSettled: atMs - since >= SETTLED_MS }));
-    const judgement: Judgement = judge(service, config, uses, atMs, looks);
+    const judgement: ScalingDecision = decideScale(service, config, uses, atMs, looks);
     ({ looks } = judgement);
-    service = withJudgement(service, judgement, NOW_MS + atMs);
+    service = withDecision(service, judgement, NOW_MS + atMs);
     const added = Math.max(0, judgement.replicas - upSince.length);
     upSince = [...upSince, ...Array.from({ length: added }, () => atMs + startMs)].slice(
       0,
@@ -316,7 +319,7 @@ describe('simulated loads', () => {
           const before = moments[i - 1] ?? now;
           if (now.replicas < before.replicas) shrunkAt = i;
           if (now.replicas <= before.replicas || shrunkAt < 0) continue;
-          const window = moments.slice(shrunkAt - (5 * MINUTE_MS) / LOOK_MS, shrunkAt + 1);
+          const window = moments.slice(shrunkAt - (5 * MINUTE_MS) / SAMPLE_INTERVAL_MS, shrunkAt + 1);
           const most = Math.max(...window.map(({ load }) => load));
           assert.ok(now.load > most, `${now.load} cores after ${most} at ${now.atMs}`);
           shrunkAt = -1;
@@ -329,22 +332,22 @@ describe('simulated loads', () => {
   test('work that tasks do to begin does not add others', () => {
     const config = configOf({ max: 100 });
     let service = serviceOf(4);
-    let looks: Looks | null = null;
+    let looks: SampleHistory | null = null;
     let ages = [SETTLED_MS, SETTLED_MS, SETTLED_MS, SETTLED_MS];
-    for (let atMs = 0; atMs < 30 * MINUTE_MS; atMs += LOOK_MS) {
+    for (let atMs = 0; atMs < 30 * MINUTE_MS; atMs += SAMPLE_INTERVAL_MS) {
       const load = 3 / ages.length;
       const uses = ages
-        .filter((age) => age >= LOOK_MS)
+        .filter((age) => age >= SAMPLE_INTERVAL_MS)
         .map((age) => ({
           cpu: (age < SETTLED_MS ? 1 : load) * 1e9,
           memory: 1,
           isSettled: age >= SETTLED_MS,
         }));
-      const judgement: Judgement = judge(service, config, uses, atMs, looks);
+      const judgement: ScalingDecision = decideScale(service, config, uses, atMs, looks);
       ({ looks } = judgement);
-      service = withJudgement(service, judgement, NOW_MS);
-      const added = Array.from({ length: judgement.replicas - ages.length }, () => -LOOK_MS);
-      ages = [...ages, ...added].map((age) => age + LOOK_MS);
+      service = withDecision(service, judgement, NOW_MS);
+      const added = Array.from({ length: judgement.replicas - ages.length }, () => -SAMPLE_INTERVAL_MS);
+      ages = [...ages, ...added].map((age) => age + SAMPLE_INTERVAL_MS);
     }
     assert.equal(ages.length, 6);
   });

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { planners } from '../../../../src/manager/forecast/planner-chain.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
-import { attentionOf } from '../../../../src/manager/state/dirty-set.ts';
+import { dirtySetOf } from '../../../../src/manager/state/dirty-set.ts';
 import type { PlanContext } from '../../../../src/manager/state/planner.ts';
 import type { Store } from '../../../../src/manager/state/store.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../../src/model/ids.ts';
@@ -29,7 +29,7 @@ import {
 const random = seededRandom(7);
 
 function turn(store: Store, nowMs: number, isWhole: boolean): Action[] {
-  const attention = store.derived(attentionOf);
+  const attention = store.derived(dirtySetOf);
   return store.tentatively(nowMs, (apply, conclude) => {
     const scope = isWhole ? undefined : attention.begin(nowMs);
     const context: PlanContext = scope === undefined ? { nowMs, random } : { nowMs, random, scope };

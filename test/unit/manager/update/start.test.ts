@@ -1,11 +1,11 @@
 /** What the API stores to begin an update or a rollback, and which tasks then count as dirty. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sameData } from '../../../../src/base/deep-equal.ts';
+import { deepEqual } from '../../../../src/base/deep-equal.ts';
 import { dirtyCheck } from '../../../../src/manager/update/dirty.ts';
 import { automaticRollback, startRollback, startUpdate } from '../../../../src/manager/update/start.ts';
 import type { Service, UpdateState } from '../../../../src/model/objects.ts';
-import { isMadeFrom } from '../../../../src/model/task-currency.ts';
+import { isUpToDate } from '../../../../src/model/task-currency.ts';
 import type { PortConfig, ServiceSpec, TaskSpec } from '../../../../src/model/spec.ts';
 import { withImage } from '../../../support/fakes/cluster.ts';
 import { makeNode, makeService, makeStore, makeTask, NOW_MS } from '../../../support/fixtures/planner.ts';
@@ -150,7 +150,7 @@ test('another published port changes no task, unless it is one of the task’s o
     const task = makeTask('t', { node: 'n', spec: old.spec.task, endpointSpec: old.spec.endpoint });
     const store = makeStore({ nodes: [makeNode('n')], services: [updated], tasks: [task] });
     assert.equal(dirtyCheck(store, updated)(task), dirty, title);
-    assert.equal(isMadeFrom(updated, task), !dirty, title);
+    assert.equal(isUpToDate(updated, task), !dirty, title);
   }
 });
 
@@ -202,10 +202,10 @@ for (const [title, change, dirty] of changes) {
 }
 
 test('plain data is compared deeply, in any order of members', () => {
-  assert.equal(sameData({ a: [1, { b: 2 }], c: undefined }, { a: [1, { b: 2 }] }), true);
-  assert.equal(sameData({ a: 1, b: 2 }, { b: 2, a: 1 }), true);
-  assert.equal(sameData([1, 2], [2, 1]), false);
-  assert.equal(sameData([], {}), false);
-  assert.equal(sameData({ a: null }, {}), false);
-  assert.equal(sameData({ a: 0 }, { a: '0' }), false);
+  assert.equal(deepEqual({ a: [1, { b: 2 }], c: undefined }, { a: [1, { b: 2 }] }), true);
+  assert.equal(deepEqual({ a: 1, b: 2 }, { b: 2, a: 1 }), true);
+  assert.equal(deepEqual([1, 2], [2, 1]), false);
+  assert.equal(deepEqual([], {}), false);
+  assert.equal(deepEqual({ a: null }, {}), false);
+  assert.equal(deepEqual({ a: 0 }, { a: '0' }), false);
 });

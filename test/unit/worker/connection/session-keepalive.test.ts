@@ -3,9 +3,9 @@ import { afterEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
-import type { Watch } from '../../../../src/rpc/types.ts';
+import type { KeepaliveConnection } from '../../../../src/rpc/types.ts';
 import { ManagerLink } from '../../../../src/worker/connection/manager-link.ts';
-import { WATCH_RETRY_MS } from '../../../../src/worker/connection/session-keepalive.ts';
+import { KEEPALIVE_RETRY_MS } from '../../../../src/worker/connection/session-keepalive.ts';
 import { FakeManager } from '../../../support/fakes/manager.ts';
 import { aWatch } from '../../../support/fixtures/manager.ts';
 import { plainDescription } from '../../../support/fixtures/worker.ts';
@@ -24,7 +24,7 @@ afterEach(async () => {
 });
 
 /** A link with its first session open, to a leader that wants a watch and then a heartbeat every eighth period. */
-async function aLink(openWatch: (token: string) => Promise<Watch>) {
+async function aLink(openWatch: (token: string) => Promise<KeepaliveConnection>) {
   const clock = new ManualClock();
   const manager = new FakeManager('m1:2377');
   Object.assign(manager, { heartbeatMs: HEARTBEAT_MS, nextMs: NEXT_MS, watch: 'secret' });
@@ -146,7 +146,9 @@ describe('the watch of a session', () => {
   it('is followed by a heartbeat at once when it is lost, and by a new one', async () => {
     const watches = [aWatch(), aWatch()] as const;
     let next = 0;
-    const { manager, opened, pass } = await aLink(() => Promise.resolve(watches[next++] as Watch));
+    const { manager, opened, pass } = await aLink(() =>
+      Promise.resolve(watches[next++] as KeepaliveConnection),
+    );
     await pass(4 * HEARTBEAT_MS);
     const before = manager.heartbeats;
     watches[0].lose(2_000);
@@ -185,7 +187,7 @@ describe('the watch of a session', () => {
       await pass(5 * HEARTBEAT_MS);
       assert.equal(opened.length, 1);
       assert.ok(manager.heartbeats >= 5);
-      await pass(WATCH_RETRY_MS);
+      await pass(KEEPALIVE_RETRY_MS);
       assert.equal(opened.length, 2);
     }
   });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type OnProgress, SharedFetches } from '../../../../src/worker/runtime/single-flight.ts';
+import { type OnProgress, SingleFlight } from '../../../../src/worker/runtime/single-flight.ts';
 
 const forever = new AbortController().signal;
 
@@ -17,7 +17,7 @@ class Fetch {
 }
 
 test('one fetch serves all who wait, and each hears how far it is', async () => {
-  const fetches = new SharedFetches<string>();
+  const fetches = new SingleFlight<string>();
   const [one, unused] = [new Fetch(), new Fetch()];
   const heard: string[] = [];
   const first = fetches.join('a', one.run, forever, (text) => heard.push(`1 ${text}`));
@@ -36,7 +36,7 @@ test('one fetch serves all who wait, and each hears how far it is', async () => 
 });
 
 test('it goes on while one waits, ends with the last, and begins anew for the next', async () => {
-  const fetches = new SharedFetches<string>();
+  const fetches = new SingleFlight<string>();
   const [one, two] = [new Fetch(), new Fetch()];
   const callers = [new AbortController(), new AbortController()];
   const waiting = callers.map(({ signal }) => assert.rejects(fetches.join('a', one.run, signal), /left/));

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import type { NetworkId } from '../../../../src/model/ids.ts';
-import { backOnNetworks } from '../../../../src/worker/tasks/detached-networks.ts';
+import { reattachNetworks } from '../../../../src/worker/tasks/detached-networks.ts';
 import type { Runtime, RuntimeTaskState, TaskNetworkProvider } from '../../../../src/worker/types.ts';
 import { makeTask } from '../../../support/fixtures/worker.ts';
 
@@ -44,7 +44,7 @@ async function after(
   };
   const { signal } = new AbortController();
   const runtime = { join } as unknown as Runtime;
-  const { health, reason } = await backOnNetworks(
+  const { health, reason } = await reattachNetworks(
     { networks, log: silentLogger },
     runtime,
     task,

@@ -11,7 +11,7 @@ import {
   afterProbe,
   dueProbes,
   initialProbes,
-  judgementOf,
+  probeHealth,
   PROBE_FAILURES,
   PROBE_INTERVAL_MS,
   type ProbeKind,
@@ -26,7 +26,7 @@ import { makeTask, plainSetup } from '../../../support/fixtures/worker.ts';
 const tcp: Probe = { action: { kind: 'tcp', port: 80 } };
 const after = (state: ProbesState, kind: ProbeKind, passed: boolean, nowMs = 0): ProbesState =>
   afterProbe(state, kind, { passed, output: 'port 80: refused' }, { startedAtMs: nowMs, nowMs });
-const healthOf = (state: ProbesState): string => judgementOf(state).health;
+const healthOf = (state: ProbesState): string => probeHealth(state).health;
 
 test('startup holds back the other probes, and ends the task when it fails', () => {
   const probes: Probes = { startup: { ...tcp, failureThreshold: 2 }, readiness: tcp, liveness: tcp };
@@ -35,7 +35,7 @@ test('startup holds back the other probes, and ends the task when it fails', () 
   assert.equal(healthOf(first), 'starting');
   const failedOnce = after(first, 'startup', false, 100);
   assert.equal(healthOf(failedOnce), 'starting');
-  assert.deepEqual(judgementOf(after(failedOnce, 'startup', false)), {
+  assert.deepEqual(probeHealth(after(failedOnce, 'startup', false)), {
     health: 'unhealthy',
     reason: 'startup probe failed: port 80: refused',
   });

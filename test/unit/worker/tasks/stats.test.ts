@@ -5,7 +5,7 @@ import { metricsText } from '../../../../src/model/metrics-text.ts';
 import type { TaskStats } from '../../../../src/model/task-io.ts';
 import type { TaskState } from '../../../../src/model/task-state.ts';
 import type { LocalTask } from '../../../../src/worker/core/local-task.ts';
-import { MEASURED_TASKS_MAX, taskFigures } from '../../../../src/worker/tasks/stats.ts';
+import { MEASURED_TASKS_MAX, taskMetrics } from '../../../../src/worker/tasks/stats.ts';
 import type { Runtime } from '../../../../src/worker/types.ts';
 import { readMetrics } from '../../../support/metrics-text.ts';
 import { makeTask } from '../../../support/fixtures/worker.ts';
@@ -37,7 +37,7 @@ it('tells what running tasks use, and nothing that their runtime does not know',
     if (taskId === failing.id) throw new Error('it just ended');
     return use(taskId);
   });
-  const values = readMetrics(metricsText(await taskFigures([running, ended, failing], [runtime], open)));
+  const values = readMetrics(metricsText(await taskMetrics([running, ended, failing], [runtime], open)));
   const labels = `{service="web",slot="1",task="${running.id}"}`;
   assert.deepEqual(Object.fromEntries(values), {
     [`swarmd_task_cpu_seconds_total${labels}`]: 1.5,
@@ -56,7 +56,7 @@ it('does not wait longer than its signal for a runtime that hangs', async () => 
     if (taskId === tasks[0]?.id) return Promise.resolve(use(taskId));
     return new Promise(() => {});
   });
-  const figures = taskFigures(tasks, [runtime], timeout.signal);
+  const figures = taskMetrics(tasks, [runtime], timeout.signal);
   await new Promise(setImmediate);
   timeout.abort();
   assert.equal((await figures).swarmd_metrics_tasks_left_out, 29);
@@ -65,6 +65,6 @@ it('does not wait longer than its signal for a runtime that hangs', async () => 
 
 it('is bounded', async () => {
   const tasks = Array.from({ length: MEASURED_TASKS_MAX + 2 }, (_, slot) => local(slot, 'running'));
-  const figures = await taskFigures(tasks, [runtimeWith(async (taskId) => use(taskId))], open);
+  const figures = await taskMetrics(tasks, [runtimeWith(async (taskId) => use(taskId))], open);
   assert.equal(figures.swarmd_metrics_tasks_left_out, 2);
 });

@@ -6,7 +6,7 @@
  */
 import { dirname, join, relative } from 'node:path';
 import type { ProcessRecord } from '../task-directory.ts';
-import { quoted, type Surroundings, type TaskMount } from './namespaces.ts';
+import { quoted, type Sandbox, type TaskMount } from './namespaces.ts';
 
 /** Name of the socket in the directory of a task with API access. */
 export const TASK_SOCKET = 'api.sock';
@@ -41,11 +41,11 @@ interface Cover {
 
 /** `surroundings` with the daemon's files hidden. `directory` is the task's own. */
 export function withHiddenFiles(
-  surroundings: Surroundings,
+  surroundings: Sandbox,
   record: ProcessRecord,
   directory: string,
   socketPath: string,
-): Surroundings {
+): Sandbox {
   const dataDir = dataDirOf(directory);
   const { secretsFolder: secrets } = record;
   const covers: Cover[] = [

@@ -20,7 +20,7 @@ export interface TaskMount {
 }
 
 /** What a task has of its own. */
-export interface Surroundings {
+export interface Sandbox {
   readonly mounts: readonly TaskMount[];
   /** Everything of the node is read-only, but for these folders and what is mounted writable. */
   readonly writableOnly?: readonly string[];
@@ -53,7 +53,7 @@ export function quoted(text: string): string {
 }
 
 /** The command that opens the namespaces for `inner`, a shell script that is given the arguments after it. */
-export function unshareCommand(surroundings: Surroundings, inner: string): string[] {
+export function unshareCommand(surroundings: Sandbox, inner: string): string[] {
   return [
     UNSHARE,
     '--mount',
@@ -72,7 +72,7 @@ export function unshareCommand(surroundings: Surroundings, inner: string): strin
 }
 
 /** What makes the surroundings, run inside before the command. Ends the shell with 125 when a step fails. */
-export function setupScript({ mounts, hostname, writableOnly, prelude = [] }: Surroundings): string {
+export function setupScript({ mounts, hostname, writableOnly, prelude = [] }: Sandbox): string {
   const isReadOnly = writableOnly !== undefined;
   const kept = (writableOnly ?? []).map((path) => ({
     source: path,

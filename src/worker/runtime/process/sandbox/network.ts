@@ -54,7 +54,7 @@ export function namespaceCommands(taskId: string, { links }: TaskNamespace): str
 }
 
 /** Makes the task's namespace, in the place of one that is left. */
-export async function makeNamespace(taskId: string, namespace: TaskNamespace): Promise<void> {
+export async function createNamespace(taskId: string, namespace: TaskNamespace): Promise<void> {
   const ip = tool('ip');
   const name = nameOf(taskId);
   await removeNamespace(taskId);

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { projectFolder } from '../../../../../tools/imports/check.ts';
+import { projectRoot } from '../../../../../tools/imports/check.ts';
 
 test('the engine client is loaded without its parts for SSH and builds', () => {
-  const library = JSON.stringify(join(projectFolder, 'src/worker/runtime/docker/dockerode.ts'));
+  const library = JSON.stringify(join(projectRoot, 'src/worker/runtime/docker/dockerode.ts'));
   const script = `
     const { engineClient } = await import(${library});
     const client = engineClient({ socketPath: '/nowhere' });

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import type { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 import {
-  DockerGarbage,
+  GarbageCollector,
   type Leftover,
   sweep,
 } from '../../../../../src/worker/runtime/docker/garbage-collector.ts';
@@ -61,7 +61,7 @@ test('tasks that start concurrently all get into the file', async (t) => {
   const path = join(folder, 'leftovers.json');
   const warnings: string[] = [];
   const log = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
-  const garbage = new DockerGarbage({} as DockerEngine, path, keep, log);
+  const garbage = new GarbageCollector({} as DockerEngine, path, keep, log);
   const volumes = Array.from({ length: 30 }, (_, index) => volume(`v${index}`, 'alive'));
   await garbage.note([]);
   await Promise.all(volumes.map((one) => garbage.note([one])));

@@ -11,7 +11,7 @@ import { inspect } from 'node:util';
 import { ManualClock, systemClock } from '../../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../../src/base/log.ts';
 import type { LogBatch, LogRecord } from '../../../../../src/model/task-io.ts';
-import { refuseInMemory } from '../../../../../src/worker/runtime/docker/channels.ts';
+import { rejectTmpfsPath } from '../../../../../src/worker/runtime/docker/channels.ts';
 import {
   DockerEngine,
   engineAddress,
@@ -364,7 +364,7 @@ test('a copy into the memory of a task is refused: the engine would lose it', ()
   const mount = (
     type: 'tmpfs' | 'volume',
     target: string,
-  ): Parameters<typeof refuseInMemory>[0]['Mounts'][number] => ({
+  ): Parameters<typeof rejectTmpfsPath>[0]['Mounts'][number] => ({
     Type: type,
     Source: '',
     Destination: target,
@@ -374,8 +374,8 @@ test('a copy into the memory of a task is refused: the engine would lose it', ()
   });
   const info = { Mounts: [mount('tmpfs', '/scratch'), mount('volume', '/scratch/kept')] };
   for (const path of ['/scratch', 'scratch/', '/scratch/a/b', '/etc/../scratch/x'])
-    assert.throws(() => refuseInMemory(info, path), /\/scratch of the task is in memory/);
-  for (const path of ['/scratch2', '/', '/scratch/kept/x']) refuseInMemory(info, path);
+    assert.throws(() => rejectTmpfsPath(info, path), /\/scratch of the task is in memory/);
+  for (const path of ['/scratch2', '/', '/scratch/kept/x']) rejectTmpfsPath(info, path);
 });
 
 test('the library, which prints its agent with every request, has next to nothing to print', () => {
