@@ -154,6 +154,8 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   preact: ['dashboard/browser/**'],
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
+  'tar-stream': ['worker/runtime/**'],
+  re2js: ['model/placement/pattern.ts'],
   'js-yaml': ['compose/**'],
   msgpackr: ['model/**', 'rpc/**', 'raft/**', 'manager/**'],
 };
