@@ -23,7 +23,7 @@ export class UsageError extends Error {
 
 /** One run of the program: the outside world and the exit code so far. */
 export interface Run {
-  readonly outside: CliEnv;
+  readonly cli: CliEnv;
   exitCode: number;
 }
 

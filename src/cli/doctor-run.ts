@@ -22,42 +22,42 @@ const STATUS_WIDTH = 9;
 
 /** Returns the exit code. */
 export async function runDoctor(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   nodes: readonly string[],
 ): Promise<number> {
-  const local = localHostOf(command, outside);
-  const report = await withApi(command, outside, (api) => diagnose(api, local, nodes, outside.interrupt));
-  outside.interrupt.throwIfAborted();
+  const local = localHostOf(command, cli);
+  const report = await withApi(command, cli, (api) => diagnose(api, local, nodes, cli.interrupt));
+  cli.interrupt.throwIfAborted();
   const { host, findings } = report;
   const has = (level: CheckStatus): boolean => findings.some(({ status }) => status === level);
   if (command.opts()['format'] === 'json') {
     const status = has('fault') ? 'fault' : has('warning') ? 'warning' : 'ok';
-    printLine(outside, JSON.stringify({ status, host, findings }));
-  } else printReport(outside, { host: escapeValue(host), findings: findings.map(sanitized) });
+    printLine(cli, JSON.stringify({ status, host, findings }));
+  } else printReport(cli, { host: escapeValue(host), findings: findings.map(sanitized) });
   return has('fault') ? 1 : 0;
 }
 
 /** Null unless the command talks to the daemon of this machine's data directory. */
-function localHostOf(command: SwarmdCommand, outside: CliEnv): LocalHost | null {
-  const host = hostOf(command, outside);
+function localHostOf(command: SwarmdCommand, cli: CliEnv): LocalHost | null {
+  const host = hostOf(command, cli);
   if (!host.startsWith('unix://')) return null;
-  const socket = localSocketOf(command, outside);
+  const socket = localSocketOf(command, cli);
   if (host !== `unix://${socket}`) return null;
-  const dataDir = dataDirOf(command, outside);
+  const dataDir = dataDirOf(command, cli);
   return {
     isMember: existsSync(join(dataDir, 'identity.json')),
-    hasDaemonOfRoot: !outside.isRoot && existsSync(DEFAULT_DATA_DIR),
+    hasDaemonOfRoot: !cli.isRoot && existsSync(DEFAULT_DATA_DIR),
     examine: async () => {
       const { examineHost } = await import('../doctor/observe-host.ts');
-      const configured = daemonSettingsOf(command, outside).flags.text('engine-host');
+      const configured = daemonSettingsOf(command, cli).flags.text('engine-host');
       const engineHost = engineHostFrom(
         undefined,
-        outside,
+        cli,
         configured ?? readSavedOptions(dataDir).engineHost,
         socket,
       );
-      return await examineHost({ dataDir, engineHost }, outside.interrupt);
+      return await examineHost({ dataDir, engineHost }, cli.interrupt);
     },
   };
 }
@@ -74,7 +74,7 @@ function sanitized({ id, status, nodes, peers, message, remedy }: Finding): Find
 }
 
 /** The worst findings come last, next to the prompt. Of other hosts only the problems are shown. */
-function printReport(outside: CliEnv, { host, findings }: Report): void {
+function printReport(cli: CliEnv, { host, findings }: Report): void {
   const shown = findings
     .filter(({ status, nodes }) => status !== 'ok' || nodes.length === 0 || nodes.includes(host))
     .toSorted((a, b) => STATUSES.indexOf(a.status) - STATUSES.indexOf(b.status));
@@ -82,15 +82,15 @@ function printReport(outside: CliEnv, { host, findings }: Report): void {
   for (const { id, status, nodes, message, remedy } of shown) {
     const subject = nodes.length === 0 ? '' : `${listed(nodes)}: `;
     printRaw(
-      outside,
-      `${styled(outside, STYLES[status], status.padEnd(STATUS_WIDTH))}${id.padEnd(idWidth)}${subject}${message}\n`,
+      cli,
+      `${styled(cli, STYLES[status], status.padEnd(STATUS_WIDTH))}${id.padEnd(idWidth)}${subject}${message}\n`,
     );
     for (const line of remedy === '' ? [] : remedy.split('\n'))
-      printLine(outside, `${' '.repeat(STATUS_WIDTH + 2)}${line}`);
+      printLine(cli, `${' '.repeat(STATUS_WIDTH + 2)}${line}`);
   }
   const count = (level: CheckStatus): number => findings.filter(({ status }) => status === level).length;
   printLine(
-    outside,
+    cli,
     `\n${counted(count('fault'), 'fault')}, ${counted(count('warning'), 'warning')}, ${count('skipped')} skipped`,
   );
 }

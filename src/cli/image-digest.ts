@@ -30,15 +30,15 @@ export interface ResolvedImage {
 
 /** Resolves `image`. It stays as it is, with a warning, where no registry answers for it. */
 export async function resolveImage(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   image: string,
   registryAuth?: string,
 ): Promise<ResolvedImage> {
-  const found = await askRegistry(outside, command, image, registryAuth);
+  const found = await askRegistry(cli, command, image, registryAuth);
   if (found !== null) return found;
   printError(
-    outside,
+    cli,
     `warning: no registry answers for ${image}, so its digest is not known; nodes pull it by its tag and may get different versions`,
   );
   return { image };
@@ -67,7 +67,7 @@ export type ResolveMode = (typeof resolveModes)[number];
  * version it runs where that is not looked up, and where no registry answers.
  */
 export async function pinStack(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   mode: ResolveMode,
   services: readonly ServiceSpec[],
@@ -76,11 +76,11 @@ export async function pinStack(
 ): Promise<ServiceSpec[]> {
   const lookups = new Map<string, Promise<ResolvedImage>>();
   const ask = async (image: string): Promise<ResolvedImage> => {
-    const found = await askRegistry(outside, command, image, registryAuthOf(image));
+    const found = await askRegistry(cli, command, image, registryAuthOf(image));
     if (found !== null) return found;
     const others = 'others pull it by its tag and may get different ones';
     printError(
-      outside,
+      cli,
       `warning: no registry answers for ${image}: services that run it keep their version, ${others}`,
     );
     return { image };
@@ -137,23 +137,23 @@ function commonPlatforms(lists: readonly Platforms[]): Platforms {
 
 /** `image` resolved; as it is where a registry has no say; null where none answers. */
 async function askRegistry(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   image: string,
   registryAuth: string | undefined,
 ): Promise<ResolvedImage | null> {
   if (image === '') return { image };
   const timeout = new AbortController();
-  const timer = outside.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
-  const signal = AbortSignal.any([outside.interrupt, timeout.signal]);
+  const timer = cli.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
+  const signal = AbortSignal.any([cli.interrupt, timeout.signal]);
   const headers = registryAuth === undefined ? {} : { 'X-Registry-Auth': registryAuth };
   const ask: AskEngine = (path) =>
-    outside.askEngine(endpointOf(command, outside), path, path.startsWith('/images/') ? {} : headers, signal);
+    cli.askEngine(endpointOf(command, cli), path, path.startsWith('/images/') ? {} : headers, signal);
   let found: ResolvedImage | null = null;
   try {
-    found = await resolveWith(ask, image, (text) => printError(outside, `warning: ${text}`));
+    found = await resolveWith(ask, image, (text) => printError(cli, `warning: ${text}`));
   } catch {
-    outside.interrupt.throwIfAborted();
+    cli.interrupt.throwIfAborted();
   } finally {
     timer.cancel();
   }

@@ -15,8 +15,8 @@ import { printError, printLine } from './output/format.ts';
 
 const LOCK_DIRECTORY = '/run/swarmd-install';
 
-export async function runInstall(command: SwarmdCommand, outside: CliEnv): Promise<number> {
-  const { executable, version } = outside;
+export async function runInstall(command: SwarmdCommand, cli: CliEnv): Promise<number> {
+  const { executable, version } = cli;
   if (executable === null) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
@@ -24,20 +24,20 @@ export async function runInstall(command: SwarmdCommand, outside: CliEnv): Promi
     );
   }
   const { service, allowDowngrade = false } = command.opts<{ service: boolean; allowDowngrade?: boolean }>();
-  return await onThisHost(command, outside, (context) => {
+  return await onThisHost(command, cli, (context) => {
     const page = manPage(command.parent ?? command, version);
     return install({ executable, version, manPage: page, service, allowDowngrade }, context);
   });
 }
 
-export async function runUninstall(command: SwarmdCommand, outside: CliEnv): Promise<number> {
+export async function runUninstall(command: SwarmdCommand, cli: CliEnv): Promise<number> {
   const { purge = false, force = false } = command.opts<{ purge?: boolean; force?: boolean }>();
-  return await onThisHost(command, outside, (context) => uninstall({ purge, force }, context));
+  return await onThisHost(command, cli, (context) => uninstall({ purge, force }, context));
 }
 
 async function onThisHost(
   command: SwarmdCommand,
-  outside: CliEnv,
+  cli: CliEnv,
   work: (context: InstallContext) => Promise<void>,
 ): Promise<number> {
   if (inheritedFlags(command)['dataDir'] !== undefined)
@@ -45,10 +45,10 @@ async function onThisHost(
       `the service's data directory is set with data-dir in ${CONFIG_FILE}`,
       fullName(command),
     );
-  if (!outside.isRoot)
+  if (!cli.isRoot)
     throw new SwarmdError('PERMISSION_DENIED', `"${fullName(command)}" needs root; run it with sudo`);
   // The service does not inherit this shell's environment.
-  const dataDir = dataDirOf(command, { ...outside, env: {} });
+  const dataDir = dataDirOf(command, { ...cli, env: {} });
   const lock = await lockDataDir(LOCK_DIRECTORY).catch((cause: unknown) => {
     if (!(cause instanceof SwarmdError) || cause.code !== 'LOCKED') throw cause;
     throw new SwarmdError('LOCKED', 'another install or uninstall is running; wait for it to finish', {
@@ -59,9 +59,9 @@ async function onThisHost(
     await work({
       dataDir,
       daemonPid: () => liveOwner(join(dataDir, 'swarmd.pid')),
-      report: (line) => printLine(outside, line),
-      warn: (line) => printError(outside, `warning: ${line}`),
-      signal: outside.interrupt,
+      report: (line) => printLine(cli, line),
+      warn: (line) => printError(cli, `warning: ${line}`),
+      signal: cli.interrupt,
     });
     return 0;
   } finally {

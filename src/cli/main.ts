@@ -15,12 +15,12 @@ function withWholeHelp(argv: readonly string[]): string[] {
 
 /**
  * Runs the command in `argv` (as in `process.argv`) and returns the exit code: 0 success, 1 error, 125 bad flag.
- * Never ends the process. `outside` replaces terminal, environment and daemon in tests.
+ * Never ends the process. `cli` replaces terminal, environment and daemon in tests.
  */
-export async function main(argv: readonly string[], outside?: CliEnv): Promise<number> {
-  const real = outside === undefined ? systemEnv() : null;
+export async function main(argv: readonly string[], cli?: CliEnv): Promise<number> {
+  const real = cli === undefined ? systemEnv() : null;
   const run: Run = {
-    outside: withEscapedOutput(outside ?? (real as NonNullable<typeof real>).outside),
+    cli: withEscapedOutput(cli ?? (real as NonNullable<typeof real>).cli),
     exitCode: 0,
   };
   try {
@@ -29,7 +29,7 @@ export async function main(argv: readonly string[], outside?: CliEnv): Promise<n
   } catch (error) {
     if (error instanceof CommanderError)
       return error.exitCode === 0 || error.code === 'commander.help' ? 0 : 1;
-    return reportFailure(run.outside, error);
+    return reportFailure(run.cli, error);
   } finally {
     real?.close();
   }

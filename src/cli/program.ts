@@ -57,12 +57,12 @@ Each command explains itself: swarmd service create --help
 
 /** The command tree for one run. */
 export function makeProgram(run: Run): SwarmdCommand {
-  const { terminal } = run.outside;
+  const { terminal } = run.cli;
   const program = new SwarmdCommand('swarmd')
     .description(
       'Runs services on a cluster of machines: scheduling, rolling updates, DNS and load balancing in one program.',
     )
-    .version(`swarmd ${run.outside.version}`, '-v, --version', 'print the version')
+    .version(`swarmd ${run.cli.version}`, '-v, --version', 'print the version')
     .enablePositionalOptions()
     .configureOutput({
       // As bytes, so that the colors of the help are not escaped.
@@ -76,7 +76,7 @@ export function makeProgram(run: Run): SwarmdCommand {
       getOutHasColors: () => terminal.color,
       getErrHasColors: () => terminal.color,
     })
-    .configureHelp({ styleTitle: (title) => styled(run.outside, 'bold', title) })
+    .configureHelp({ styleTitle: (title) => styled(run.cli, 'bold', title) })
     .helpCommand('help [command...]', 'explain a command')
     .addHelpText('after', FIRST_STEPS)
     .showFailures();

@@ -20,12 +20,12 @@ const HELPER_TIMEOUT_MS = 30_000;
 type Caller = Pick<CliEnv, 'env' | 'home'>;
 
 /** What engines take as `X-Registry-Auth` for the image's registry; absent where the caller has none. */
-export function registryAuthFor(outside: Caller, image: string): { readonly registryAuth?: string } {
+export function registryAuthFor(cli: Caller, image: string): { readonly registryAuth?: string } {
   if (image === '') return {};
   const registry = registryOf(image);
   const key = registry === 'docker.io' ? HUB : registry;
-  const fromEnvironment = parseConfig(outside.env['DOCKER_AUTH_CONFIG'] ?? '', 'DOCKER_AUTH_CONFIG');
-  const found = loginOf(outside, fromEnvironment, key) ?? loginOf(outside, readConfig(outside), key);
+  const fromEnvironment = parseConfig(cli.env['DOCKER_AUTH_CONFIG'] ?? '', 'DOCKER_AUTH_CONFIG');
+  const found = loginOf(cli, fromEnvironment, key) ?? loginOf(cli, readConfig(cli), key);
   if (found === null) return {};
   const text = JSON.stringify({ ...found, serveraddress: key });
   // With the padding that Node leaves out and engines ask for.
@@ -84,10 +84,10 @@ function entryFor(table: unknown, key: string): unknown {
     entries.find(([name]) => hostOf(name) === hostOf(key)))?.[1];
 }
 
-function loginOf(outside: Caller, config: Fields, key: string): object | null {
+function loginOf(cli: Caller, config: Fields, key: string): object | null {
   const named = entryFor(field(config, 'credHelpers'), key);
   const helper = typeof named === 'string' ? named : textField(config, 'credsStore');
-  const stored = helper === '' ? null : ofHelper(outside, helper, key);
+  const stored = helper === '' ? null : ofHelper(cli, helper, key);
   return stored ?? ofEntry(fieldsOf(entryFor(field(config, 'auths'), key)));
 }
 

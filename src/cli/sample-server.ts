@@ -5,17 +5,17 @@ import type { CliEnv } from './context.ts';
 import { printLine } from './output/format.ts';
 
 /** Serves a greeting on the task's PORT until the process is interrupted. */
-export async function serveSample(outside: CliEnv): Promise<number> {
-  const { PORT, GREETING, SWARMD_SLOT, SWARMD_TASK_ID } = outside.env;
+export async function serveSample(cli: CliEnv): Promise<number> {
+  const { PORT, GREETING, SWARMD_SLOT, SWARMD_TASK_ID } = cli.env;
   const server = createServer((request, response) => {
-    printLine(outside, `${request.method} ${request.url}`);
+    printLine(cli, `${request.method} ${request.url}`);
     // One request a connection, so that a reload reaches another task.
     response.setHeader('connection', 'close');
     response.end(`${GREETING} from task slot ${SWARMD_SLOT} (${SWARMD_TASK_ID})\n`);
   });
   await once(server.listen(Number(PORT ?? 0)), 'listening');
-  printLine(outside, `listening on ${PORT}`);
-  if (!outside.interrupt.aborted) await once(outside.interrupt, 'abort');
+  printLine(cli, `listening on ${PORT}`);
+  if (!cli.interrupt.aborted) await once(cli.interrupt, 'abort');
   await server[Symbol.asyncDispose]();
   return 0;
 }

@@ -16,7 +16,7 @@ import type { BackgroundDaemon, CliEnv, Terminal, KeyboardInput } from './contex
 import { BACKGROUND, RESTART_SIGNAL } from './daemon/run.ts';
 
 /** The process's own surroundings. `close` removes the signal handlers and ends ssh connections. */
-export function systemEnv(): { readonly outside: CliEnv; close(): void } {
+export function systemEnv(): { readonly cli: CliEnv; close(): void } {
   const interrupt = new AbortController();
   const signals = ['SIGINT', 'SIGTERM', RESTART_SIGNAL] as const;
   const sshSettings = (): SshSettings => sshSettingsOf(process.env, hasControllingTerminal());
@@ -32,7 +32,7 @@ export function systemEnv(): { readonly outside: CliEnv; close(): void } {
   };
   for (const signal of signals) process.on(signal, onSignal);
   ignoreClosedPipe();
-  const outside: CliEnv = {
+  const cli: CliEnv = {
     terminal: realTerminal(),
     env: process.env,
     cwd: process.cwd(),
@@ -58,7 +58,7 @@ export function systemEnv(): { readonly outside: CliEnv; close(): void } {
     isPortFree,
     isPortOpen,
   };
-  return { outside, close };
+  return { cli, close };
 }
 
 /** `swarmd … | head` closes our output early; that is no failure. */

@@ -17,11 +17,11 @@ export interface TerminalSessionOptions {
  * terminal where the other side is to have one.
  */
 export async function runTerminalSession(
-  outside: CliEnv,
+  cli: CliEnv,
   open: (size: TerminalSize | null) => TaskChannel,
   options: TerminalSessionOptions,
 ): Promise<number> {
-  const typing = options.stdin || options.tty ? outside.openTyping() : null;
+  const typing = options.stdin || options.tty ? cli.openTyping() : null;
   const state = { detached: false };
   try {
     const channel = open(options.tty && typing !== null ? sizeOf(typing) : null);
@@ -31,10 +31,10 @@ export async function runTerminalSession(
     }
     if (typing !== null && options.stdin) void send(typing, channel, options, state);
     else channel.end();
-    return await print(outside, channel);
+    return await print(cli, channel);
   } catch (error) {
     if (!state.detached) throw error;
-    printError(outside, 'detached; it goes on running');
+    printError(cli, 'detached; it goes on running');
     return 0;
   } finally {
     typing?.close();

@@ -87,24 +87,24 @@ function withNews(service: ServiceView, { before, isRollback }: WaitOptions): Se
 
 /** Waits until the service `ref` has settled, or will not by waiting, and prints how it goes. */
 export async function waitForService(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   ref: string,
   options: WaitOptions,
 ): Promise<WaitOutcome> {
-  const screen = new ProgressScreen(outside, options.quiet);
-  const startedAt = outside.clock.monotonicMs();
+  const screen = new ProgressScreen(cli, options.quiet);
+  const startedAt = cli.clock.monotonicMs();
   const steadiness = new Steadiness();
   let patience: ProgressDeadline | null = null;
   let undoneBecause = '';
   try {
     for (;;) {
-      const { view, service, tasks } = await look(api, ref, options, outside.interrupt);
-      const now = outside.clock.monotonicMs();
+      const { view, service, tasks } = await look(api, ref, options, cli.interrupt);
+      const now = cli.clock.monotonicMs();
       const { name, mode } = service.spec;
       const due = options.isRun === true ? null : dueText(service);
       if (due !== null) {
-        if (!options.quiet) printLine(outside, `service ${name} ${due}`);
+        if (!options.quiet) printLine(cli, `service ${name} ${due}`);
         return { kind: 'converged', isScheduled: true };
       }
       if (service.updateStatus?.state === 'rollback_started') undoneBecause = view.message;
@@ -136,10 +136,10 @@ export async function waitForService(
         const time = humanDuration(options.timeoutMs);
         return { kind: 'timeout', message: `service ${name} did not settle in ${time}: ${why}` };
       }
-      await sleep(outside.clock, POLL_MS, outside.interrupt);
+      await sleep(cli.clock, POLL_MS, cli.interrupt);
     }
   } catch (error) {
-    if (!outside.interrupt.aborted) throw error;
+    if (!cli.interrupt.aborted) throw error;
     screen.detach();
     return { kind: 'interrupted' };
   }
@@ -199,8 +199,8 @@ class ProgressScreen {
   #drawn = 0;
   #last = '';
 
-  constructor(outside: CliEnv, quiet: boolean) {
-    this.#outside = outside;
+  constructor(cli: CliEnv, quiet: boolean) {
+    this.#outside = cli;
     this.#quiet = quiet;
   }
 
@@ -250,21 +250,21 @@ class ProgressScreen {
 }
 
 /** Prints what came out of a wait for the service `name`, and where to look; gives the exit code. */
-export function reportOutcome(outside: CliEnv, outcome: WaitOutcome, strict: boolean, name: string): number {
+export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean, name: string): number {
   const exitCode = exitCodeOf(outcome, strict);
   if (outcome.kind === 'interrupted') {
-    printError(outside, `The work goes on without this command. To look: swarmd service ps ${name}`);
+    printError(cli, `The work goes on without this command. To look: swarmd service ps ${name}`);
   } else if (outcome.kind !== 'converged') {
-    printError(outside, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
+    printError(cli, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
     if (outcome.kind === 'failing' || outcome.kind === 'timeout')
-      printError(outside, `The service stays as it is. To look: swarmd service ps ${name}`);
+      printError(cli, `The service stays as it is. To look: swarmd service ps ${name}`);
     if (outcome.message.includes('update paused'))
-      printError(outside, `The next update goes on from here; to go back: swarmd service rollback ${name}`);
+      printError(cli, `The next update goes on from here; to go back: swarmd service rollback ${name}`);
     // A task that ended by itself usually said why.
     if (outcome.message.includes('non-zero exit'))
-      printError(outside, `What its tasks printed: swarmd service logs ${name}`);
+      printError(cli, `What its tasks printed: swarmd service logs ${name}`);
     if (outcome.message.includes('no suitable node'))
-      printError(outside, `What keeps the nodes from it: swarmd service explain ${name}`);
+      printError(cli, `What keeps the nodes from it: swarmd service explain ${name}`);
   }
   return exitCode;
 }
@@ -276,7 +276,7 @@ function outcomeText(outcome: WaitOutcome): string {
 
 /** Waits for several services at once, each by its own options, and tells the outcomes. */
 export async function waitForServices(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   refs: readonly string[],
   optionsOf: (ref: string) => WaitOptions,
@@ -285,8 +285,8 @@ export async function waitForServices(
     refs.map(async (ref) => {
       const options = optionsOf(ref);
       try {
-        const outcome = await waitForService(outside, api, ref, { ...options, quiet: true });
-        if (!options.quiet) printLine(outside, `${ref}: ${outcomeText(outcome)}`);
+        const outcome = await waitForService(cli, api, ref, { ...options, quiet: true });
+        if (!options.quiet) printLine(cli, `${ref}: ${outcomeText(outcome)}`);
         const isNameless = outcome.kind === 'rolled-back' || outcome.kind === 'paused';
         const named = isNameless ? { ...outcome, message: `service ${ref}: ${outcome.message}` } : outcome;
         return { ref, outcome: named };

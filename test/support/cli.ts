@@ -45,7 +45,7 @@ export class TestCli {
     () => ({ status: 503, body: null });
 
   /** The outside world that commands see; `write` takes what they print. */
-  outside(write: (stream: 'stdout' | 'stderr', text: string | Uint8Array) => void = () => {}): CliEnv {
+  cliEnv(write: (stream: 'stdout' | 'stderr', text: string | Uint8Array) => void = () => {}): CliEnv {
     return {
       terminal: {
         stdout: { write: (text) => write('stdout', text) },
@@ -82,12 +82,12 @@ export class TestCli {
   /** Runs `swarmd ...args`. Time passes by itself: every timer fires at once. */
   async run(...args: readonly string[]): Promise<CliResult> {
     const printed = { stdout: '', stderr: '' };
-    const outside = this.outside((stream, text) => {
+    const cliEnv = this.cliEnv((stream, text) => {
       printed[stream] += textOf(text);
       if (stream === 'stdout') this.onOutput(textOf(text));
       if (stream === 'stdout') this.onBytes(Buffer.from(text));
     });
-    const exitCode = await main(['node', 'swarmd', ...args], outside);
+    const exitCode = await main(['node', 'swarmd', ...args], cliEnv);
     return { exitCode, ...printed };
   }
 }

@@ -20,7 +20,7 @@ export function allCommands(): ReadonlyMap<string, SwarmdCommand> {
     if (command.commands.length === 0) found.set(fullName(command).replace(/^swarmd /, ''), command);
     for (const child of command.commands) visit(child as SwarmdCommand);
   };
-  visit(makeProgram({ outside: new TestCli().outside(), exitCode: 0 }));
+  visit(makeProgram({ cli: new TestCli().cliEnv(), exitCode: 0 }));
   return found;
 }
 

@@ -96,7 +96,7 @@ function debianChangelog(version: string): string {
 function generateManPage(version: string): string {
   const real = systemEnv();
   try {
-    return manPage(makeProgram({ outside: real.outside, exitCode: 0 }), version);
+    return manPage(makeProgram({ cli: real.cli, exitCode: 0 }), version);
   } finally {
     real.close();
   }

@@ -12,7 +12,7 @@ function clientAddress(address: string): string {
 }
 
 export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = program
     .sub('api-cert', 'write a certificate for clients of the API over TCP (see --api-addr)')
     .argument('<folder>', 'where to write ca.pem, cert.pem and key.pem')
@@ -20,11 +20,11 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
     .helpGroup(helpGroups.cluster);
   withConnectionFlags(command as SwarmdCommand).run(run, ([folder], self) => {
     if (folder === undefined) throw new UsageError('give a folder', fullName(self), 1);
-    return withApi(self, outside, async (api) => {
+    return withApi(self, cli, async (api) => {
       const { name = 'client' } = self.opts<{ name?: string }>();
-      const options = { signal: outside.interrupt };
+      const options = { signal: cli.interrupt };
       const issued = await api.call('cluster.certificate', { name, hosts: null }, options);
-      const path = resolve(outside.cwd, folder);
+      const path = resolve(cli.cwd, folder);
       mkdirSync(path, { recursive: true, mode: 0o700 });
       // The names by which docker and its libraries find them.
       for (const [file, text] of [
@@ -34,23 +34,20 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
       ] as const) {
         writeFileSync(join(path, file), text, { mode: 0o600 });
       }
-      printLine(outside, `Whoever has ${path} may do everything with this cluster for 90 days.\n`);
+      printLine(cli, `Whoever has ${path} may do everything with this cluster for 90 days.\n`);
       const { rootRotation } = await api.call('cluster.inspect', {}, options);
       if (rootRotation !== undefined)
         printError(
-          outside,
+          cli,
           'warning: the root certificate is being rotated; this certificate ends when that has finished',
         );
       const { apiAddress } = await api.call('info', {}, options);
       const address = clientAddress(apiAddress ?? `:${API_PORT}`);
-      printLine(outside, `    export SWARMD_HOST=tcp://${address} SWARMD_CERT_PATH=${path}`);
-      printLine(
-        outside,
-        `    export DOCKER_HOST=tcp://${address} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=${path}`,
-      );
+      printLine(cli, `    export SWARMD_HOST=tcp://${address} SWARMD_CERT_PATH=${path}`);
+      printLine(cli, `    export DOCKER_HOST=tcp://${address} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=${path}`);
       if (apiAddress === undefined) {
         printLine(
-          outside,
+          cli,
           `\nThis daemon serves no such clients yet: start it with --api-addr 0.0.0.0:${API_PORT}.`,
         );
       }

@@ -14,7 +14,7 @@ import { printError, printInspect, printLine } from '../output/format.ts';
 import { printUnlockKey } from '../daemon/unlock-key.ts';
 
 export function registerInit(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = program
     .sub('init', 'make a new cluster with this machine as its first manager')
     .helpGroup(helpGroups.cluster);
@@ -22,17 +22,17 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
     const isForced = self.opts<{ forceNewCluster?: boolean }>().forceNewCluster === true;
     const mode = { kind: isForced ? 'force-new-cluster' : 'init' } as const;
     if (isForced) refuseClusterSettings(self);
-    return runDaemon(outside, self, mode, async (api, node) => {
+    return runDaemon(cli, self, mode, async (api, node) => {
       printLine(
-        outside,
+        cli,
         isForced
           ? `Cluster forced: this machine (${node.nodeId}) is its only manager now, with everything it knew.\nThe managers that were lost are listed as workers that are down; should one return, let it leave and join again.\n`
           : `Cluster made: this machine (${node.nodeId}) is its first manager.\n`,
       );
-      await printJoinCommand(outside, api, 'worker', node.advertised);
-      printLine(outside, '');
-      printLine(outside, `To add a manager, run \`swarmd join-token manager\` and follow what it says.\n`);
-      await printUnlockKey(outside, api);
+      await printJoinCommand(cli, api, 'worker', node.advertised);
+      printLine(cli, '');
+      printLine(cli, `To add a manager, run \`swarmd join-token manager\` and follow what it says.\n`);
+      await printUnlockKey(cli, api);
     });
   });
 }
@@ -51,7 +51,7 @@ function refuseClusterSettings(command: SwarmdCommand): void {
 }
 
 export function registerJoin(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = program
     .sub('join', 'enter a cluster; the token says whether as manager or worker')
     .argument('<host:port>', 'address of a manager')
@@ -67,47 +67,47 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
         fullName(self),
       );
     }
-    if (configEntriesOf(self, outside).has('label')) {
+    if (configEntriesOf(self, cli).has('label')) {
       printError(
-        outside,
+        cli,
         'warning: a node that joins ignores "label" in its configuration file; run `swarmd node update --label-add` on a manager',
       );
     }
     const remote = parseAddress(self, 'join', args[0] ?? '', CLUSTER_PORT);
-    return runDaemon(outside, self, { kind: 'join', token, remote }, async (api) => {
-      const info = await api.call('info', {}, { signal: outside.interrupt });
-      printLine(outside, `This node joined the cluster as a ${info.role} (${info.nodeId}).`);
+    return runDaemon(cli, self, { kind: 'join', token, remote }, async (api) => {
+      const info = await api.call('info', {}, { signal: cli.interrupt });
+      printLine(cli, `This node joined the cluster as a ${info.role} (${info.nodeId}).`);
     });
   });
 }
 
 /** Also gives the program the daemon's configuration file, by which every command finds the daemon. */
 export function registerDaemon(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
-  withConfigFile(program, outside);
+  const { cli } = run;
+  withConfigFile(program, cli);
   const command = program
     .sub('daemon', 'run this node again from its data folder, or without a cluster')
     .helpGroup(helpGroups.cluster);
   withDaemonFlags(command as SwarmdCommand).run(run, (_args, self) =>
-    runDaemon(outside, self, { kind: 'resume' }, async (api, node) => {
+    runDaemon(cli, self, { kind: 'resume' }, async (api, node) => {
       if (node.nodeId !== '') {
-        printLine(outside, `Node ${node.nodeId} runs again at ${node.advertised}.`);
+        printLine(cli, `Node ${node.nodeId} runs again at ${node.advertised}.`);
         return;
       }
-      const { isLocked } = await api.call('info', {}, { signal: outside.interrupt });
+      const { isLocked } = await api.call('info', {}, { signal: cli.interrupt });
       if (isLocked === true) {
         printLine(
-          outside,
+          cli,
           'The keys of this manager are locked: run `swarmd swarm unlock` and give the unlock key.\n',
         );
         return;
       }
-      printLine(outside, 'This machine is in no cluster yet. Make one, or enter one:\n');
+      printLine(cli, 'This machine is in no cluster yet. Make one, or enter one:\n');
       const { dataDir, config } = inheritedFlags(self);
       const where = (dataDir ? ` --data-dir ${dataDir}` : '') + (config ? ` --config ${config}` : '');
-      printLine(outside, `    swarmd init${where}`);
-      printLine(outside, `    swarmd join${where} --token TOKEN HOST:PORT\n`);
-      printLine(outside, `Docker's commands do it too: docker -H unix://${node.socketPath} swarm init\n`);
+      printLine(cli, `    swarmd init${where}`);
+      printLine(cli, `    swarmd join${where} --token TOKEN HOST:PORT\n`);
+      printLine(cli, `Docker's commands do it too: docker -H unix://${node.socketPath} swarm init\n`);
     }),
   );
 }
@@ -115,12 +115,12 @@ export function registerDaemon(program: SwarmdCommand, run: Run): void {
 const POLL_MS = 100;
 
 /** Waits until the daemon has stopped its tasks and ended: what comes next may need its folder and its port. */
-async function untilGone(api: ApiConnection, nodeId: string, outside: CliEnv): Promise<void> {
-  const signal = outside.interrupt;
+async function untilGone(api: ApiConnection, nodeId: string, cli: CliEnv): Promise<void> {
+  const signal = cli.interrupt;
   try {
     // One that something started again is another: it is in no cluster.
     while ((await api.call('info', {}, { signal })).nodeId === nodeId && nodeId !== '') {
-      await sleep(outside.clock, POLL_MS, signal);
+      await sleep(cli.clock, POLL_MS, signal);
     }
   } catch (error) {
     if (signal.aborted) throw error;
@@ -128,42 +128,42 @@ async function untilGone(api: ApiConnection, nodeId: string, outside: CliEnv): P
 }
 
 export function registerLeave(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = program
     .sub('leave', 'leave the cluster and stop the daemon')
     .flag('-f, --force', 'also as a manager, as the last one, and when the daemon does not run')
     .helpGroup(helpGroups.cluster);
   withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
-    withApi(self, outside, async (api) => {
+    withApi(self, cli, async (api) => {
       const force = self.opts<{ force?: boolean }>().force === true;
-      const options = { signal: outside.interrupt };
+      const options = { signal: cli.interrupt };
       let nodeId: string;
       try {
         ({ nodeId } = await api.call('info', {}, options));
       } catch (error) {
         if (!force) throw error;
-        return await (await import('../daemon/leave-offline.ts')).leaveOffline(self, outside, error);
+        return await (await import('../daemon/leave-offline.ts')).leaveOffline(self, cli, error);
       }
       await api.call('node.leave', { force }, options);
-      await untilGone(api, nodeId, outside);
-      printLine(outside, 'This node left the cluster.');
+      await untilGone(api, nodeId, cli);
+      printLine(cli, 'This node left the cluster.');
       return 0;
     }),
   );
 }
 
 export function registerInfo(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = program
     .sub('info', 'what this daemon is and sees')
     .value('-f, --format <format>', 'json or a template such as "{{.NodeId}}"')
     .helpGroup(helpGroups.cluster);
   withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
-    withApi(self, outside, async (api) => {
-      const info = await api.call('info', {}, { signal: outside.interrupt });
+    withApi(self, cli, async (api) => {
+      const info = await api.call('info', {}, { signal: cli.interrupt });
       const { format } = self.opts<{ format?: string }>();
-      if (format === undefined) outside.terminal.stdout.write(infoText(info));
-      else printInspect(outside, [info], format);
+      if (format === undefined) cli.terminal.stdout.write(infoText(info));
+      else printInspect(cli, [info], format);
       return 0;
     }),
   );
@@ -207,7 +207,7 @@ function infoText(info: InfoView): string {
 }
 
 export function registerJoinToken(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = program
     .sub('join-token', 'show the command that adds a worker or manager')
     .argument('<worker|manager>', 'what to add')
@@ -220,37 +220,36 @@ export function registerJoinToken(program: SwarmdCommand, run: Run): void {
       throw new UsageError(`"${role ?? ''}" is neither worker nor manager`, fullName(self), 1);
     }
     const { rotate, quiet } = self.opts<{ rotate?: boolean; quiet?: boolean }>();
-    return withApi(self, outside, async (api) => {
-      const options = { signal: outside.interrupt };
+    return withApi(self, cli, async (api) => {
+      const options = { signal: cli.interrupt };
       const tokens = await api.call('cluster.tokens', { rotate: rotate === true ? role : null }, options);
       if (quiet === true) {
-        printLine(outside, tokens[role]);
+        printLine(cli, tokens[role]);
         return 0;
       }
-      if (rotate === true)
-        printLine(outside, `The ${role} token was changed; the old one no longer works.\n`);
+      if (rotate === true) printLine(cli, `The ${role} token was changed; the old one no longer works.\n`);
       const info = await api.call('info', {}, options);
-      await printJoinCommand(outside, api, role, info.advertiseAddress);
+      await printJoinCommand(cli, api, role, info.advertiseAddress);
       return 0;
     });
   });
 }
 
 async function printJoinCommand(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   role: 'worker' | 'manager',
   address: string,
 ): Promise<void> {
-  const tokens = await tokensOf(outside, api);
-  printLine(outside, `To add a ${role} to this cluster, run on the other machine:\n`);
-  printLine(outside, `    swarmd join --token ${tokens[role]} ${address}`);
+  const tokens = await tokensOf(cli, api);
+  printLine(cli, `To add a ${role} to this cluster, run on the other machine:\n`);
+  printLine(cli, `    swarmd join --token ${tokens[role]} ${address}`);
 }
 
 /** The tokens, once the new manager leads. */
-async function tokensOf(outside: CliEnv, api: ApiConnection): Promise<{ worker: string; manager: string }> {
+async function tokensOf(cli: CliEnv, api: ApiConnection): Promise<{ worker: string; manager: string }> {
   try {
-    return await api.call('cluster.tokens', { rotate: null }, { signal: outside.interrupt });
+    return await api.call('cluster.tokens', { rotate: null }, { signal: cli.interrupt });
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NO_LEADER') throw error;
     throw new SwarmdError('NO_LEADER', `the join tokens cannot be read yet: ${error.message}`, {

@@ -22,7 +22,7 @@ To install it:
 const NAMES_MS = 1_000;
 
 export function registerCompletion(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   program
     .sub('completion', 'print a script that completes swarmd commands in your shell')
     .argument(`<${shells.join('|')}>`, 'your shell')
@@ -33,20 +33,20 @@ export function registerCompletion(program: SwarmdCommand, run: Run): void {
     const shell = shells.find((one) => one === name);
     if (shell === undefined)
       throw new UsageError(`"${name ?? ''}" is none of ${shells.join(', ')}`, fullName(self), 1);
-    outside.terminal.stdout.write(readProgramFile(`completions/swarmd.${shell}`));
+    cli.terminal.stdout.write(readProgramFile(`completions/swarmd.${shell}`));
     return 0;
   });
   const asked = program.command('__complete', { hidden: true }) as SwarmdCommand;
   asked.argument('<line>').run(run, async ([line = '']) => {
-    for (const { value, text } of await candidatesAt(outside, program, line)) {
-      printLine(outside, text === '' ? value : `${value}\t${text}`);
+    for (const { value, text } of await candidatesAt(cli, program, line)) {
+      printLine(cli, text === '' ? value : `${value}\t${text}`);
     }
     return 0;
   });
 }
 
 async function candidatesAt(
-  outside: CliEnv,
+  cli: CliEnv,
   program: SwarmdCommand,
   line: string,
 ): Promise<readonly Candidate[]> {
@@ -54,7 +54,7 @@ async function candidatesAt(
   const wanted = completionTargetAt(program, line);
   if (wanted.kind === 'files') return [{ value: ':files', text: '' }];
   const current = /\S*$/.exec(line)?.[0] ?? '';
-  const candidates = wanted.kind === 'words' ? wanted.candidates : await namesOf(outside, program, wanted);
+  const candidates = wanted.kind === 'words' ? wanted.candidates : await namesOf(cli, program, wanted);
   return candidates.filter(({ value }) => value.startsWith(current));
 }
 
@@ -69,15 +69,15 @@ function takeConnection(program: SwarmdCommand, line: string): void {
 }
 
 async function namesOf(
-  outside: CliEnv,
+  cli: CliEnv,
   program: SwarmdCommand,
   { of, prefix, suffix }: { readonly of: NameKind; readonly prefix: string; readonly suffix: string },
 ): Promise<readonly Candidate[]> {
   const bound = new AbortController();
-  const timer = outside.clock.setTimer(NAMES_MS, () => bound.abort());
-  const signal = AbortSignal.any([outside.interrupt, bound.signal]);
+  const timer = cli.clock.setTimer(NAMES_MS, () => bound.abort());
+  const signal = AbortSignal.any([cli.interrupt, bound.signal]);
   try {
-    const names = of === 'context' ? contextNames(outside) : await clusterNames(outside, program, of, signal);
+    const names = of === 'context' ? contextNames(cli) : await clusterNames(cli, program, of, signal);
     return [...new Set(names)]
       .sort(naturalCompare)
       .map((name) => ({ value: `${prefix}${name}${suffix}`, text: of }));
@@ -91,18 +91,18 @@ async function namesOf(
 
 type ClusterKind = Exclude<NameKind, 'context'>;
 
-function contextNames(outside: CliEnv): string[] {
-  return [DEFAULT_CONTEXT, ...readContexts(outside).contexts.map(({ name }) => name)];
+function contextNames(cli: CliEnv): string[] {
+  return [DEFAULT_CONTEXT, ...readContexts(cli).contexts.map(({ name }) => name)];
 }
 
 async function clusterNames(
-  outside: CliEnv,
+  cli: CliEnv,
   program: SwarmdCommand,
   kind: ClusterKind,
   signal: AbortSignal,
 ): Promise<string[]> {
   // A password prompt in the middle of a command line would be worse than no completion.
-  const api = outside.connect({ ...endpointOf(program, outside), neverPrompts: true });
+  const api = cli.connect({ ...endpointOf(program, cli), neverPrompts: true });
   try {
     return await listNames(api, kind, signal);
   } finally {

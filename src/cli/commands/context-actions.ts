@@ -40,12 +40,12 @@ interface Fields {
   readonly description?: string;
 }
 
-export function create(outside: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
+export function create(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
   if (!NAME.test(name)) {
     const rule = 'use up to 64 letters, digits and "_.+-", beginning with a letter or digit';
     throw new SwarmdError('INVALID_ARGUMENT', `invalid context name "${printable(name)}": ${rule}`);
   }
-  const store = readContexts(outside);
+  const store = readContexts(cli);
   if (name === DEFAULT_CONTEXT || store.contexts.some((context) => context.name === name))
     throw new SwarmdError('ALREADY_EXISTS', `context "${name}" already exists`);
   const { from, ...fields } = command.opts<Fields & { from?: string }>();
@@ -55,14 +55,14 @@ export function create(outside: CliEnv, command: SwarmdCommand, [name = '']: rea
       fullName(command),
       1,
     );
-  const base = from === undefined ? { host: '', description: '' } : contextNamed(outside, command, from);
-  const context = withChanges(outside, { ...base, name }, fields);
-  writeContexts(outside, { ...store, contexts: [...store.contexts, context] });
-  printLine(outside, name);
+  const base = from === undefined ? { host: '', description: '' } : contextNamed(cli, command, from);
+  const context = withChanges(cli, { ...base, name }, fields);
+  writeContexts(cli, { ...store, contexts: [...store.contexts, context] });
+  printLine(cli, name);
   return 0;
 }
 
-export function update(outside: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
+export function update(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
   rejectDefault(name, 'changed');
   const fields = command.opts<Fields>();
   if ((fields.host ?? fields.certPath ?? fields.description) === undefined)
@@ -71,18 +71,18 @@ export function update(outside: CliEnv, command: SwarmdCommand, [name = '']: rea
       fullName(command),
       1,
     );
-  const store = readContexts(outside);
-  const changed = withChanges(outside, findContext(store, name), fields);
+  const store = readContexts(cli);
+  const changed = withChanges(cli, findContext(store, name), fields);
   const contexts = store.contexts.map((context) => (context.name === name ? changed : context));
-  writeContexts(outside, { ...store, contexts });
-  printLine(outside, name);
+  writeContexts(cli, { ...store, contexts });
+  printLine(cli, name);
   return 0;
 }
 
-export function list(outside: CliEnv, command: SwarmdCommand): number {
-  const current = nameInEffect(outside, command);
-  const stored = readContexts(outside).contexts.toSorted((a, b) => naturalCompare(a.name, b.name));
-  const rows = [contextNamed(outside, command, DEFAULT_CONTEXT), ...stored].map(
+export function list(cli: CliEnv, command: SwarmdCommand): number {
+  const current = nameInEffect(cli, command);
+  const stored = readContexts(cli).contexts.toSorted((a, b) => naturalCompare(a.name, b.name));
+  const rows = [contextNamed(cli, command, DEFAULT_CONTEXT), ...stored].map(
     ({ name, description, host }) => ({
       Name: name,
       Current: name === current,
@@ -90,45 +90,45 @@ export function list(outside: CliEnv, command: SwarmdCommand): number {
       Host: host,
     }),
   );
-  printList(outside, rows, columns, command.opts(), 'Name');
-  warnIfOverridden(outside, command);
+  printList(cli, rows, columns, command.opts(), 'Name');
+  warnIfOverridden(cli, command);
   return 0;
 }
 
-export function use(outside: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
-  const store = readContexts(outside);
+export function use(cli: CliEnv, command: SwarmdCommand, [name = '']: readonly string[]): number {
+  const store = readContexts(cli);
   if (name !== DEFAULT_CONTEXT) findContext(store, name);
-  writeContexts(outside, { ...store, current: name });
-  printLine(outside, name);
-  printError(outside, `Current context is now "${name}"`);
-  warnIfOverridden(outside, command);
+  writeContexts(cli, { ...store, current: name });
+  printLine(cli, name);
+  printError(cli, `Current context is now "${name}"`);
+  warnIfOverridden(cli, command);
   return 0;
 }
 
-export function show(outside: CliEnv, command: SwarmdCommand): number {
-  printLine(outside, nameInEffect(outside, command));
+export function show(cli: CliEnv, command: SwarmdCommand): number {
+  printLine(cli, nameInEffect(cli, command));
   return 0;
 }
 
 export async function inspect(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   names: readonly string[],
 ): Promise<number> {
   const found: NamedContext[] = [];
   const exitCode = await forEachRef(
-    names.length === 0 ? [nameInEffect(outside, command)] : names,
-    async (name) => void found.push(contextNamed(outside, command, name)),
-    (error) => printError(outside, `Error: ${error.message}`),
+    names.length === 0 ? [nameInEffect(cli, command)] : names,
+    async (name) => void found.push(contextNamed(cli, command, name)),
+    (error) => printError(cli, `Error: ${error.message}`),
   );
-  printInspect(outside, found, command.opts<{ format?: string }>().format);
+  printInspect(cli, found, command.opts<{ format?: string }>().format);
   return exitCode;
 }
 
-export function remove(outside: CliEnv, command: SwarmdCommand, names: readonly string[]): Promise<number> {
+export function remove(cli: CliEnv, command: SwarmdCommand, names: readonly string[]): Promise<number> {
   const removeOne = async (name: string): Promise<void> => {
     rejectDefault(name, 'removed');
-    const store = readContexts(outside);
+    const store = readContexts(cli);
     const removed = findContext(store, name);
     const isCurrent = store.current === name;
     if (isCurrent && command.opts<{ force?: boolean }>().force !== true)
@@ -137,31 +137,31 @@ export function remove(outside: CliEnv, command: SwarmdCommand, names: readonly 
         `context "${name}" is in use; select another, or give --force`,
       );
     const contexts = store.contexts.filter((context) => context !== removed);
-    writeContexts(outside, { current: isCurrent ? DEFAULT_CONTEXT : store.current, contexts });
-    printLine(outside, name);
+    writeContexts(cli, { current: isCurrent ? DEFAULT_CONTEXT : store.current, contexts });
+    printLine(cli, name);
   };
-  return forEachRef(names, removeOne, (error) => printError(outside, `Error: ${error.message}`));
+  return forEachRef(names, removeOne, (error) => printError(cli, `Error: ${error.message}`));
 }
 
-function contextNamed(outside: CliEnv, command: SwarmdCommand, name: string): NamedContext {
-  if (name !== DEFAULT_CONTEXT) return findContext(readContexts(outside), name);
+function contextNamed(cli: CliEnv, command: SwarmdCommand, name: string): NamedContext {
+  if (name !== DEFAULT_CONTEXT) return findContext(readContexts(cli), name);
   return {
     name,
     description: 'the daemon of this machine',
-    host: `unix://${localSocketOf(command, outside)}`,
+    host: `unix://${localSocketOf(command, cli)}`,
   };
 }
 
-function nameInEffect(outside: CliEnv, command: SwarmdCommand): string {
-  const selection = selectionOf(command, outside);
+function nameInEffect(cli: CliEnv, command: SwarmdCommand): string {
+  const selection = selectionOf(command, cli);
   return 'context' in selection ? selection.context : DEFAULT_CONTEXT;
 }
 
-function warnIfOverridden(outside: CliEnv, command: SwarmdCommand): void {
-  const { source } = selectionOf(command, outside);
+function warnIfOverridden(cli: CliEnv, command: SwarmdCommand): void {
+  const { source } = selectionOf(command, cli);
   if (source === 'current' || source.startsWith('--')) return;
   const setting = source === 'local' ? 'the data directory or configuration file that you named' : source;
-  printError(outside, `Warning: ${setting} overrides the current context`);
+  printError(cli, `Warning: ${setting} overrides the current context`);
 }
 
 function rejectDefault(name: string, verb: string): void {
@@ -170,20 +170,20 @@ function rejectDefault(name: string, verb: string): void {
 }
 
 /** Validates the changes. Paths become absolute, because a context is used from any directory. */
-function withChanges(outside: CliEnv, before: NamedContext, fields: Fields): NamedContext {
-  const host = fields.host === undefined ? before.host : checkedHost(outside, fields.host);
+function withChanges(cli: CliEnv, before: NamedContext, fields: Fields): NamedContext {
+  const host = fields.host === undefined ? before.host : checkedHost(cli, fields.host);
   const context = { name: before.name, description: fields.description ?? before.description, host };
   const isTcp = host.startsWith('tcp://');
   const given = fields.certPath ?? (isTcp ? before.certPath : undefined) ?? '';
   if (given === '') return context;
   if (!isTcp) throw new SwarmdError('INVALID_ARGUMENT', '--cert-path applies only to a tcp:// host');
-  const certPath = resolve(outside.cwd, given);
+  const certPath = resolve(cli.cwd, given);
   if (fields.certPath !== undefined) readClientCertificates(certPath, '--cert-path');
   return { ...context, certPath };
 }
 
-function checkedHost(outside: CliEnv, host: string): string {
+function checkedHost(cli: CliEnv, host: string): string {
   if (isSshUrl(host)) return parseSshAddress(host).url;
   const target = parseTarget(host);
-  return 'socketPath' in target ? `unix://${resolve(outside.cwd, target.socketPath)}` : host;
+  return 'socketPath' in target ? `unix://${resolve(cli.cwd, target.socketPath)}` : host;
 }

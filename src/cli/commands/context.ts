@@ -13,7 +13,7 @@ export function registerContext(program: SwarmdCommand, run: Run): void {
   group.helpGroup(helpGroups.cluster);
   const does = (action: Action, command: SwarmdCommand): void => {
     command.run(run, async (args, self) =>
-      (await import('./context-actions.ts'))[action](run.outside, self, args),
+      (await import('./context-actions.ts'))[action](run.cli, self, args),
     );
   };
   does(
@@ -45,7 +45,7 @@ export function registerContext(program: SwarmdCommand, run: Run): void {
       .flag('-f, --force', 'even the current one'),
   );
   registerDialStdio(program, run);
-  program.hook('preAction', (_program, command) => rejectRemoteDaemon(command as SwarmdCommand, run.outside));
+  program.hook('preAction', (_program, command) => rejectRemoteDaemon(command as SwarmdCommand, run.cli));
 }
 
 function withFields(command: SwarmdCommand): SwarmdCommand {
@@ -61,5 +61,5 @@ function registerDialStdio(program: SwarmdCommand, run: Run): void {
     .description('serve the local daemon on standard input and output, for ssh:// addresses')
     .argument('[path]', "the daemon's socket")
     .showFailures()
-    .run(run, async ([path], self) => (await import('./dial-stdio.ts')).dialStdio(run.outside, self, path));
+    .run(run, async ([path], self) => (await import('./dial-stdio.ts')).dialStdio(run.cli, self, path));
 }

@@ -38,10 +38,10 @@ export function registerCopy(program: SwarmdCommand, run: Run): void {
         1,
       );
     }
-    await withApi(self, run.outside, (api) =>
+    await withApi(self, run.cli, (api) =>
       from.ref === null
-        ? copyIn(run.outside, api, from.path, to.ref as string, to.path)
-        : copyOut(run.outside, api, from.ref, from.path, to.path),
+        ? copyIn(run.cli, api, from.path, to.ref as string, to.path)
+        : copyOut(run.cli, api, from.ref, from.path, to.path),
     );
     return 0;
   });
@@ -82,20 +82,20 @@ async function isFolder(path: string): Promise<boolean | null> {
 }
 
 async function copyOut(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   ref: string,
   path: string,
   target: string,
 ): Promise<void> {
   const purpose = { kind: 'copy-out', path } as const;
-  const channel = api.openChannel({ ref, purpose }, { signal: outside.interrupt });
+  const channel = api.openChannel({ ref, purpose }, { signal: cli.interrupt });
   const { file, bytes } = await openArchive(channel);
   if (target === '-') {
-    for await (const piece of bytes) outside.terminal.stdout.write(piece);
+    for await (const piece of bytes) cli.terminal.stdout.write(piece);
     return;
   }
-  const here = resolve(outside.cwd, target);
+  const here = resolve(cli.cwd, target);
   const exists = await isFolder(here);
   if (exists === null && (target.endsWith('/') || (await isFolder(dirname(here))) !== true)) {
     channel.destroy();
@@ -114,23 +114,23 @@ async function copyOut(
 }
 
 async function copyIn(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   source: string,
   ref: string,
   path: string,
 ): Promise<void> {
-  const here = source === '-' ? null : resolve(outside.cwd, source);
+  const here = source === '-' ? null : resolve(cli.cwd, source);
   if (here !== null && (await isFolder(here)) === null)
     throw new SwarmdError('NOT_FOUND', `there is no ${source} on this machine`);
   const target =
-    here === null ? { folder: path, name: '' } : await targetIn(outside, api, ref, path, basename(here));
+    here === null ? { folder: path, name: '' } : await targetIn(cli, api, ref, path, basename(here));
   const purpose = { kind: 'copy-in', path: target.folder } as const;
-  const channel = api.openChannel({ ref, purpose }, { signal: outside.interrupt });
+  const channel = api.openChannel({ ref, purpose }, { signal: cli.interrupt });
   const { pack } = await import('tar-fs');
   const archive =
     here === null
-      ? (outside.openTyping().input as AsyncIterable<Uint8Array>)
+      ? (cli.openTyping().input as AsyncIterable<Uint8Array>)
       : pack(dirname(here), {
           entries: [basename(here)],
           // Whoever runs the task owns it there: the users of this machine are not those of the task.
@@ -147,14 +147,14 @@ async function copyIn(
 
 /** Into a folder that is there, or under a new name in the folder above. */
 async function targetIn(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   ref: string,
   path: string,
   name: string,
 ): Promise<{ readonly folder: string; readonly name: string }> {
   const purpose = { kind: 'copy-out', path } as const;
-  const channel = api.openChannel({ ref, purpose }, { signal: outside.interrupt });
+  const channel = api.openChannel({ ref, purpose }, { signal: cli.interrupt });
   try {
     const { file } = await openArchive(channel);
     if (file.isFolder) return { folder: path, name };

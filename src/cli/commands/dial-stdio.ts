@@ -11,16 +11,16 @@ import { localSocketOf } from '../daemon/data-dir.ts';
  * NO_PERMISSION where only root can reach the daemon, so that the caller can try sudo.
  */
 export async function dialStdio(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   path: string | undefined,
 ): Promise<number> {
-  const socketPath = path ?? localSocketOf(command, outside);
+  const socketPath = path ?? localSocketOf(command, cli);
   const failure = await probeSocket(socketPath);
   const meansSystemDaemon =
-    path === undefined && !outside.isRoot && [CONFIG_FILE, DEFAULT_DATA_DIR].some(existsSync);
+    path === undefined && !cli.isRoot && [CONFIG_FILE, DEFAULT_DATA_DIR].some(existsSync);
   if (failure === 'EACCES' || (failure !== null && meansSystemDaemon)) return NO_PERMISSION;
-  const { input, output } = outside.openStdio();
-  await serveTunnel(socketPath, input, output, outside.interrupt);
+  const { input, output } = cli.openStdio();
+  await serveTunnel(socketPath, input, output, cli.interrupt);
   return 0;
 }

@@ -16,6 +16,6 @@ export function registerDoctor(program: SwarmdCommand, run: Run): void {
     .addHelpText('after', DETAILS);
   withConnectionFlags(command).run(run, async (nodes, self) => {
     const { runDoctor } = await import('../doctor-run.ts');
-    return await runDoctor(run.outside, self, nodes);
+    return await runDoctor(run.cli, self, nodes);
   });
 }

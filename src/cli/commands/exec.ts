@@ -39,7 +39,7 @@ export function registerExec(program: SwarmdCommand, run: Run): void {
     .stopAtOperand();
   withConnectionFlags(command).run(run, ([ref = '', ...words], self) =>
     // As kubectl has it: `exec TASK -- COMMAND`.
-    exec(run.outside, self, ref, words[0] === '--' && words.length > 1 ? words.slice(1) : words),
+    exec(run.cli, self, ref, words[0] === '--' && words.length > 1 ? words.slice(1) : words),
   );
 }
 
@@ -50,7 +50,7 @@ function detachKeysOf(command: SwarmdCommand, text: string): Uint8Array {
 }
 
 async function exec(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   ref: string,
   words: readonly string[],
@@ -81,12 +81,12 @@ async function exec(
     tty: tty && !detach,
     detachKeys: detachKeysOf(command, detachKeys),
   };
-  return withApi(command, outside, (api) =>
+  return withApi(command, cli, (api) =>
     runTerminalSession(
-      outside,
+      cli,
       (size) => {
         const sized = size === null ? purpose : { ...purpose, size };
-        return api.openChannel({ ref, purpose: sized }, { signal: outside.interrupt });
+        return api.openChannel({ ref, purpose: sized }, { signal: cli.interrupt });
       },
       options,
     ),
@@ -103,15 +103,15 @@ export function registerAttach(program: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, async ([ref = ''], self) => {
     const { interactive = false, tty = false, detachKeys } = self.opts<ExecFlags>();
     const options = { stdin: interactive, tty, detachKeys: detachKeysOf(self, detachKeys) };
-    const { outside } = run;
-    return await withApi(self, outside, async (api) => {
+    const { cli } = run;
+    return await withApi(self, cli, async (api) => {
       const purpose = { kind: 'attach', stdin: interactive } as const;
       try {
-        const open = (): TaskChannel => api.openChannel({ ref, purpose }, { signal: outside.interrupt });
-        return await runTerminalSession(outside, open, options);
+        const open = (): TaskChannel => api.openChannel({ ref, purpose }, { signal: cli.interrupt });
+        return await runTerminalSession(cli, open, options);
       } catch (error) {
         // Ctrl-C is how one leaves a task that is only listened to.
-        if (outside.interrupt.aborted) return 0;
+        if (cli.interrupt.aborted) return 0;
         throw error;
       }
     });
@@ -146,13 +146,13 @@ export function registerPortForward(program: SwarmdCommand, run: Run): void {
       if (forward !== null) return forward;
       throw new UsageError(`"${text}" is no pair of ports such as 8080:80`, fullName(self));
     });
-    return await withApi(self, run.outside, (api) => forwardPorts(run.outside, api, ref, forwards));
+    return await withApi(self, run.cli, (api) => forwardPorts(run.cli, api, ref, forwards));
   });
 }
 
 /** Listens until it is interrupted. */
 async function forwardPorts(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   ref: string,
   forwards: readonly Forward[],
@@ -165,15 +165,15 @@ async function forwardPorts(
         sockets.add(socket);
         socket.once('close', () => sockets.delete(socket));
         const failed = (error: unknown): void =>
-          printError(outside, `port ${forward.port}: ${errorMessage(error)}`);
-        carry(socket, api, ref, forward.port, outside.interrupt).catch(failed);
+          printError(cli, `port ${forward.port}: ${errorMessage(error)}`);
+        carry(socket, api, ref, forward.port, cli.interrupt).catch(failed);
       });
       servers.push(server);
       const port = await listen(server, forward);
-      printLine(outside, `${forward.host}:${port} leads to port ${forward.port} of ${ref}`);
+      printLine(cli, `${forward.host}:${port} leads to port ${forward.port} of ${ref}`);
     }
-    if (!outside.interrupt.aborted) {
-      await new Promise((resolve) => outside.interrupt.addEventListener('abort', resolve, { once: true }));
+    if (!cli.interrupt.aborted) {
+      await new Promise((resolve) => cli.interrupt.addEventListener('abort', resolve, { once: true }));
     }
     return 0;
   } finally {

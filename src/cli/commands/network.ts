@@ -71,11 +71,11 @@ function registerCreate(parent: SwarmdCommand, run: Run): void {
       ['default'],
     );
   withConnectionFlags(command).run(run, (args, self) => {
-    const { outside } = run;
+    const { cli } = run;
     const spec = networkSpecOf(args[0] ?? '', new FlagReader(self.opts()));
-    return withApi(self, outside, async (api) => {
-      const network = await api.call('network.create', { spec }, { signal: outside.interrupt });
-      printLine(outside, network.id);
+    return withApi(self, cli, async (api) => {
+      const network = await api.call('network.create', { spec }, { signal: cli.interrupt });
+      printLine(cli, network.id);
       return 0;
     });
   });
@@ -116,11 +116,11 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     'full ids',
   );
   command.run(run, (_args, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
       const options = self.opts<{ filter: string[]; format?: string; quiet?: boolean; trunc?: boolean }>();
       const filters = parseFilters(options.filter, ['id', 'name', 'label', 'driver', 'scope']);
-      const networks = await api.call('network.list', { stack: null }, { signal: outside.interrupt });
+      const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
       const rows = networks
         .filter(
           ({ id, spec }) =>
@@ -140,44 +140,42 @@ function registerList(parent: SwarmdCommand, run: Run): void {
           Subnet: subnet,
           Labels: labelsText(spec.labels),
         }));
-      printList(outside, rows, columns, options);
+      printList(cli, rows, columns, options);
       return 0;
     });
   });
 }
 
 function registerInspect(parent: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('inspect', 'show everything about networks')
     .argument('<network...>', 'names or ids')
     .value('-f, --format <format>', 'json or a template')
     .flag('-v, --verbose', 'with the services and tasks on it');
   withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, outside, async (api) => {
+    withApi(self, cli, async (api) => {
       const { format, verbose } = self.opts<{ format?: string; verbose?: boolean }>();
       const found: unknown[] = [];
       const exitCode = await forEachRef(
         refs,
         async (ref) => {
-          const network = await inspectNetwork(outside, api, ref);
-          found.push(
-            verbose === true ? { ...network, services: await usersOf(outside, api, network) } : network,
-          );
+          const network = await inspectNetwork(cli, api, ref);
+          found.push(verbose === true ? { ...network, services: await usersOf(cli, api, network) } : network);
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       );
-      printInspect(outside, found, format);
+      printInspect(cli, found, format);
       return exitCode;
     }),
   );
 }
 
-async function inspectNetwork(outside: CliEnv, api: ApiConnection, ref: string): Promise<Network> {
+async function inspectNetwork(cli: CliEnv, api: ApiConnection, ref: string): Promise<Network> {
   try {
-    return await api.call('network.inspect', { ref }, { signal: outside.interrupt });
+    return await api.call('network.inspect', { ref }, { signal: cli.interrupt });
   } catch (error) {
-    const networks = await api.call('network.list', { stack: null }, { signal: outside.interrupt });
+    const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
     throw withNearestName(
       error,
       ref,
@@ -187,8 +185,8 @@ async function inspectNetwork(outside: CliEnv, api: ApiConnection, ref: string):
 }
 
 /** The services on a network, each with the addresses of its tasks there. */
-async function usersOf(outside: CliEnv, api: ApiConnection, network: Network): Promise<object> {
-  const options = { signal: outside.interrupt };
+async function usersOf(cli: CliEnv, api: ApiConnection, network: Network): Promise<object> {
+  const options = { signal: cli.interrupt };
   const [services, tasks] = await Promise.all([
     api.call('service.list', { stack: null }, options),
     api.call('task.list', { service: null, node: null, stack: null }, options),
@@ -213,43 +211,43 @@ async function usersOf(outside: CliEnv, api: ApiConnection, network: Network): P
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('rm', 'remove networks')
     .alias('remove')
     .argument('<network...>', 'names or ids')
     .flag('-f, --force', 'a network that is not there is no error');
   withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, outside, (api) =>
+    withApi(self, cli, (api) =>
       forEachRef(
         refs,
         async (ref) => {
           try {
-            const { id } = await inspectNetwork(outside, api, ref);
-            await api.call('network.remove', { ref: id }, { signal: outside.interrupt });
+            const { id } = await inspectNetwork(cli, api, ref);
+            await api.call('network.remove', { ref: id }, { signal: cli.interrupt });
           } catch (error) {
             const isGone = error instanceof SwarmdError && error.code === 'NOT_FOUND';
             if (!isGone || self.opts<{ force?: boolean }>().force !== true) throw error;
             return;
           }
-          printLine(outside, ref);
+          printLine(cli, ref);
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       ),
     ),
   );
 }
 
 function registerPrune(parent: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('prune', 'remove the networks that no service uses')
     .list('--filter <key=value>', 'label=NAME[=VALUE], label!=NAME[=VALUE], or until=AGE such as 24h')
     .flag('-f, --force', 'do not ask');
   withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, outside, async (api) => {
-      const options = { signal: outside.interrupt };
-      const wanted = pruneFilter(self.opts<{ filter: string[] }>().filter, outside.clock.nowMs());
+    withApi(self, cli, async (api) => {
+      const options = { signal: cli.interrupt };
+      const wanted = pruneFilter(self.opts<{ filter: string[] }>().filter, cli.clock.nowMs());
       const [networks, services] = await Promise.all([
         api.call('network.list', { stack: null }, options),
         api.call('service.list', { stack: null }, options),
@@ -260,14 +258,14 @@ function registerPrune(parent: SwarmdCommand, run: Run): void {
       );
       if (self.opts<{ force?: boolean }>().force !== true) {
         const question = `This will remove ${unused.length} networks that no service uses: ${unused.map(({ spec }) => spec.name).join(', ')}`;
-        if (unused.length > 0 && !(await confirmed(outside, question))) return 0;
+        if (unused.length > 0 && !(await confirmed(cli, question))) return 0;
       }
       const removed: string[] = [];
       for (const { id, spec } of unused) {
         await api.call('network.remove', { ref: id }, options);
         removed.push(spec.name);
       }
-      if (removed.length > 0) printLine(outside, `Deleted Networks:\n${removed.join('\n')}\n`);
+      if (removed.length > 0) printLine(cli, `Deleted Networks:\n${removed.join('\n')}\n`);
       return 0;
     }),
   );
@@ -291,9 +289,9 @@ function pruneFilter(values: readonly string[], nowMs: number): (network: Networ
     ages.every((age) => nowMs - meta.createdAt >= age);
 }
 
-async function confirmed(outside: CliEnv, question: string): Promise<boolean> {
-  outside.terminal.stderr.write(`${question}.\nAre you sure you want to continue? [y/N] `);
-  return /^y(es)?$/i.test((await outside.readLine()).trim());
+async function confirmed(cli: CliEnv, question: string): Promise<boolean> {
+  cli.terminal.stderr.write(`${question}.\nAre you sure you want to continue? [y/N] `);
+  return /^y(es)?$/i.test((await cli.readLine()).trim());
 }
 
 /** Docker's commands for single containers: services are attached to networks by their spec. */
@@ -319,10 +317,10 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
       command.flag('-f, --force', 'accepted: it is always taken off');
     }
     withConnectionFlags(command).run(run, ([ref = '', container = ''], self) =>
-      withApi(self, run.outside, async (api) => {
-        const options = { signal: run.outside.interrupt };
+      withApi(self, run.cli, async (api) => {
+        const options = { signal: run.cli.interrupt };
         const { nodeId } = await api.call('info', {}, options);
-        const inspect = () => inspectContainer(run.outside, endpointOf(self, run.outside), container);
+        const inspect = () => inspectContainer(run.cli, endpointOf(self, run.cli), container);
         const found = await inspect();
         const place = { ref, node: nodeId, container: found.Id };
         if (verb === 'connect') {
@@ -333,7 +331,7 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
           };
           await connectWithNames((one) => api.call('network.connect', one, options), params);
         } else await api.call('network.disconnect', place, options);
-        await networksChanged(found, inspect, run.outside.clock, options.signal);
+        await networksChanged(found, inspect, run.cli.clock, options.signal);
         return 0;
       }),
     );
@@ -341,13 +339,9 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
 }
 
 /** A container of the daemon's engine, by name or the beginning of its id. */
-async function inspectContainer(
-  outside: CliEnv,
-  endpoint: Endpoint,
-  ref: string,
-): Promise<InspectedContainer> {
+async function inspectContainer(cli: CliEnv, endpoint: Endpoint, ref: string): Promise<InspectedContainer> {
   const path = `/containers/${encodeURIComponent(ref)}/json`;
-  const { status, body } = await outside.askEngine(endpoint, path, {}, outside.interrupt);
+  const { status, body } = await cli.askEngine(endpoint, path, {}, cli.interrupt);
   const { Id: id, message } = (body ?? {}) as { Id?: string; message?: string };
   if (status === 200 && id !== undefined) return body as InspectedContainer;
   if (status === 404) throw new SwarmdError('NOT_FOUND', `No such container: ${ref} on this node`);

@@ -40,9 +40,9 @@ export function registerQuickstart(program: SwarmdCommand, run: Run): void {
     .flag('--exit', 'end once everything runs (stops it again)')
     .value('--log-level <level>', 'how much is logged', 'warn')
     .helpGroup(helpGroups.start) as SwarmdCommand;
-  command.run(run, (_args, self) => quickstart(run.outside, self));
+  command.run(run, (_args, self) => quickstart(run.cli, self));
   const sample = program.command(SAMPLE_COMMAND, { hidden: true }) as SwarmdCommand;
-  sample.run(run, async () => (await import('../sample-server.ts')).serveSample(run.outside));
+  sample.run(run, async () => (await import('../sample-server.ts')).serveSample(run.cli));
 }
 
 interface QuickstartFlags {
@@ -51,27 +51,27 @@ interface QuickstartFlags {
   readonly logLevel: NodeOptions['logLevel'];
 }
 
-async function quickstart(outside: CliEnv, command: SwarmdCommand): Promise<number> {
+async function quickstart(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const flags = command.opts<QuickstartFlags>();
-  const dataDir = resolve(outside.cwd, flags.dataDir);
+  const dataDir = resolve(cli.cwd, flags.dataDir);
   const isNew = !existsSync(join(dataDir, 'identity.json'));
-  const plan = await readSample(outside);
-  const foreign = await foreignPorts(outside, plan);
+  const plan = await readSample(cli);
+  const foreign = await foreignPorts(cli, plan);
   printLine(
-    outside,
+    cli,
     isNew ? `Making a cluster of one in ${dataDir} …` : `Starting the cluster in ${dataDir} again …`,
   );
-  const node = await outside.startNode(optionsOf(outside, dataDir, flags.logLevel), {
+  const node = await cli.startNode(optionsOf(cli, dataDir, flags.logLevel), {
     kind: isNew ? 'init' : 'resume',
   });
-  const api = outside.connect(`unix://${node.socketPath}`);
+  const api = cli.connect(`unix://${node.socketPath}`);
   let exitCode = 1;
   try {
-    await deploySample(outside, api, plan, foreign);
-    exitCode = await waitAndShow(outside, api, node, dataDir);
-    if (exitCode === 0 && flags.exit !== true && !outside.interrupt.aborted) {
-      printLine(outside, '\nStop with Ctrl-C. The next start finds everything again.');
-      exitCode = await waitForExit(outside, node, { stopTasks: true });
+    await deploySample(cli, api, plan, foreign);
+    exitCode = await waitAndShow(cli, api, node, dataDir);
+    if (exitCode === 0 && flags.exit !== true && !cli.interrupt.aborted) {
+      printLine(cli, '\nStop with Ctrl-C. The next start finds everything again.');
+      exitCode = await waitForExit(cli, node, { stopTasks: true });
     }
   } finally {
     api.close();
@@ -80,8 +80,8 @@ async function quickstart(outside: CliEnv, command: SwarmdCommand): Promise<numb
   return exitCode;
 }
 
-function optionsOf(outside: CliEnv, dataDir: string, logLevel: NodeOptions['logLevel']): NodeOptions {
-  const engineHost = engineThatIsThere(outside);
+function optionsOf(cli: CliEnv, dataDir: string, logLevel: NodeOptions['logLevel']): NodeOptions {
+  const engineHost = engineThatIsThere(cli);
   return {
     dataDir,
     listen: { host: '127.0.0.1', port: 0 },
@@ -99,33 +99,33 @@ function optionsOf(outside: CliEnv, dataDir: string, logLevel: NodeOptions['logL
 }
 
 /** The sample runs without an engine, so one that is not installed is not worth a warning. */
-function engineThatIsThere(outside: CliEnv): string | null {
-  const host = engineHostFrom(undefined, outside);
+function engineThatIsThere(cli: CliEnv): string | null {
+  const host = engineHostFrom(undefined, cli);
   const socket = host?.startsWith('unix://') === true ? host.slice('unix://'.length) : null;
   return socket !== null && !existsSync(socket) ? null : host;
 }
 
 async function deploySample(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   plan: StackPlan,
   foreign: ReadonlySet<number>,
 ): Promise<void> {
-  const call = { signal: outside.interrupt };
+  const call = { signal: cli.interrupt };
   const existing = await api.call('service.list', { stack: STACK }, call);
   // What was scaled or changed by hand stays so, as long as the file is the one it was made from.
   if (isDeployed(plan, existing)) {
-    for (const service of existing) await leaveForeignPorts(outside, api, service, foreign);
+    for (const service of existing) await leaveForeignPorts(cli, api, service, foreign);
     return;
   }
   const services: ServiceSpec[] = [];
   for (const spec of plan.services) {
     const before = existing.find((service) => service.spec.name === spec.name)?.spec.endpoint.ports ?? [];
-    const ports = await withFreePorts(outside, spec.endpoint.ports, before, foreign);
+    const ports = await withFreePorts(cli, spec.endpoint.ports, before, foreign);
     services.push({ ...spec, endpoint: { ...spec.endpoint, ports } });
   }
   await deployStack(
-    outside,
+    cli,
     api,
     { ...plan, services },
     {
@@ -139,14 +139,14 @@ async function deploySample(
 
 /** Publishes a service that runs already at other ports where programs took its own. */
 async function leaveForeignPorts(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   { id, spec }: ServiceView,
   foreign: ReadonlySet<number>,
 ): Promise<void> {
-  const call = { signal: outside.interrupt };
+  const call = { signal: cli.interrupt };
   const before = spec.endpoint.ports;
-  const ports = await withFreePorts(outside, before, before, foreign);
+  const ports = await withFreePorts(cli, before, before, foreign);
   if (ports.every((port, i) => port === before[i])) return;
   await retryOnConflict(async () => {
     const { meta, spec: latest } = await api.call('service.inspect', { ref: id }, call);
@@ -156,38 +156,38 @@ async function leaveForeignPorts(
 }
 
 async function waitAndShow(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   node: RunningNode,
   dataDir: string,
 ): Promise<number> {
-  const signal = outside.interrupt;
+  const signal = cli.interrupt;
   const services = await api.call('service.list', { stack: STACK }, { signal });
   for (const { id, spec } of services) {
-    printLine(outside, `Waiting for ${spec.name} …`);
+    printLine(cli, `Waiting for ${spec.name} …`);
     const wait = { quiet: false, strict: true, watchMaxMs: 0, timeoutMs: READY_MS };
-    const outcome = await waitForService(outside, api, id, wait);
-    if (outcome.kind !== 'converged') return reportOutcome(outside, outcome, true, spec.name);
+    const outcome = await waitForService(cli, api, id, wait);
+    if (outcome.kind !== 'converged') return reportOutcome(cli, outcome, true, spec.name);
   }
   // Read again: ports that the managers choose are given a moment after the service was made.
   const ready = await api.call('service.list', { stack: STACK }, { signal });
   const [port] = ready.flatMap(({ spec, endpoint }) =>
     spec.endpoint.ports.map(({ publishedPort }, i) => publishedPort || endpoint.ports[i]?.publishedPort),
   );
-  if (port !== undefined) await untilOpen(outside, port);
-  const shownDir = relative(outside.cwd, dataDir);
-  printNext(outside, port, node, shownDir === '' || shownDir.startsWith('..') ? dataDir : shownDir);
+  if (port !== undefined) await untilOpen(cli, port);
+  const shownDir = relative(cli.cwd, dataDir);
+  printNext(cli, port, node, shownDir === '' || shownDir.startsWith('..') ? dataDir : shownDir);
   return 0;
 }
 
-async function readSample(outside: CliEnv): Promise<StackPlan> {
+async function readSample(cli: CliEnv): Promise<StackPlan> {
   const text = readProgramFile(SAMPLE_FILE);
   const files = { composeFile: [] };
-  const input = { ...(await readSources(outside, STACK, files)), sources: [{ file: SAMPLE_FILE, text }] };
-  const plan = await loadSources(outside, input, files);
+  const input = { ...(await readSources(cli, STACK, files)), sources: [{ file: SAMPLE_FILE, text }] };
+  const plan = await loadSources(cli, input, files);
   const { createHash } = await import('node:crypto');
   const digest = createHash('sha256').update(text);
-  const { executable } = outside;
+  const { executable } = cli;
   if (executable === null) return withLabel(plan, digest.digest('hex'));
   // The path is part of the digest, so that the sample follows an executable that was moved.
   return withLabel(withCommand(plan, [executable, SAMPLE_COMMAND]), digest.update(executable).digest('hex'));
@@ -217,14 +217,14 @@ function isDeployed(plan: StackPlan, existing: readonly ServiceView[]): boolean 
 }
 
 /** Waits until the published port takes connections: the tasks run a moment before the way to them is open. */
-async function untilOpen(outside: CliEnv, port: number): Promise<void> {
-  const deadline = outside.clock.monotonicMs() + OPEN_MS;
-  while (!(await outside.isPortOpen(port))) {
-    if (outside.clock.monotonicMs() > deadline) {
-      printError(outside, `warning: nothing answers on port ${port} yet; is another program using it?`);
+async function untilOpen(cli: CliEnv, port: number): Promise<void> {
+  const deadline = cli.clock.monotonicMs() + OPEN_MS;
+  while (!(await cli.isPortOpen(port))) {
+    if (cli.clock.monotonicMs() > deadline) {
+      printError(cli, `warning: nothing answers on port ${port} yet; is another program using it?`);
       return;
     }
-    await sleep(outside.clock, POLL_MS, outside.interrupt);
+    await sleep(cli.clock, POLL_MS, cli.interrupt);
   }
 }
 
@@ -232,11 +232,11 @@ async function untilOpen(outside: CliEnv, port: number): Promise<void> {
  * Ports that the sample may come to and other programs hold. To be asked before the node starts: later its own are among
  * them.
  */
-async function foreignPorts(outside: CliEnv, plan: StackPlan): Promise<ReadonlySet<number>> {
+async function foreignPorts(cli: CliEnv, plan: StackPlan): Promise<ReadonlySet<number>> {
   const foreign = new Set<number>();
   for (const { publishedPort: first } of plan.services.flatMap((spec) => spec.endpoint.ports)) {
     for (let port = first; port < first + PORTS_TRIED; port++)
-      if (!(await outside.isPortFree(port))) foreign.add(port);
+      if (!(await cli.isPortFree(port))) foreign.add(port);
   }
   return foreign;
 }
@@ -246,7 +246,7 @@ async function foreignPorts(outside: CliEnv, plan: StackPlan): Promise<ReadonlyS
  * next free one.
  */
 async function withFreePorts(
-  outside: CliEnv,
+  cli: CliEnv,
   ports: readonly PortConfig[],
   before: readonly PortConfig[],
   foreign: ReadonlySet<number>,
@@ -255,18 +255,18 @@ async function withFreePorts(
   for (const [i, port] of ports.entries()) {
     const kept = before[i]?.publishedPort;
     const wanted = kept ?? port.publishedPort;
-    const published = kept === undefined || foreign.has(kept) ? await freePort(outside, wanted) : kept;
+    const published = kept === undefined || foreign.has(kept) ? await freePort(cli, wanted) : kept;
     if (published !== wanted)
-      printLine(outside, `Port ${wanted} is taken by another program; using ${published} instead.`);
+      printLine(cli, `Port ${wanted} is taken by another program; using ${published} instead.`);
     found.push(published === port.publishedPort ? port : { ...port, publishedPort: published });
   }
   return found;
 }
 
 /** `first` or the next port that can be listened on. */
-async function freePort(outside: CliEnv, first: number): Promise<number> {
+async function freePort(cli: CliEnv, first: number): Promise<number> {
   for (let port = first; port < first + PORTS_TRIED; port++) {
-    if (await outside.isPortFree(port)) return port;
+    if (await cli.isPortFree(port)) return port;
   }
   return first;
 }
@@ -278,9 +278,9 @@ function commandName({ executable, env }: CliEnv): string {
   return isInPath ? basename(executable) : executable;
 }
 
-function printNext(outside: CliEnv, port: number | undefined, node: RunningNode, dataDir: string): void {
-  const say = (line: string): void => printLine(outside, line);
-  const swarmd = `${commandName(outside)} --data-dir ${dataDir}`;
+function printNext(cli: CliEnv, port: number | undefined, node: RunningNode, dataDir: string): void {
+  const say = (line: string): void => printLine(cli, line);
+  const swarmd = `${commandName(cli)} --data-dir ${dataDir}`;
   say('');
   say('Everything runs.');
   if (port !== undefined)

@@ -43,10 +43,10 @@ export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind
   registerRemove(parent, run, kind);
 }
 
-async function readContent(outside: CliEnv, file: string, kind: Kind): Promise<Uint8Array> {
-  if (file === '-') return outside.readStdin();
+async function readContent(cli: CliEnv, file: string, kind: Kind): Promise<Uint8Array> {
+  if (file === '-') return cli.readStdin();
   try {
-    return readFileSync(resolve(outside.cwd, file));
+    return readFileSync(resolve(cli.cwd, file));
   } catch (error) {
     const ofText = `; a text goes through a pipe: printf %s TEXT | swarmd ${kind} create NAME -`;
     const isText = systemErrorCode(error) === 'ENOENT';
@@ -55,7 +55,7 @@ async function readContent(outside: CliEnv, file: string, kind: Kind): Promise<U
 }
 
 function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('create', `make a ${kind} from a file`)
     .argument('<name>', 'name')
@@ -65,7 +65,7 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
   if (kind === 'secret')
     command.refuses({ '-d, --driver <driver>': 'secrets are kept by the managers, not by a plugin' });
   withConnectionFlags(command).run(run, async (args, self) => {
-    const content = await readContent(outside, args[1] ?? '-', kind);
+    const content = await readContent(cli, args[1] ?? '-', kind);
     const limit = kind === 'secret' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
     if (content.length >= limit) {
       throw new UsageError(
@@ -83,34 +83,34 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
       data,
       ...(templating === undefined ? {} : { templating }),
     };
-    return withApi(self, outside, async (api) => {
-      const options = { signal: outside.interrupt };
+    return withApi(self, cli, async (api) => {
+      const options = { signal: cli.interrupt };
       const made =
         kind === 'secret'
           ? await api.call('secret.create', { spec }, options)
           : await api.call('config.create', { spec }, options);
-      printLine(outside, made.id);
+      printLine(cli, made.id);
       return 0;
     });
   });
 }
 
-function list(outside: CliEnv, api: ApiConnection, kind: Kind): Promise<readonly (Secret | Config)[]> {
-  const options = { signal: outside.interrupt };
+function list(cli: CliEnv, api: ApiConnection, kind: Kind): Promise<readonly (Secret | Config)[]> {
+  const options = { signal: cli.interrupt };
   return kind === 'secret'
     ? api.call('secret.list', { stack: null }, options)
-    : listConfigs(api, null, outside.interrupt);
+    : listConfigs(api, null, cli.interrupt);
 }
 
 function registerList(parent: SwarmdCommand, run: Run, kind: Kind): void {
-  const { outside } = run;
+  const { cli } = run;
   withListFlags(parent.sub('ls', `list ${kind}s`).alias('list')).run(run, (_args, self) =>
-    withApi(self, outside, async (api) => {
+    withApi(self, cli, async (api) => {
       const options = self.opts<{ filter: string[]; format?: string; quiet?: boolean }>();
       const filters = parseFilters(options.filter, ['id', 'label', 'name']);
-      const now = outside.clock.nowMs();
+      const now = cli.clock.nowMs();
       const ago = (at: number): string => `${humanDuration(now - at)} ago`;
-      const rows = (await list(outside, api, kind))
+      const rows = (await list(cli, api, kind))
         .filter(
           ({ id, spec }) =>
             matchesFilter(filters, 'id', (value) => id.startsWith(value)) &&
@@ -125,38 +125,37 @@ function registerList(parent: SwarmdCommand, run: Run, kind: Kind): void {
           UpdatedAt: ago(meta.updatedAt),
           Labels: labelsText(spec.labels),
         }));
-      printList(outside, rows, columns, options);
+      printList(cli, rows, columns, options);
       return 0;
     }),
   );
 }
 
 function registerInspect(parent: SwarmdCommand, run: Run, kind: Kind): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('inspect', `show everything about ${kind}s`)
     .argument(`<${kind}...>`, 'names or ids')
     .value('-f, --format <format>', 'json or a template')
     .flag('--pretty', 'for people');
   withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, outside, async (api) => {
+    withApi(self, cli, async (api) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: (Secret | Config)[] = [];
       const exitCode = await forEachRef(
         refs,
         async (ref) => {
-          const options = { signal: outside.interrupt };
+          const options = { signal: cli.interrupt };
           const object =
             kind === 'secret'
               ? await api.call('secret.inspect', { ref }, options)
               : await api.call('config.inspect', { ref }, options);
           found.push(kind === 'secret' ? withoutData(object as Secret) : object);
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       );
-      if (pretty === true)
-        for (const object of found) outside.terminal.stdout.write(prettyFile(object, kind));
-      else printInspect(outside, found, format);
+      if (pretty === true) for (const object of found) cli.terminal.stdout.write(prettyFile(object, kind));
+      else printInspect(cli, found, format);
       return exitCode;
     }),
   );
@@ -185,22 +184,22 @@ function prettyFile(object: Secret | Config, kind: Kind): string {
 }
 
 function registerRemove(parent: SwarmdCommand, run: Run, kind: Kind): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('rm', `remove ${kind}s`)
     .alias('remove')
     .argument(`<${kind}...>`, 'names or ids');
   withConnectionFlags(command).run(run, (refs, self) =>
-    withApi(self, outside, (api) =>
+    withApi(self, cli, (api) =>
       forEachRef(
         refs,
         async (ref) => {
-          const options = { signal: outside.interrupt };
+          const options = { signal: cli.interrupt };
           if (kind === 'secret') await api.call('secret.remove', { ref }, options);
           else await api.call('config.remove', { ref }, options);
-          printLine(outside, ref);
+          printLine(cli, ref);
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       ),
     ),
   );

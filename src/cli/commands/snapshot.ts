@@ -20,31 +20,31 @@ export function registerSnapshot(program: SwarmdCommand, run: Run): void {
 }
 
 function registerSave(group: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = group
     .sub('save', 'write the state of the running cluster to a file')
     .argument('<file>', 'where to');
   withConnectionFlags(command as SwarmdCommand).run(run, (args, self) =>
-    withApi(self, outside, async (api) => {
-      const path = resolve(outside.cwd, args[0] ?? '');
-      const taken = await api.call('cluster.snapshot', {}, { signal: outside.interrupt });
+    withApi(self, cli, async (api) => {
+      const path = resolve(cli.cwd, args[0] ?? '');
+      const taken = await api.call('cluster.snapshot', {}, { signal: cli.interrupt });
       const state = Buffer.from(taken.state, 'base64');
       const { clusterId, index, term, members } = taken;
-      const takenAt = outside.clock.nowMs();
+      const takenAt = cli.clock.nowMs();
       const { encodeSnapshotFile, writeSnapshotFile } = await import(
         '../../daemon/recovery/snapshot-file.ts'
       );
       const bytes = encodeSnapshotFile(
-        { format: 1, clusterId, index, term, takenAt, version: outside.version, members },
+        { format: 1, clusterId, index, term, takenAt, version: cli.version, members },
         state,
       );
       await writeSnapshotFile(path, bytes);
       printLine(
-        outside,
+        cli,
         `Saved cluster ${clusterId} at entry ${index}, term ${term}: ${bytes.length} bytes in ${path}.`,
       );
       printLine(
-        outside,
+        cli,
         'The file holds the root key and every secret of the cluster: keep it as safe as those.',
       );
       return 0;
@@ -53,16 +53,16 @@ function registerSave(group: SwarmdCommand, run: Run): void {
 }
 
 function registerInspect(group: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = group
     .sub('inspect', 'show what a saved file holds, and whether it is whole')
     .argument('<file>', 'a file of `snapshot save`') as SwarmdCommand;
   command.value('-f, --format <format>', FORMAT).run(run, async (args, self) => {
     const { inspectSnapshot } = await import('../../daemon/recovery/inspect.ts');
-    const report = await inspectSnapshot(resolve(outside.cwd, args[0] ?? ''));
+    const report = await inspectSnapshot(resolve(cli.cwd, args[0] ?? ''));
     const { format } = self.opts<{ format?: string }>();
-    if (format === undefined) outside.terminal.stdout.write(snapshotText(report));
-    else printInspect(outside, [report], format);
+    if (format === undefined) cli.terminal.stdout.write(snapshotText(report));
+    else printInspect(cli, [report], format);
     return report.checksumOk && report.counts !== null ? 0 : 1;
   });
 }
@@ -93,7 +93,7 @@ function pairs(lines: readonly (readonly [string, string])[]): string {
 }
 
 function registerRestore(group: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = group
     .sub('restore', 'make the folder of a new one-manager cluster from a saved file')
     .argument('<file>', 'a file of `snapshot save`');
@@ -101,26 +101,26 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
     .list('--label <name=value>', 'label of the manager')
     .oneOf('--availability <state>', 'may the manager run tasks?', ['active', 'pause', 'drain']);
   placed.run(run, async (args, self) => {
-    const options = nodeOptionsOf(self, outside);
+    const options = nodeOptionsOf(self, cli);
     const { readSnapshotFile } = await import('../../daemon/recovery/snapshot-file.ts');
-    const file = await readSnapshotFile(resolve(outside.cwd, args[0] ?? ''));
+    const file = await readSnapshotFile(resolve(cli.cwd, args[0] ?? ''));
     const { restoreSnapshot } = await import('../../daemon/recovery/restore.ts');
     const made = await restoreSnapshot(file, options, systemRandom());
     printLine(
-      outside,
+      cli,
       `Restored cluster ${made.clusterId} in ${options.dataDir}, as of entry ${made.index - 1}.`,
     );
     printLine(
-      outside,
+      cli,
       `Its only manager is this machine (${made.nodeId}) at ${made.advertised}; every other node counts as down until it connects.\n`,
     );
-    printLine(outside, `Run it with: swarmd daemon --data-dir ${options.dataDir}`);
+    printLine(cli, `Run it with: swarmd daemon --data-dir ${options.dataDir}`);
     return 0;
   });
 }
 
 export function registerLog(program: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const group = program.sub('log', "the log of a manager's state: inspect");
   group.helpGroup(helpGroups.cluster);
   const command = group.sub('inspect', 'show what the log in a data folder holds; its daemon must not run');
@@ -132,9 +132,9 @@ export function registerLog(program: SwarmdCommand, run: Run): void {
       const { entries, format } = self.opts<{ entries?: string; format?: string }>();
       const range = entries === undefined ? null : rangeOf(self, entries);
       const { inspectDataDir } = await import('../../daemon/recovery/inspect.ts');
-      const report = await inspectDataDir(dataDirOf(self, outside), range);
-      if (format === undefined) printLog(outside, report);
-      else printInspect(outside, [report], format);
+      const report = await inspectDataDir(dataDirOf(self, cli), range);
+      if (format === undefined) printLog(cli, report);
+      else printInspect(cli, [report], format);
       return report.damage.length === 0 ? 0 : 1;
     });
 }
@@ -152,10 +152,10 @@ function rangeOf(command: SwarmdCommand, text: string): { from: number; to: numb
 /** Entries listed when the range has no end. */
 const OPEN_RANGE = 1_000;
 
-function printLog(outside: CliEnv, report: LogReport): void {
+function printLog(cli: CliEnv, report: LogReport): void {
   const { hardState, snapshot, counts, members, damage } = report;
   const total = counts.normal + counts.config + counts.empty + counts.damaged;
-  outside.terminal.stdout.write(
+  cli.terminal.stdout.write(
     pairs([
       ['Folder:', report.dataDir],
       ['Cluster:', report.clusterId ?? ''],
@@ -199,10 +199,10 @@ function printLog(outside: CliEnv, report: LogReport): void {
       ['Checks:', damage.length === 0 ? 'every record passes' : `${damage.length} FAILED`],
     ]),
   );
-  for (const what of damage) printLine(outside, `  ${what}`);
+  for (const what of damage) printLine(cli, `  ${what}`);
   if (report.entries.length === 0) return;
-  printLine(outside, '');
-  outside.terminal.stdout.write(
+  printLine(cli, '');
+  cli.terminal.stdout.write(
     formatTable(
       ['INDEX', 'TERM', 'KIND', 'BYTES', 'CRC', 'WHAT'],
       report.entries.map(({ index, term, kind, bytes, crcOk, what }) => [

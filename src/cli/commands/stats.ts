@@ -43,24 +43,24 @@ export function registerStats(program: SwarmdCommand, run: Run): void {
     .flag('--no-stream', 'once only')
     .flag('--no-trunc', 'full ids')
     .value('--format <format>', '"table", "json" or a template with fields such as {{.Name}}');
-  withConnectionFlags(command).run(run, (args, self) => stats(run.outside, self, args[0] ?? null));
+  withConnectionFlags(command).run(run, (args, self) => stats(run.cli, self, args[0] ?? null));
 }
 
-async function stats(outside: CliEnv, command: SwarmdCommand, service: string | null): Promise<number> {
+async function stats(cli: CliEnv, command: SwarmdCommand, service: string | null): Promise<number> {
   const flags = command.opts<StatsFlags>();
-  const isLive = flags.stream !== false && outside.terminal.isTty && flags.format === undefined;
-  const { interrupt, clock } = outside;
-  return withApi(command, outside, async (api) => {
+  const isLive = flags.stream !== false && cli.terminal.isTty && flags.format === undefined;
+  const { interrupt, clock } = cli;
+  return withApi(command, cli, async (api) => {
     let before = await look(api, service, interrupt);
     try {
       for (;;) {
         await sleep(clock, STATS_INTERVAL_MS, interrupt);
         const now = await look(api, service, interrupt);
-        if (isLive) printRaw(outside, HOME);
-        printList(outside, statsRows(before, now, flags.trunc === false), COLUMNS, flags);
-        if (isLive) printRaw(outside, CLEAR_REST);
+        if (isLive) printRaw(cli, HOME);
+        printList(cli, statsRows(before, now, flags.trunc === false), COLUMNS, flags);
+        if (isLive) printRaw(cli, CLEAR_REST);
         for (const { hostname, reason } of now.missing)
-          printError(outside, `warning: node ${hostname}: ${reason}`);
+          printError(cli, `warning: node ${hostname}: ${reason}`);
         if (!isLive) return now.missing.length === 0 ? 0 : 1;
         before = now;
       }

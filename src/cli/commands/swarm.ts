@@ -27,7 +27,7 @@ export function registerSwarm(program: SwarmdCommand, run: Run): void {
 }
 
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('update', 'change the settings of the cluster')
     .value(
@@ -45,8 +45,8 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         1,
       );
     }
-    return withApi(self, outside, async (api) => {
-      const options = { signal: outside.interrupt };
+    return withApi(self, cli, async (api) => {
+      const options = { signal: cli.interrupt };
       const before = await retryOnConflict(async () => {
         const { meta, spec } = await api.call('cluster.inspect', {}, options);
         const defaultProcessUser = (user ?? spec.defaultProcessUser) || undefined;
@@ -54,13 +54,13 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
         await api.call('cluster.update', { version: meta.version, spec: changed }, options);
         return spec;
       });
-      printLine(outside, 'Swarm updated.');
+      printLine(cli, 'Swarm updated.');
       if (user !== undefined)
         printError(
-          outside,
+          cli,
           'Running process tasks keep their user until they are replaced: swarmd service update --force SERVICE',
         );
-      if (settings.autolock === true && before.autolock !== true) await printUnlockKey(outside, api);
+      if (settings.autolock === true && before.autolock !== true) await printUnlockKey(cli, api);
       return 0;
     });
   });
@@ -78,7 +78,7 @@ interface AuthorityFlags {
 }
 
 function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('ca', "show or replace the cluster's root certificate")
     .flag(
@@ -94,54 +94,54 @@ function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
       '--cert-expiry <duration>': 'use `swarmd swarm update --cert-expiry`',
     });
   withConnectionFlags(command).run(run, (_args, self) =>
-    withApi(self, outside, async (api) => {
+    withApi(self, cli, async (api) => {
       const flags = self.opts<AuthorityFlags>();
       if (flags.rotate !== true && (flags.caCert ?? flags.caKey) !== undefined) {
         throw new UsageError('--ca-cert and --ca-key are for --rotate', fullName(self), 1);
       }
-      const options = { signal: outside.interrupt };
+      const options = { signal: cli.interrupt };
       if (flags.rotate === true) {
-        await api.call('cluster.rotate-root', newRoot(outside, flags), options);
+        await api.call('cluster.rotate-root', newRoot(cli, flags), options);
         if (flags.detach === true) return 0;
-        const waiting = waitForRenewal(outside, api, flags.quiet === true);
-        const isOverTcp = hostOf(self, outside).startsWith('tcp://');
-        if (!(await (isOverTcp ? untilDisconnected(outside, waiting) : waiting))) return 0;
+        const waiting = waitForRenewal(cli, api, flags.quiet === true);
+        const isOverTcp = hostOf(self, cli).startsWith('tcp://');
+        if (!(await (isOverTcp ? untilDisconnected(cli, waiting) : waiting))) return 0;
       }
       const { rootCertificatePem, rootRotation } = await api.call('cluster.inspect', {}, options);
-      if (rootRotation !== undefined) printError(outside, waitingLine(rootRotation.waitingFor));
-      outside.terminal.stdout.write(rootCertificatePem);
+      if (rootRotation !== undefined) printError(cli, waitingLine(rootRotation.waitingFor));
+      cli.terminal.stdout.write(rootCertificatePem);
       return 0;
     }),
   );
 }
 
 function newRoot(
-  outside: CliEnv,
+  cli: CliEnv,
   { caCert, caKey }: AuthorityFlags,
 ): { certificatePem?: string; keyPem?: string } {
   return {
-    ...(caCert === undefined ? {} : { certificatePem: readGiven(outside, caCert) }),
-    ...(caKey === undefined ? {} : { keyPem: readGiven(outside, caKey) }),
+    ...(caCert === undefined ? {} : { certificatePem: readGiven(cli, caCert) }),
+    ...(caKey === undefined ? {} : { keyPem: readGiven(cli, caKey) }),
   };
 }
 
 /** Waits until no node needs the old root any more; false when interrupted. */
-async function waitForRenewal(outside: CliEnv, api: ApiConnection, quiet: boolean): Promise<boolean> {
+async function waitForRenewal(cli: CliEnv, api: ApiConnection, quiet: boolean): Promise<boolean> {
   let told = '';
-  while (!outside.interrupt.aborted) {
-    const { rootRotation } = await api.call('cluster.inspect', {}, { signal: outside.interrupt });
+  while (!cli.interrupt.aborted) {
+    const { rootRotation } = await api.call('cluster.inspect', {}, { signal: cli.interrupt });
     if (rootRotation === undefined) return true;
     const line = waitingLine(rootRotation.waitingFor);
-    if (!quiet && line !== told) printError(outside, line);
+    if (!quiet && line !== told) printError(cli, line);
     told = line;
-    await sleep(outside.clock, POLL_MS, outside.interrupt).catch(() => {});
+    await sleep(cli.clock, POLL_MS, cli.interrupt).catch(() => {});
   }
-  printError(outside, 'the rotation goes on; "swarmd swarm ca" says whom it waits for');
+  printError(cli, 'the rotation goes on; "swarmd swarm ca" says whom it waits for');
   return false;
 }
 
 /** A client with a certificate of the old root never sees the rotation finish: it is disconnected at that moment. */
-async function untilDisconnected(outside: CliEnv, waiting: Promise<boolean>): Promise<boolean> {
+async function untilDisconnected(cli: CliEnv, waiting: Promise<boolean>): Promise<boolean> {
   try {
     return await waiting;
   } catch (error) {
@@ -149,7 +149,7 @@ async function untilDisconnected(outside: CliEnv, waiting: Promise<boolean>): Pr
       error instanceof SwarmdError && error.code === 'UNAVAILABLE' && error.cause !== undefined;
     if (!isDisconnected) throw error;
     printError(
-      outside,
+      cli,
       'The connection ended, as it does when the rotation finishes: certificates of the old root are refused from then on. On a manager, check with "swarmd swarm ca" and create a new one with "swarmd api-cert".',
     );
     return false;
@@ -161,12 +161,12 @@ function waitingLine(nodes: readonly string[]): string {
 }
 
 function registerUnlock(parent: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const unlock = parent.sub('unlock', 'give a manager that was started again its key, from standard input');
   withConnectionFlags(unlock).run(run, (_args, self) =>
-    withApi(self, outside, async (api) => {
-      const key = await readUnlockKey(outside);
-      await api.call('node.unlock', { key }, { signal: outside.interrupt });
+    withApi(self, cli, async (api) => {
+      const key = await readUnlockKey(cli);
+      await api.call('node.unlock', { key }, { signal: cli.interrupt });
       return 0;
     }),
   );
@@ -176,8 +176,8 @@ function registerUnlock(parent: SwarmdCommand, run: Run): void {
     .flag('--rotate', 'make a new key');
   withConnectionFlags(key).run(run, (_args, self) => {
     const { quiet, rotate } = self.opts<{ quiet?: boolean; rotate?: boolean }>();
-    return withApi(self, outside, async (api) => {
-      const options = { signal: outside.interrupt };
+    return withApi(self, cli, async (api) => {
+      const options = { signal: cli.interrupt };
       const { unlockKey } = await api.call('cluster.unlock-key', { rotate: rotate === true }, options);
       if (unlockKey === null) {
         throw new SwarmdError(
@@ -186,11 +186,11 @@ function registerUnlock(parent: SwarmdCommand, run: Run): void {
         );
       }
       if (quiet === true) {
-        printLine(outside, unlockKey);
+        printLine(cli, unlockKey);
         return 0;
       }
-      if (rotate === true) printLine(outside, 'The unlock key was changed.\n');
-      await printUnlockKey(outside, api);
+      if (rotate === true) printLine(cli, 'The unlock key was changed.\n');
+      await printUnlockKey(cli, api);
       return 0;
     });
   });

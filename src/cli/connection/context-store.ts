@@ -40,8 +40,8 @@ function storePath({ env, home }: CliEnv): string {
 }
 
 /** Throws CORRUPT for a damaged file: falling back to the local daemon would send commands to the wrong cluster. */
-export function readContexts(outside: CliEnv): ContextStore {
-  const path = storePath(outside);
+export function readContexts(cli: CliEnv): ContextStore {
+  const path = storePath(cli);
   const damaged = (reason: string): SwarmdError =>
     new SwarmdError('CORRUPT', `cannot read the contexts in ${path}: ${reason}; repair or delete the file`);
   let document: unknown;
@@ -70,8 +70,8 @@ function isContext(value: unknown): value is NamedContext {
 }
 
 /** Replaces the file atomically; a symbolic link to it stays one. */
-export function writeContexts(outside: CliEnv, store: ContextStore): void {
-  const named = storePath(outside);
+export function writeContexts(cli: CliEnv, store: ContextStore): void {
+  const named = storePath(cli);
   const path = existsSync(named) ? realpathSync(named) : named;
   const temporary = `${path}.${crypto.randomUUID()}`;
   try {

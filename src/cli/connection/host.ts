@@ -22,7 +22,7 @@ export type Selection =
   | { readonly source: '--context' | 'SWARMD_CONTEXT' | 'current' | 'local'; readonly context: string };
 
 /** Finds the setting that decides; reads the stored contexts only if no flag or variable does. */
-export function selectionOf(command: SwarmdCommand, outside: CliEnv): Selection {
+export function selectionOf(command: SwarmdCommand, cli: CliEnv): Selection {
   const given = inheritedFlags(command);
   const host = given['host'] ?? given['H'] ?? '';
   const context = given['context'] ?? '';
@@ -32,29 +32,29 @@ export function selectionOf(command: SwarmdCommand, outside: CliEnv): Selection 
   if (context !== '') return { source: '--context', context };
   const local = { source: 'local', context: DEFAULT_CONTEXT } as const;
   if (given['dataDir'] !== undefined || given['config'] !== undefined) return local;
-  const { SWARMD_HOST = '', SWARMD_CONTEXT = '', SWARMD_DATA_DIR = '', SWARMD_CONFIG = '' } = outside.env;
+  const { SWARMD_HOST = '', SWARMD_CONTEXT = '', SWARMD_DATA_DIR = '', SWARMD_CONFIG = '' } = cli.env;
   if (SWARMD_HOST !== '') return { source: 'SWARMD_HOST', host: SWARMD_HOST };
   if (SWARMD_CONTEXT !== '') return { source: 'SWARMD_CONTEXT', context: SWARMD_CONTEXT };
   if (SWARMD_DATA_DIR !== '' || SWARMD_CONFIG !== '') return local;
-  return { source: 'current', context: readContexts(outside).current };
+  return { source: 'current', context: readContexts(cli).current };
 }
 
 /** The daemon that a command talks to. */
-export function endpointOf(command: SwarmdCommand, outside: CliEnv): Endpoint {
-  const selection = selectionOf(command, outside);
+export function endpointOf(command: SwarmdCommand, cli: CliEnv): Endpoint {
+  const selection = selectionOf(command, cli);
   if ('host' in selection) {
     const { host } = selection;
-    const certPath = outside.env['SWARMD_CERT_PATH'] ?? '';
+    const certPath = cli.env['SWARMD_CERT_PATH'] ?? '';
     return certPath === '' ? { host } : { host, certPath, certPathSource: 'SWARMD_CERT_PATH' };
   }
-  if (selection.context === DEFAULT_CONTEXT) return { host: `unix://${localSocketOf(command, outside)}` };
-  const { name, host, certPath } = findContext(readContexts(outside), selection.context);
+  if (selection.context === DEFAULT_CONTEXT) return { host: `unix://${localSocketOf(command, cli)}` };
+  const { name, host, certPath } = findContext(readContexts(cli), selection.context);
   return certPath === undefined ? { host } : { host, certPath, certPathSource: `context "${name}"` };
 }
 
 /** The address of the daemon's API. */
-export function hostOf(command: SwarmdCommand, outside: CliEnv): string {
-  return endpointOf(command, outside).host;
+export function hostOf(command: SwarmdCommand, cli: CliEnv): string {
+  return endpointOf(command, cli).host;
 }
 
 /** Whether the daemon is reached over the network, and so may be on another machine. */
@@ -65,13 +65,13 @@ export function isRemote({ host }: Endpoint): boolean {
 /** Calls `work` with a connection to the daemon and closes it. */
 export async function withApi<T>(
   command: SwarmdCommand,
-  outside: CliEnv,
+  cli: CliEnv,
   work: (api: ApiConnection) => Promise<T>,
 ): Promise<T> {
-  const api = outside.connect(endpointOf(command, outside));
+  const api = cli.connect(endpointOf(command, cli));
   try {
     // ssh's prompts must be over before a command reads the terminal or starts a timer.
-    await api.logIn?.(outside.interrupt);
+    await api.logIn?.(cli.interrupt);
     return await work(api);
   } finally {
     api.close();

@@ -12,21 +12,21 @@ const LOCAL_ONLY = new Set([
 ]);
 
 /** Throws a UsageError if `command` acts only on this machine and a remote daemon is selected. */
-export function rejectRemoteDaemon(command: SwarmdCommand, outside: CliEnv): void {
+export function rejectRemoteDaemon(command: SwarmdCommand, cli: CliEnv): void {
   const name = fullName(command).replace(/^swarmd /, '');
   if (!LOCAL_ONLY.has(name)) return;
   // A service must start at boot whichever context root last selected, and quickstart has a daemon of its own.
   const { host, context } = inheritedFlags(command);
   if (['daemon', 'quickstart'].includes(name) && host === undefined && context === undefined) return;
-  const selection = selectionOf(command, outside);
+  const selection = selectionOf(command, cli);
   if ('context' in selection && selection.context === DEFAULT_CONTEXT) return;
-  const endpoint = endpointOf(command, outside);
+  const endpoint = endpointOf(command, cli);
   if (!isRemote(endpoint)) return;
   const setting = 'context' in selection ? `context "${selection.context}"` : selection.source;
   const problem = `"swarmd ${name}" acts only on this machine, but ${setting} selects ${endpoint.host}`;
   // Scripts written for 0.1.0 export a TCP address once and then start nodes.
   if (selection.source === 'SWARMD_HOST' && endpoint.host.startsWith('tcp://')) {
-    printError(outside, `Warning: ${problem}`);
+    printError(cli, `Warning: ${problem}`);
     return;
   }
   const here = selection.source.startsWith('--')

@@ -40,15 +40,15 @@ export async function listConfigs(
  * them yet.
  */
 export async function fetchIds(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   used: readonly string[] = [],
 ): Promise<IdsByName> {
-  const options = { signal: outside.interrupt };
+  const options = { signal: cli.interrupt };
   const [networks, secrets, configs] = await Promise.all([
     api.call('network.list', { stack: null }, options),
     api.call('secret.list', { stack: null }, options),
-    listConfigs(api, null, outside.interrupt),
+    listConfigs(api, null, cli.interrupt),
   ]);
   const made: Network[] = [];
   for (const name of new Set(used)) {

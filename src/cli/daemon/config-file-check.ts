@@ -18,18 +18,18 @@ import { FlagReader } from '../flags/values.ts';
 const ENGINE_HOST = /^(none|unix:\/\/.+|(tcp|http):\/\/.+:\d+\/?)$/;
 
 /** Throws UsageError with file and line at the first unknown key or invalid value, even one that a flag overrides. */
-export function checkConfigFile(command: SwarmdCommand, outside: CliEnv): void {
+export function checkConfigFile(command: SwarmdCommand, cli: CliEnv): void {
   const keys = configKeys();
-  const entries = [...configEntriesOf(command, outside)];
+  const entries = [...configEntriesOf(command, cli)];
   // Values accumulate, and the pool comes last: whether it is large enough depends on the mask length.
   entries.sort(([a], [b]) => Number(a === 'default-addr-pool') - Number(b === 'default-addr-pool'));
   const values: Record<string, FlagValue> = {};
   for (const [name, { mark, value }] of entries) {
     const key = keys.get(name);
     if (key === undefined) throw configError(mark, unknownKey(name, [...keys.keys()]));
-    const given = flagValueOf(key, value, outside.home);
+    const given = flagValueOf(key, value, cli.home);
     values[key.option.attributeName()] = given;
-    const problem = addressProblem(name, given) ?? flagProblem(command, outside, new FlagReader(values));
+    const problem = addressProblem(name, given) ?? flagProblem(command, cli, new FlagReader(values));
     if (problem !== null) throw configError(mark, `${name}: ${problem}`);
   }
 }
@@ -58,9 +58,9 @@ function addressProblem(name: string, value: FlagValue): string | null {
 }
 
 /** Why these values would be rejected as flags, without the name of the flag or field. */
-function flagProblem(command: SwarmdCommand, outside: CliEnv, flags: FlagReader): string | null {
+function flagProblem(command: SwarmdCommand, cli: CliEnv, flags: FlagReader): string | null {
   try {
-    const { clusterSpec } = resolveOptions(command, outside, {
+    const { clusterSpec } = resolveOptions(command, cli, {
       dataDir: '/',
       flags,
       saved: {},

@@ -28,19 +28,19 @@ export function withConfigFlag(command: SwarmdCommand): SwarmdCommand {
 }
 
 /** Lets every command of the program read the configuration file. */
-export function withConfigFile(program: SwarmdCommand, outside: CliEnv): void {
+export function withConfigFile(program: SwarmdCommand, cli: CliEnv): void {
   withConfigFlag(program).hook('preAction', async (_program, command) => {
     // `install` reads the default file whatever the environment names.
-    const paths = [namedConfigPath(command as SwarmdCommand, outside), defaultConfigPath(outside)];
+    const paths = [namedConfigPath(command as SwarmdCommand, cli), defaultConfigPath(cli)];
     if (paths.some((path) => path !== undefined && needsParser(path)))
       parse = (await import('../../compose/yaml/tree.ts')).parseYaml;
   });
 }
 
 /** The absolute path that `--config` or SWARMD_CONFIG names. */
-export function namedConfigPath(command: SwarmdCommand, outside: CliEnv): string | undefined {
-  const named = inheritedFlags(command)['config'] || outside.env['SWARMD_CONFIG'];
-  return named ? resolve(outside.cwd, named) : undefined;
+export function namedConfigPath(command: SwarmdCommand, cli: CliEnv): string | undefined {
+  const named = inheritedFlags(command)['config'] || cli.env['SWARMD_CONFIG'];
+  return named ? resolve(cli.cwd, named) : undefined;
 }
 
 function defaultConfigPath({ isRoot, env, home }: CliEnv): string {
@@ -51,9 +51,9 @@ function defaultConfigPath({ isRoot, env, home }: CliEnv): string {
 }
 
 /** Reads the named file, or else the default one, which may be missing. Throws UsageError. */
-export function readConfigFile(command: SwarmdCommand, outside: CliEnv): ConfigFile {
-  const named = namedConfigPath(command, outside);
-  const path = named ?? defaultConfigPath(outside);
+export function readConfigFile(command: SwarmdCommand, cli: CliEnv): ConfigFile {
+  const named = namedConfigPath(command, cli);
+  const path = named ?? defaultConfigPath(cli);
   const isNamed = named !== undefined;
   try {
     return { isNamed, entries: entriesOf(path, readText(path)) };

@@ -28,27 +28,27 @@ const POLL_MS = 100;
  * directory before it answers, so one that is still starting is waited for.
  */
 export async function findIdleDaemon(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   { dataDir, socketPath }: NodeOptions,
 ): Promise<string | null> {
-  const deadline = outside.clock.monotonicMs() + ANSWER_WAIT_MS;
+  const deadline = cli.clock.monotonicMs() + ANSWER_WAIT_MS;
   for (;;) {
     // It may have been started with another socket than this command would use.
-    for (const socket of new Set([socketPath, localSocketOf(command, outside)])) {
-      const info = await infoAt(outside, socket);
+    for (const socket of new Set([socketPath, localSocketOf(command, cli)])) {
+      const info = await infoAt(cli, socket);
       if (info !== null) return info.role === 'none' && info.isLocked !== true ? socket : null;
     }
     const owner = await liveOwner(join(dataDir, 'swarmd.pid'));
-    if (owner === null || outside.clock.monotonicMs() > deadline) return null;
-    await sleep(outside.clock, POLL_MS, outside.interrupt);
+    if (owner === null || cli.clock.monotonicMs() > deadline) return null;
+    await sleep(cli.clock, POLL_MS, cli.interrupt);
   }
 }
 
-async function infoAt(outside: CliEnv, socket: string): Promise<InfoView | null> {
-  const api = outside.connect(`unix://${socket}`);
+async function infoAt(cli: CliEnv, socket: string): Promise<InfoView | null> {
+  const api = cli.connect(`unix://${socket}`);
   try {
-    return await api.call('info', {}, { signal: outside.interrupt });
+    return await api.call('info', {}, { signal: cli.interrupt });
   } catch (error) {
     if (error instanceof SwarmdError) return null;
     throw error;
@@ -63,9 +63,9 @@ export async function startMembership(
   command: SwarmdCommand,
   options: NodeOptions,
   mode: Extract<StartMode, { readonly kind: 'init' | 'join' }>,
-  outside: CliEnv,
+  cli: CliEnv,
 ): Promise<InfoView> {
-  const signal = outside.interrupt;
+  const signal = cli.interrupt;
   const isGiven = (name: string): boolean => {
     const option = command.options.find((one) => one.name() === name);
     return option !== undefined && command.getOptionValueSource(option.attributeName()) === 'cli';
@@ -79,7 +79,7 @@ export async function startMembership(
     );
   }
   const { listen, advertise, dataPathAddress, availability } = options;
-  const { flags } = daemonSettingsOf(command, outside);
+  const { flags } = daemonSettingsOf(command, cli);
   // What is not said is as the daemon was started.
   const place: EnterParams = {
     listen: flags.has('listen-addr') ? formatAddress(listen.host, listen.port) : null,

@@ -11,25 +11,25 @@ import { inheritedFlags } from '../flags/inherited.ts';
 import { printError, printLine } from '../output/format.ts';
 
 /** Removes the local node where `error` says that its daemon did not respond; throws `error` otherwise. */
-export async function leaveOffline(command: SwarmdCommand, outside: CliEnv, error: unknown): Promise<number> {
+export async function leaveOffline(command: SwarmdCommand, cli: CliEnv, error: unknown): Promise<number> {
   const isSilent = error instanceof SwarmdError && error.code === 'UNAVAILABLE';
-  const dataDir = isSilent ? directoryOf(command, outside) : null;
+  const dataDir = isSilent ? directoryOf(command, cli) : null;
   if (dataDir === null || !existsSync(join(dataDir, 'identity.json'))) throw error;
-  const there = { ...outside, env: { ...outside.env, SWARMD_DATA_DIR: dataDir } };
+  const there = { ...cli, env: { ...cli.env, SWARMD_DATA_DIR: dataDir } };
   const { leaveWithoutDaemon } = await import('../../daemon/recovery/abandon.ts');
-  await leaveWithoutDaemon(nodeOptionsOf(command, there), (line) => printError(outside, line));
-  printLine(outside, 'This node left the cluster.');
+  await leaveWithoutDaemon(nodeOptionsOf(command, there), (line) => printError(cli, line));
+  printLine(cli, 'This node left the cluster.');
   printError(
-    outside,
+    cli,
     'Its daemon was not running, so no manager was told. Unless this was a copy of another node, run "swarmd node rm --force" on a manager.',
   );
   return 0;
 }
 
 /** The data directory of the daemon that the command addresses; null if that is not known, or on another machine. */
-function directoryOf(command: SwarmdCommand, outside: CliEnv): string | null {
-  const host = hostOf(command, outside);
-  if (host === `unix://${localSocketOf(command, outside)}`) return dataDirOf(command, outside);
+function directoryOf(command: SwarmdCommand, cli: CliEnv): string | null {
+  const host = hostOf(command, cli);
+  if (host === `unix://${localSocketOf(command, cli)}`) return dataDirOf(command, cli);
   // A --data-dir that names another daemon than the socket leaves it unclear which one is meant.
   const isNamed = inheritedFlags(command)['dataDir'] !== undefined;
   return isNamed ? null : (/^unix:\/\/(\/.+)\/swarmd\.sock$/.exec(host)?.[1] ?? null);

@@ -33,34 +33,28 @@ type Announce = (
 
 /** Starts a daemon as the flags say and tells about it with `announce`; returns when it has ended or is detached. */
 export async function runDaemon(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   mode: StartMode,
   announce: Announce,
 ): Promise<number> {
   const { checkConfigFile } = await import('./config-file-check.ts');
-  checkConfigFile(command, outside);
-  const options = nodeOptionsOf(command, outside);
+  checkConfigFile(command, cli);
+  const options = nodeOptionsOf(command, cli);
   if (mode.kind === 'resume' || mode.kind === 'force-new-cluster')
-    return await start(
-      outside,
-      command,
-      { ...options, move: addressChangeOf(command, outside) },
-      mode,
-      announce,
-    );
+    return await start(cli, command, { ...options, move: addressChangeOf(command, cli) }, mode, announce);
   const { startMembership, findIdleDaemon } = await import('./idle.ts');
   const enterIdleDaemon = async (): Promise<boolean> => {
-    const socketPath = await findIdleDaemon(outside, command, options);
+    const socketPath = await findIdleDaemon(cli, command, options);
     if (socketPath === null) return false;
-    const api = outside.connect(`unix://${socketPath}`);
+    const api = cli.connect(`unix://${socketPath}`);
     try {
       const { nodeId, advertiseAddress: advertised } = await startMembership(
         api,
         command,
         options,
         mode,
-        outside,
+        cli,
       );
       await announce(api, { nodeId, advertised, socketPath });
       return true;
@@ -70,12 +64,12 @@ export async function runDaemon(
   };
   if (await enterIdleDaemon()) return 0;
   try {
-    return await start(outside, command, options, mode, announce);
+    return await start(cli, command, options, mode, announce);
   } catch (error) {
     const isLocked = error instanceof SwarmdError && error.code === 'LOCKED';
     // A daemon that started at the same moment may have taken the lock first.
     if ((isLocked || isDetached(command)) && (await enterIdleDaemon())) return 0;
-    throw isLocked ? await memberError(outside, options, error) : error;
+    throw isLocked ? await memberError(cli, options, error) : error;
   }
 }
 
@@ -84,24 +78,24 @@ function isDetached(command: SwarmdCommand): boolean {
 }
 
 function start(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   options: NodeOptions,
   mode: StartMode,
   announce: Announce,
 ): Promise<number> {
-  return (isDetached(command) ? runInBackground : runHere)(outside, command, options, mode, announce);
+  return (isDetached(command) ? runInBackground : runHere)(cli, command, options, mode, announce);
 }
 
 /** Who makes or enters a cluster where the daemon is in one looks for this rather than for its folder. */
 async function memberError(
-  outside: CliEnv,
+  cli: CliEnv,
   { socketPath }: NodeOptions,
   error: SwarmdError,
 ): Promise<SwarmdError> {
-  const api = outside.connect(`unix://${socketPath}`);
+  const api = cli.connect(`unix://${socketPath}`);
   try {
-    const { role } = await api.call('info', {}, { signal: outside.interrupt });
+    const { role } = await api.call('info', {}, { signal: cli.interrupt });
     if (role === 'none') return error;
     const ways =
       'leave that first with "swarmd leave", or give another node on this machine its own --data-dir';
@@ -116,18 +110,18 @@ async function memberError(
 }
 
 async function runHere(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   options: NodeOptions,
   mode: StartMode,
   announce: Announce,
 ): Promise<number> {
-  const { fromFile } = daemonSettingsOf(command, outside);
-  const node = await outside.startNode(options, mode);
+  const { fromFile } = daemonSettingsOf(command, cli);
+  const node = await cli.startNode(options, mode);
   saveOptions(options, fromFile);
   // The command that started this one in the background tells; what it tells (a token) is not for the log.
-  if (outside.env[BACKGROUND] !== undefined) return waitForExit(outside, node);
-  const api = outside.connect(`unix://${node.socketPath}`);
+  if (cli.env[BACKGROUND] !== undefined) return waitForExit(cli, node);
+  const api = cli.connect(`unix://${node.socketPath}`);
   try {
     await announce(api, node);
   } catch (error) {
@@ -137,41 +131,41 @@ async function runHere(
     api.close();
   }
   printLine(
-    outside,
-    `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: swarmd daemon ${placeArgs(command, outside, options).join(' ')}`,
+    cli,
+    `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: swarmd daemon ${placeArgs(command, cli, options).join(' ')}`,
   );
-  return waitForExit(outside, node);
+  return waitForExit(cli, node);
 }
 
 /** The flags that make another process use the same data directory and configuration file. */
-function placeArgs(command: SwarmdCommand, outside: CliEnv, { dataDir }: NodeOptions): string[] {
-  const config = namedConfigPath(command, outside);
+function placeArgs(command: SwarmdCommand, cli: CliEnv, { dataDir }: NodeOptions): string[] {
+  const config = namedConfigPath(command, cli);
   return ['--data-dir', dataDir, ...(config === undefined ? [] : ['--config', config])];
 }
 
 /** Waits for the daemon to end; a signal stops it in order. */
 export async function waitForExit(
-  outside: CliEnv,
+  cli: CliEnv,
   node: RunningNode,
   stopOptions: StopOptions = {},
 ): Promise<number> {
   const stop = (): void => {
-    const { reason } = outside.interrupt;
+    const { reason } = cli.interrupt;
     const restarts = reason instanceof SwarmdError && reason.details['signal'] === RESTART_SIGNAL;
     // What stop meets is told by `ended`.
     node.stop(restarts ? { ...stopOptions, restarts } : stopOptions).catch(() => {});
   };
-  if (outside.interrupt.aborted) stop();
-  else outside.interrupt.addEventListener('abort', stop, { once: true });
+  if (cli.interrupt.aborted) stop();
+  else cli.interrupt.addEventListener('abort', stop, { once: true });
   try {
     return await node.ended;
   } finally {
-    outside.interrupt.removeEventListener('abort', stop);
+    cli.interrupt.removeEventListener('abort', stop);
   }
 }
 
 /** The command line of this command without --detach. */
-function backgroundArgs(command: SwarmdCommand, outside: CliEnv, options: NodeOptions): string[] {
+function backgroundArgs(command: SwarmdCommand, cli: CliEnv, options: NodeOptions): string[] {
   const args: string[] = [];
   for (const option of command.options) {
     const value: unknown = command.opts()[option.attributeName()];
@@ -183,40 +177,40 @@ function backgroundArgs(command: SwarmdCommand, outside: CliEnv, options: NodeOp
     else if (value === !option.negate) args.push(name);
   }
   const words = fullName(command).split(' ').slice(1);
-  return [...words, ...placeArgs(command, outside, options), ...args, ...command.args];
+  return [...words, ...placeArgs(command, cli, options), ...args, ...command.args];
 }
 
 async function runInBackground(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   options: NodeOptions,
   mode: StartMode,
   announce: Announce,
 ): Promise<number> {
   const logFile = join(options.dataDir, 'swarmd.log');
-  const api = outside.connect(`unix://${options.socketPath}`);
+  const api = cli.connect(`unix://${options.socketPath}`);
   try {
-    if (await answers(outside, api)) {
+    if (await answers(cli, api)) {
       throw new SwarmdError('LOCKED', `a daemon already runs with the data folder ${options.dataDir}`);
     }
-    const daemon = outside.startBackground(backgroundArgs(command, outside, options), logFile);
-    const info = await untilAnswer(outside, api, daemon, logFile, mode);
+    const daemon = cli.startBackground(backgroundArgs(command, cli, options), logFile);
+    const info = await untilAnswer(cli, api, daemon, logFile, mode);
     const { nodeId, advertiseAddress: advertised } = info;
     await announce(api, { nodeId, advertised, socketPath: options.socketPath });
-    printLine(outside, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
+    printLine(cli, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
     // In the foreground its log says so.
     const { metrics } = options;
     if (metrics !== undefined && !metrics.isKnown && isExposed(metrics))
-      printError(outside, `warning: ${EXPOSED_METRICS_WARNING}`);
+      printError(cli, `warning: ${EXPOSED_METRICS_WARNING}`);
     return 0;
   } finally {
     api.close();
   }
 }
 
-async function answers(outside: CliEnv, api: ApiConnection): Promise<boolean> {
+async function answers(cli: CliEnv, api: ApiConnection): Promise<boolean> {
   try {
-    await api.call('info', {}, { signal: outside.interrupt });
+    await api.call('info', {}, { signal: cli.interrupt });
     return true;
   } catch (error) {
     if (error instanceof SwarmdError && error.code === 'UNAVAILABLE') return false;
@@ -225,13 +219,13 @@ async function answers(outside: CliEnv, api: ApiConnection): Promise<boolean> {
 }
 
 async function untilAnswer(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   daemon: BackgroundDaemon,
   logFile: string,
   mode: StartMode,
 ): Promise<{ nodeId: string; advertiseAddress: string }> {
-  const deadline = outside.clock.monotonicMs() + START_MS;
+  const deadline = cli.clock.monotonicMs() + START_MS;
   for (;;) {
     const ended = daemon.exitCode();
     if (ended !== null) {
@@ -241,20 +235,20 @@ async function untilAnswer(
       );
     }
     try {
-      const info = await api.call('info', {}, { signal: outside.interrupt });
+      const info = await api.call('info', {}, { signal: cli.interrupt });
       // A daemon started by init or join answers only as a member; any other answer is from another daemon.
       if (mode.kind === 'resume' || info.nodeId !== '') return info;
     } catch (error) {
-      outside.interrupt.throwIfAborted();
+      cli.interrupt.throwIfAborted();
       if (!(error instanceof SwarmdError)) throw error;
     }
-    if (outside.clock.monotonicMs() > deadline) {
+    if (cli.clock.monotonicMs() > deadline) {
       throw new SwarmdError(
         'TIMEOUT',
         `the daemon (process ${daemon.pid}) did not answer in ${START_MS / 1000} s; its last words:\n${lastLines(logFile)}`,
       );
     }
-    await sleep(outside.clock, POLL_MS, outside.interrupt);
+    await sleep(cli.clock, POLL_MS, cli.interrupt);
   }
 }
 

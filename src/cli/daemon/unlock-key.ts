@@ -4,29 +4,19 @@ import type { ApiConnection, CliEnv } from '../context.ts';
 import { printLine } from '../output/format.ts';
 
 /** Shows what `swarm unlock` will ask for. */
-export async function printUnlockKey(outside: CliEnv, api: ApiConnection): Promise<void> {
-  const { unlockKey } = await api.call(
-    'cluster.unlock-key',
-    { rotate: false },
-    { signal: outside.interrupt },
-  );
+export async function printUnlockKey(cli: CliEnv, api: ApiConnection): Promise<void> {
+  const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false }, { signal: cli.interrupt });
   if (unlockKey === null) return;
-  printLine(
-    outside,
-    'To unlock a manager after it starts again, run `swarmd swarm unlock` and give this key:\n',
-  );
-  printLine(outside, `    ${unlockKey}\n`);
-  printLine(
-    outside,
-    'Keep it in a safe place: without it a manager that was stopped cannot be started again.',
-  );
+  printLine(cli, 'To unlock a manager after it starts again, run `swarmd swarm unlock` and give this key:\n');
+  printLine(cli, `    ${unlockKey}\n`);
+  printLine(cli, 'Keep it in a safe place: without it a manager that was stopped cannot be started again.');
 }
 
 /** One line of standard input; what is typed at a terminal is not shown. */
-export async function readUnlockKey(outside: CliEnv): Promise<string> {
-  const typing = outside.openTyping();
+export async function readUnlockKey(cli: CliEnv): Promise<string> {
+  const typing = cli.openTyping();
   if (typing.isTty) {
-    outside.terminal.stderr.write('Please enter unlock key: ');
+    cli.terminal.stderr.write('Please enter unlock key: ');
     typing.setRaw(true);
   }
   let text = '';
@@ -38,7 +28,7 @@ export async function readUnlockKey(outside: CliEnv): Promise<string> {
     }
   } finally {
     typing.close();
-    if (typing.isTty) outside.terminal.stderr.write('\n');
+    if (typing.isTty) cli.terminal.stderr.write('\n');
   }
   return (text.split(/[\r\n]/)[0] ?? '').trim();
 }

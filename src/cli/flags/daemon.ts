@@ -130,20 +130,20 @@ export interface DaemonSettings {
 }
 
 /** Merges the command line, the environment and the configuration file. */
-export function daemonSettingsOf(command: SwarmdCommand, outside: CliEnv): DaemonSettings {
-  const entries = configEntriesOf(command, outside);
+export function daemonSettingsOf(command: SwarmdCommand, cli: CliEnv): DaemonSettings {
+  const entries = configEntriesOf(command, cli);
   const given = new FlagReader(command.opts());
   const values: Record<string, unknown> = { ...command.opts() };
   const fromFile: string[] = [];
   for (const [name, key] of configKeys()) {
     if (given.has(name)) continue;
     const variable = IN_ENVIRONMENT.includes(name)
-      ? outside.env[`SWARMD_${name.toUpperCase().replaceAll('-', '_')}`]
+      ? cli.env[`SWARMD_${name.toUpperCase().replaceAll('-', '_')}`]
       : undefined;
     const entry = entries.get(name);
     if (variable) values[key.option.attributeName()] = variable;
     else if (entry !== undefined) {
-      values[key.option.attributeName()] = flagValueOf(key, entry.value, outside.home);
+      values[key.option.attributeName()] = flagValueOf(key, entry.value, cli.home);
       fromFile.push(name);
     }
   }
@@ -151,12 +151,12 @@ export function daemonSettingsOf(command: SwarmdCommand, outside: CliEnv): Daemo
 }
 
 /** The options of the daemon that a command starts. */
-export function nodeOptionsOf(command: SwarmdCommand, outside: CliEnv): NodeOptions {
-  const dataDir = dataDirOf(command, outside);
-  const { flags, fromFile } = daemonSettingsOf(command, outside);
+export function nodeOptionsOf(command: SwarmdCommand, cli: CliEnv): NodeOptions {
+  const dataDir = dataDirOf(command, cli);
+  const { flags, fromFile } = daemonSettingsOf(command, cli);
   const last = readSavedOptions(dataDir);
   const saved = savedDefaults(last, fromFile);
-  const options = resolveOptions(command, outside, { dataDir, flags, saved, fromFile });
+  const options = resolveOptions(command, cli, { dataDir, flags, saved, fromFile });
   if (options.metrics === undefined) return options;
   const isKnown = formatAddress(options.metrics.host, options.metrics.port) === last.metricsAddress;
   return { ...options, metrics: { ...options.metrics, isKnown } };
@@ -165,7 +165,7 @@ export function nodeOptionsOf(command: SwarmdCommand, outside: CliEnv): NodeOpti
 /** Parses the settings, with what was saved and then the defaults for the rest. Throws UsageError. */
 export function resolveOptions(
   command: SwarmdCommand,
-  outside: CliEnv,
+  cli: CliEnv,
   {
     dataDir,
     flags,
@@ -182,16 +182,16 @@ export function resolveOptions(
     ...keepOf(flags, 'images', 'imageMs'),
     ...keepOf(flags, 'volumes', 'volumeMs'),
   };
-  const socketPath = socket === undefined ? join(dataDir, 'swarmd.sock') : resolve(outside.cwd, socket);
+  const socketPath = socket === undefined ? join(dataDir, 'swarmd.sock') : resolve(cli.cwd, socket);
   const engine = flags.text('engine-host');
   // DOCKER_HOST is part of the environment, so it precedes the file.
   const engineHost = fromFile.includes('engine-host')
-    ? engineHostFrom(undefined, outside, engine, socketPath)
-    : engineHostFrom(engine, outside, saved.engineHost, socketPath);
+    ? engineHostFrom(undefined, cli, engine, socketPath)
+    : engineHostFrom(engine, cli, saved.engineHost, socketPath);
   const clusterSpec = clusterSpecOf(flags);
   const generic = flags.list('node-generic-resource');
   const offered = generic.length > 0 ? generic : (saved.genericResources ?? []);
-  const api = apiAddressOf(command, outside, flags, saved);
+  const api = apiAddressOf(command, cli, flags, saved);
   const metrics = metricsAddressOf(command, flags, saved);
   return {
     ...(offered.length === 0
@@ -212,7 +212,7 @@ export function resolveOptions(
     availability: flags.oneOf('availability', ['active', 'pause', 'drain']) ?? 'active',
     ...(Object.keys(keep).length === 0 ? {} : { keep }),
     ...(Object.keys(clusterSpec).length === 0 ? {} : { clusterSpec }),
-    ...(outside.env['SWARMD_CGROUP'] === 'delegated' ? { hasDelegatedCgroup: true } : {}),
+    ...(cli.env['SWARMD_CGROUP'] === 'delegated' ? { hasDelegatedCgroup: true } : {}),
     logLevel: (flags.text('log-level') ?? 'info') as LogLevel,
     logFormat: flags.text('log-format') === 'json' ? 'json' : 'text',
   };
@@ -229,7 +229,7 @@ export const API_PORT = 2376;
 
 function apiAddressOf(
   command: SwarmdCommand,
-  outside: CliEnv,
+  cli: CliEnv,
   flags: FlagReader,
   saved: SavedOptions,
 ): NodeOptions['api'] {
@@ -239,7 +239,7 @@ function apiAddressOf(
   const address = { host: host === '' ? '0.0.0.0' : host, port };
   const folder = flags.text('api-certs') ?? saved.apiCertificates;
   if (folder === undefined) return address;
-  const file = (name: string): string => resolve(outside.cwd, folder, name);
+  const file = (name: string): string => resolve(cli.cwd, folder, name);
   return { ...address, files: { cert: file('cert.pem'), key: file('key.pem'), ca: file('ca.pem') } };
 }
 
@@ -265,8 +265,8 @@ function metricsAddressOf(
 }
 
 /** The addresses that were given to a node that has some already. */
-export function addressChangeOf(command: SwarmdCommand, outside: CliEnv): NonNullable<NodeOptions['move']> {
-  const { flags } = daemonSettingsOf(command, outside);
+export function addressChangeOf(command: SwarmdCommand, cli: CliEnv): NonNullable<NodeOptions['move']> {
+  const { flags } = daemonSettingsOf(command, cli);
   const listen = flags.text('listen-addr');
   const advertise = flags.text('advertise-addr');
   const dataPathAddress = flags.text('data-path-addr');
@@ -285,11 +285,11 @@ function listenOf(command: SwarmdCommand, text: string | undefined): NodeOptions
 /** The engine's address as given, else of the environment, as saved, the usual socket; null for "none". */
 export function engineHostFrom(
   given: string | undefined,
-  outside: CliEnv,
+  cli: CliEnv,
   saved?: string,
   socketPath = '',
 ): string | null {
-  const { SWARMD_ENGINE_HOST: own, DOCKER_HOST } = outside.env;
+  const { SWARMD_ENGINE_HOST: own, DOCKER_HOST } = cli.env;
   // Users of the docker CLI may have named swarmd itself there.
   const docker = DOCKER_HOST === `unix://${socketPath}` ? undefined : DOCKER_HOST;
   // An empty variable counts as none set, as it does for docker.

@@ -12,23 +12,23 @@ export function withApiAccess(flags: FlagReader, task: TaskSpec): TaskSpec {
 
 /** Warns about each of these services whose processes would run as root. */
 export async function warnOfRootProcesses(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   services: readonly ServiceSpec[],
 ): Promise<void> {
   const processes = services.filter(({ task }) => task.runtime === 'process');
   if (processes.length === 0) return;
-  const { spec } = await api.call('cluster.inspect', {}, { signal: outside.interrupt });
+  const { spec } = await api.call('cluster.inspect', {}, { signal: cli.interrupt });
   for (const { name, task } of processes) {
     const user = task.container.user || spec.defaultProcessUser;
     if (user === undefined) {
       printError(
-        outside,
+        cli,
         `warning: service ${name} names no user, so its processes run as root on every node where swarmd does; set its user, or a default with "swarmd swarm update --default-process-user USER"`,
       );
     } else if (/^(root|0+)(:|$)/.test(user)) {
       printError(
-        outside,
+        cli,
         `warning: the processes of service ${name} run as root, with full control of their nodes; set another user unless they need that`,
       );
     }

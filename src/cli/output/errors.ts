@@ -14,23 +14,23 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 };
 
 /** Prints a failure and returns the exit code. */
-export function reportFailure(outside: CliEnv, error: unknown): number {
+export function reportFailure(cli: CliEnv, error: unknown): number {
   if (error instanceof UsageError) {
-    printError(outside, `Error: ${error.message}`);
-    if (error.command !== '') printError(outside, `See '${error.command} --help'.`);
+    printError(cli, `Error: ${error.message}`);
+    if (error.command !== '') printError(cli, `See '${error.command} --help'.`);
     return error.exitCode;
   }
-  printErrorLines(outside, `Error: ${errorMessage(error)}`);
+  printErrorLines(cli, `Error: ${errorMessage(error)}`);
   if (error instanceof SwarmdError) {
     // Where the daemon is in no cluster, or locked, its own words say what to do.
     const hint = error.details['isMember'] === false ? undefined : HINTS[error.code];
-    if (hint !== undefined) printError(outside, hint);
-    if (error.code === 'INTERNAL' && outside.env['SWARMD_DEBUG'] !== undefined)
-      printErrorLines(outside, error.stack ?? '');
+    if (hint !== undefined) printError(cli, hint);
+    if (error.code === 'INTERNAL' && cli.env['SWARMD_DEBUG'] !== undefined)
+      printErrorLines(cli, error.stack ?? '');
     // systemd does not restart a daemon that exits with 125.
     return error.details['isDuplicate'] === true ? 125 : 1;
   }
   // A plain Error is a defect: its stack is what a report needs.
-  printErrorLines(outside, error instanceof Error ? (error.stack ?? '') : '');
+  printErrorLines(cli, error instanceof Error ? (error.stack ?? '') : '');
   return 1;
 }

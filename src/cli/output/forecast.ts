@@ -16,18 +16,18 @@ function moveRow({ kind, service, name, from, to, reason }: ForecastMove): Row {
 }
 
 /** Prints a forecast: a table with a summary, one JSON object, or a template for each task. */
-export function printForecast(outside: CliEnv, forecast: Forecast, format: string | undefined): void {
+export function printForecast(cli: CliEnv, forecast: Forecast, format: string | undefined): void {
   if (format === 'json') {
-    printLine(outside, JSON.stringify(forecast));
+    printLine(cli, JSON.stringify(forecast));
     return;
   }
   const { moves } = forecast;
   const isTable = format === undefined || format === '' || format === 'table';
-  if (!isTable || moves.length > 0) printList(outside, moves.map(moveRow), moveColumns, { format });
+  if (!isTable || moves.length > 0) printList(cli, moves.map(moveRow), moveColumns, { format });
   if (!isTable) return;
-  if (moves.length === 0) printLine(outside, 'no task would change its place');
-  for (const note of forecastNotes(forecast)) printLine(outside, note);
-  printLine(outside, 'nothing was changed');
+  if (moves.length === 0) printLine(cli, 'no task would change its place');
+  for (const note of forecastNotes(forecast)) printLine(cli, note);
+  printLine(cli, 'nothing was changed');
 }
 
 /** What a forecast says besides the tasks' places: services that run short, managers that are left. */

@@ -16,35 +16,35 @@ export interface ListOptions {
   readonly quiet?: boolean | undefined;
 }
 
-/** `outside` with a terminal that escapes the control characters in all text. Commands only ever get this one. */
-export function withEscapedOutput(outside: CliEnv): CliEnv {
-  const { terminal } = outside;
+/** `cli` with a terminal that escapes the control characters in all text. Commands only ever get this one. */
+export function withEscapedOutput(cli: CliEnv): CliEnv {
+  const { terminal } = cli;
   const escaping = (stream: Terminal['stdout']): Terminal['stdout'] => ({
     write: (text) => stream.write(typeof text === 'string' ? escapeText(text) : text),
   });
   return {
-    ...outside,
+    ...cli,
     terminal: { ...terminal, stdout: escaping(terminal.stdout), stderr: escaping(terminal.stderr) },
   };
 }
 
 /** Prints without escaping: for our own colors and cursor movements, and for data that must stay exact. */
-export function printRaw(outside: CliEnv, text: string, stream: 'stdout' | 'stderr' = 'stdout'): void {
-  outside.terminal[stream].write(Buffer.from(text));
+export function printRaw(cli: CliEnv, text: string, stream: 'stdout' | 'stderr' = 'stdout'): void {
+  cli.terminal[stream].write(Buffer.from(text));
 }
 
-export function printLine(outside: CliEnv, line: string): void {
-  outside.terminal.stdout.write(`${line}\n`);
+export function printLine(cli: CliEnv, line: string): void {
+  cli.terminal.stdout.write(`${line}\n`);
 }
 
 /** Prints one line: a line feed in `line` is escaped. */
-export function printError(outside: CliEnv, line: string): void {
-  outside.terminal.stderr.write(`${escapeValue(line)}\n`);
+export function printError(cli: CliEnv, line: string): void {
+  cli.terminal.stderr.write(`${escapeValue(line)}\n`);
 }
 
 /** Prints text that may have several lines. Whoever joins them escapes the values in each. */
-export function printErrorLines(outside: CliEnv, text: string): void {
-  outside.terminal.stderr.write(`${text}\n`);
+export function printErrorLines(cli: CliEnv, text: string): void {
+  cli.terminal.stderr.write(`${text}\n`);
 }
 
 type Style = 'bold' | 'green' | 'red' | 'yellow';
@@ -76,16 +76,16 @@ function alignColumns(headers: readonly string[], rows: readonly (readonly strin
 
 /** Prints a listing as `--format` and `--quiet` ask. `quietField` is what `-q` prints. */
 export function printList(
-  outside: CliEnv,
+  cli: CliEnv,
   rows: readonly Row[],
   columns: readonly Column[],
   options: ListOptions,
   quietField = 'ID',
 ): void {
-  const { stdout } = outside.terminal;
+  const { stdout } = cli.terminal;
   const format = options.format ?? 'table';
   if (options.quiet === true && (format === 'table' || format === '')) {
-    for (const row of rows) printLine(outside, escapeValue(String(row[quietField] ?? '')));
+    for (const row of rows) printLine(cli, escapeValue(String(row[quietField] ?? '')));
   } else if (format === 'table' || format === '') {
     stdout.write(
       formatTable(
@@ -94,11 +94,11 @@ export function printList(
       ),
     );
   } else if (format === 'json') {
-    for (const row of rows) printLine(outside, JSON.stringify(row));
+    for (const row of rows) printLine(cli, JSON.stringify(row));
   } else if (format.startsWith('table ')) {
-    printTemplateTable(outside, rows, columns, format.slice('table '.length));
+    printTemplateTable(cli, rows, columns, format.slice('table '.length));
   } else {
-    for (const row of rows) printRaw(outside, `${renderRow(format, row)}\n`);
+    for (const row of rows) printRaw(cli, `${renderRow(format, row)}\n`);
   }
 }
 
@@ -113,7 +113,7 @@ function renderRow(template: string, row: Row): string {
 }
 
 function printTemplateTable(
-  outside: CliEnv,
+  cli: CliEnv,
   rows: readonly Row[],
   columns: readonly Column[],
   template: string,
@@ -125,19 +125,18 @@ function printTemplateTable(
     }),
   );
   const cells = (row: Row): string[] => renderRow(template, row).split('\t');
-  printRaw(outside, alignColumns(cells(headers), rows.map(cells)));
+  printRaw(cli, alignColumns(cells(headers), rows.map(cells)));
 }
 
 /**
  * Prints objects as `inspect` does: a JSON list, one JSON object a line, or a template for each. A template is how scripts
  * extract a value, so its output is escaped only on a terminal.
  */
-export function printInspect(outside: CliEnv, objects: readonly unknown[], format: string | undefined): void {
-  if (format === undefined || format === '') printLine(outside, JSON.stringify(objects, null, 4));
-  else if (format === 'json') for (const object of objects) printLine(outside, JSON.stringify(object));
-  else if (outside.terminal.isTty)
-    for (const object of objects) printLine(outside, renderTemplate(format, object));
-  else for (const object of objects) printRaw(outside, `${renderTemplate(format, object)}\n`);
+export function printInspect(cli: CliEnv, objects: readonly unknown[], format: string | undefined): void {
+  if (format === undefined || format === '') printLine(cli, JSON.stringify(objects, null, 4));
+  else if (format === 'json') for (const object of objects) printLine(cli, JSON.stringify(object));
+  else if (cli.terminal.isTty) for (const object of objects) printLine(cli, renderTemplate(format, object));
+  else for (const object of objects) printRaw(cli, `${renderTemplate(format, object)}\n`);
 }
 
 /** Characters of an id shown unless `--no-trunc`. */

@@ -11,12 +11,12 @@ const SETTINGS = {
 
 /** @param previous the services as they were before this command. */
 export function warnOfLocalVolumes(
-  outside: CliEnv,
+  cli: CliEnv,
   source: keyof typeof SETTINGS,
   specs: readonly ServiceSpec[],
   previous: readonly { readonly spec: ServiceSpec }[] = [],
 ): void {
   const before = previous.map(({ spec }) => spec);
   const warning = volumeAffinityWarning(specs, before, SETTINGS[source]);
-  if (warning !== null) printError(outside, `warning: ${warning}`);
+  if (warning !== null) printError(cli, `warning: ${warning}`);
 }

@@ -21,8 +21,15 @@ import { importFrom } from '../../support/release.ts';
 /** Facts by the part of the interface that they describe. */
 export type Facts = Readonly<Record<string, readonly string[]>>;
 
-const current = { makeProgram, TestCli, client, dockerSchema, metricDefinitions, composeKeys };
+const program = makeProgram({ cli: new TestCli().cliEnv(), exitCode: 0 });
+const current = { program, TestCli, client, dockerSchema, metricDefinitions, composeKeys };
 type Modules = typeof current;
+
+/** The release's CLI, in which the `CliEnv` is called `outside`. */
+interface ReleasedCli {
+  makeProgram(run: { outside: unknown; exitCode: number }): SwarmdCommand;
+  TestCli: new () => TestCli & { outside(): unknown };
+}
 
 /** The facts of this checkout. */
 export function currentInterface(): Promise<Facts> {
@@ -31,9 +38,11 @@ export function currentInterface(): Promise<Facts> {
 
 /** The facts of a tree with the release's layout. */
 export async function releasedInterface(tree: string): Promise<Facts> {
+  const released = await importFrom<ReleasedCli>(tree, 'src/cli/program.ts');
+  const ReleasedTestCli = (await importFrom<ReleasedCli>(tree, 'test/support/cli.ts')).TestCli;
   return factsOf(tree, {
-    makeProgram: (await importFrom<Modules>(tree, 'src/cli/program.ts')).makeProgram,
-    TestCli: (await importFrom<Modules>(tree, 'test/support/cli.ts')).TestCli,
+    program: released.makeProgram({ outside: new ReleasedTestCli().outside(), exitCode: 0 }),
+    TestCli: ReleasedTestCli,
     metricDefinitions: (await importFrom<Modules>(tree, 'src/model/metrics.ts')).metricDefinitions,
     client: await importFrom(tree, 'src/http/client.ts'),
     dockerSchema: await importFrom(tree, 'src/http/docker/schema.ts'),
@@ -56,10 +65,7 @@ async function factsOf(tree: string, modules: Modules): Promise<Facts> {
   const manifest = JSON.parse(readFileSync(join(tree, 'package.json'), 'utf8')) as Record<string, object>;
   const fieldNames = find(/\b[A-Z]\w*(?=: )/g);
   return {
-    commands: commandFacts(
-      modules.makeProgram({ outside: new modules.TestCli().outside(), exitCode: 0 }),
-      'swarmd',
-    ),
+    commands: commandFacts(modules.program, 'swarmd'),
     environment: [...find(/\bSWARMD_[A-Z_]+/g), ...(await variablesRead(modules))],
     metrics: Object.entries(modules.metricDefinitions).map(
       ([name, { type, labels }]) => `${type} ${name}{${labels.join()}}`,

@@ -87,7 +87,7 @@ describe('the keys of the configuration file', () => {
   const keys = [...configKeys().keys()];
 
   it('cover every flag of daemon, init and join', () => {
-    const { commands } = makeProgram({ outside: cli.outside(), exitCode: 0 });
+    const { commands } = makeProgram({ cli: cli.cliEnv(), exitCode: 0 });
     const flags = commands
       .filter((command) => ['daemon', 'init', 'join'].includes(command.name()))
       .flatMap(({ options }) => options.filter(({ hidden }) => !hidden).map((option) => option.name()));

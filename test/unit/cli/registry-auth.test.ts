@@ -10,12 +10,12 @@ function caller(t: TestContext, config: unknown, env = {}) {
   t.after(() => rmSync(folder, { recursive: true }));
   const text = typeof config === 'string' ? config : JSON.stringify(config);
   if (config !== null) writeFileSync(join(folder, 'config.json'), text);
-  const outside = {
+  const cliEnv = {
     home: '/none',
     env: { ...env, DOCKER_CONFIG: folder, PATH: `${folder}:${process.env['PATH']}` },
   };
   const auth = (image: string): unknown => {
-    const { registryAuth } = registryAuthFor(outside, image);
+    const { registryAuth } = registryAuthFor(cliEnv, image);
     return registryAuth === undefined ? null : JSON.parse(Buffer.from(registryAuth, 'base64url').toString());
   };
   return { folder, auth };

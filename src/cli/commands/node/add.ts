@@ -42,17 +42,17 @@ interface Request {
   readonly settings: Readonly<Record<string, string>>;
 }
 
-export async function addNode(outside: CliEnv, command: SwarmdCommand, url: string): Promise<number> {
+export async function addNode(cli: CliEnv, command: SwarmdCommand, url: string): Promise<number> {
   const flags = new FlagReader(command.opts());
   const request = requestOf(command, flags, url);
-  const settings = await rolloutSettings(outside, flags);
-  return await withApi(command, outside, async (api) => {
-    const options = { signal: outside.interrupt };
+  const settings = await rolloutSettings(cli, flags);
+  return await withApi(command, cli, async (api) => {
+    const options = { signal: cli.interrupt };
     // A daemon that cannot add nodes fails here, before the host is touched.
     const nodes = await api.call('node.list', {}, options);
     const manager = await api.call('info', {}, options);
-    report(outside, request.address.host, 'connecting');
-    const shell = await RootShell.open(request.address, outside.sshSettings(), outside.interrupt);
+    report(cli, request.address.host, 'connecting');
+    const shell = await RootShell.open(request.address, cli.sshSettings(), cli.interrupt);
     try {
       await addHost({ ...settings, api }, shell, request, { manager, nodes });
       return 0;
@@ -103,13 +103,13 @@ async function addHost(
   request: Request,
   cluster: Cluster,
 ): Promise<void> {
-  const { outside } = rollout;
+  const { cli } = rollout;
   const { address } = request;
   const { dataDir, hasSystemd } = await prepareHost(rollout, shell, request, cluster);
   let node: NodeView;
   try {
     const nodeId = await join(rollout, shell, dataDir, request, cluster.manager);
-    report(outside, address.host, 'waiting for the node to be ready');
+    report(cli, address.host, 'waiting for the node to be ready');
     await rememberAddress(rollout, nodeId, address);
     node = await waitUntilReady(rollout, nodeId);
   } catch (error) {
@@ -120,13 +120,13 @@ async function addHost(
   }
   const { hostname, swarmdVersion } = node.description;
   printLine(
-    outside,
+    cli,
     printable(
       `Node ${hostname} (${node.id}) is a ${node.spec.role} of the cluster, with swarmd ${swarmdVersion}.`,
     ),
   );
   for (const warning of warningsOf(node, request, hasSystemd))
-    printError(outside, printable(`Warning: ${warning}`));
+    printError(cli, printable(`Warning: ${warning}`));
 }
 
 /** Leaves the host with a running daemon. */
@@ -136,14 +136,14 @@ async function prepareHost(
   { address, settings }: Request,
   { manager, nodes }: Cluster,
 ): Promise<{ readonly dataDir: string; readonly hasSystemd: boolean }> {
-  const { outside } = rollout;
-  report(outside, address.host, 'checking the host');
+  const { cli } = rollout;
+  report(cli, address.host, 'checking the host');
   const found = await inspectHost(rollout, shell, (config) => configuredDataDir(config, shell.name));
   const config = withSettings(found.machine.config, settings);
   const dataDir = configuredDataDir(config, shell.name);
   // The directory that the user names may hold a node, too.
   const named =
-    dataDir === found.daemon.dataDir ? found.daemon : await inspectDaemon(shell, dataDir, outside.interrupt);
+    dataDir === found.daemon.dataDir ? found.daemon : await inspectDaemon(shell, dataDir, cli.interrupt);
   if (named !== found.daemon && (named.member !== null || named.runs !== 'no'))
     throw new SwarmdError(
       'FAILED_PRECONDITION',
@@ -157,24 +157,24 @@ async function prepareHost(
     config,
     dataDir,
   });
-  if (change === null) report(outside, address.host, 'swarmd is already installed and running');
-  else await applyChange(outside, shell, address.host, change);
+  if (change === null) report(cli, address.host, 'swarmd is already installed and running');
+  else await applyChange(cli, shell, address.host, change);
   return { dataDir, hasSystemd: found.machine.hasSystemd };
 }
 
 /** Returns the id of the host's node. */
 function join(
-  { outside, api }: Rollout,
+  { cli, api }: Rollout,
   shell: RootShell,
   dataDir: string,
   { address, role, place }: Request,
   manager: InfoView,
 ): Promise<string> {
-  const options = { signal: outside.interrupt };
+  const options = { signal: cli.interrupt };
   return withHostApi(shell, dataDir, async (hostApi) => {
     const { nodeId } = await hostApi.call('info', {}, options);
     if (nodeId !== '') return nodeId;
-    report(outside, address.host, `joining as a ${role}`);
+    report(cli, address.host, `joining as a ${role}`);
     const tokens = await api.call('cluster.tokens', { rotate: null }, options);
     const remotes = [...new Set([manager.advertiseAddress, ...manager.managers.map((one) => one.address)])];
     return (await hostApi.call('node.join', { ...place, token: tokens[role], remotes }, options)).nodeId;

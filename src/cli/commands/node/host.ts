@@ -33,7 +33,7 @@ const POLL_MS = 200;
 
 /** What the steps of one command work with. */
 export interface Rollout {
-  readonly outside: CliEnv;
+  readonly cli: CliEnv;
   /** A manager of the cluster. */
   readonly api: ApiConnection;
   readonly binaries: BinarySet;
@@ -41,31 +41,31 @@ export interface Rollout {
 }
 
 /** Reads `--binary` and `--timeout`. */
-export async function rolloutSettings(outside: CliEnv, flags: FlagReader): Promise<Omit<Rollout, 'api'>> {
+export async function rolloutSettings(cli: CliEnv, flags: FlagReader): Promise<Omit<Rollout, 'api'>> {
   const timeoutMs = flags.durationMs('timeout') ?? NODE_READY_MS;
-  const paths = flags.list('binary').map((path) => resolve(outside.cwd, path));
-  return { outside, timeoutMs, binaries: await BinarySet.load(paths, outside.executable) };
+  const paths = flags.list('binary').map((path) => resolve(cli.cwd, path));
+  return { cli, timeoutMs, binaries: await BinarySet.load(paths, cli.executable) };
 }
 
 /** Prints one line of progress about a host. */
-export function report(outside: CliEnv, name: string, text: string): void {
-  printLine(outside, printable(`${name}: ${text}`));
+export function report(cli: CliEnv, name: string, text: string): void {
+  printLine(cli, printable(`${name}: ${text}`));
 }
 
 /** Inspects a host and picks its executable. `dataDirOf` finds the data directory, given the configuration file. */
 export async function inspectHost(
-  { outside, binaries }: Rollout,
+  { cli, binaries }: Rollout,
   shell: RootShell,
   dataDirOf: (config: string) => string,
 ): Promise<InspectedHost & { readonly binary: Binary }> {
   const { name } = shell;
-  const machine = await inspectMachine(shell, outside.interrupt);
+  const machine = await inspectMachine(shell, cli.interrupt);
   const binary = await binaries.pick(supportedArchitecture(name, machine), name);
   return {
     name,
     machine,
     binary,
-    daemon: await inspectDaemon(shell, dataDirOf(machine.config), outside.interrupt),
+    daemon: await inspectDaemon(shell, dataDirOf(machine.config), cli.interrupt),
   };
 }
 
@@ -79,25 +79,25 @@ export function configuredDataDir(config: string, hostName: string): string {
 
 /** Copies, installs and restarts as `change` says, and reports the progress under `name`. */
 export async function applyChange(
-  outside: CliEnv,
+  cli: CliEnv,
   shell: RootShell,
   name: string,
   change: HostChange,
 ): Promise<void> {
   const { binary } = change;
-  const options = { signal: outside.interrupt, timeoutMs: INSTALL_MS };
+  const options = { signal: cli.interrupt, timeoutMs: INSTALL_MS };
   if (binary === null) {
-    report(outside, name, 'starting the daemon');
+    report(cli, name, 'starting the daemon');
     await shell.run(changeScript(change), options);
     return;
   }
-  await shell.run(changeScript(change), { ...options, input: () => upload(outside, name, binary) });
+  await shell.run(changeScript(change), { ...options, input: () => upload(cli, name, binary) });
 }
 
-function upload(outside: CliEnv, name: string, binary: Binary): Readable {
-  const { terminal } = outside;
+function upload(cli: CliEnv, name: string, binary: Binary): Readable {
+  const { terminal } = cli;
   report(
-    outside,
+    cli,
     name,
     `copying swarmd ${binary.version} for ${binary.architecture} (${formatBytes(binary.sizeBytes)})`,
   );
@@ -110,7 +110,7 @@ function upload(outside: CliEnv, name: string, binary: Binary): Readable {
       terminal.stdout.write(Buffer.from(`${Math.floor((100 * file.bytesRead) / binary.sizeBytes)}%\r`)),
     );
   }
-  compressed.once('end', () => report(outside, name, 'verifying, installing and starting'));
+  compressed.once('end', () => report(cli, name, 'verifying, installing and starting'));
   return compressed;
 }
 
@@ -135,14 +135,12 @@ export async function withHostApi<T>(
  * election are retried. Throws TIMEOUT with the last obstacle.
  */
 export async function waitForCluster(
-  { outside, api, timeoutMs }: Rollout,
+  { cli, api, timeoutMs }: Rollout,
   obstacle: (nodes: readonly NodeView[]) => string | null,
 ): Promise<readonly NodeView[]> {
   const expired = new AbortController();
-  const timer = outside.clock.setTimer(timeoutMs, () =>
-    expired.abort(new SwarmdError('TIMEOUT', 'timed out')),
-  );
-  const signal = AbortSignal.any([outside.interrupt, expired.signal]);
+  const timer = cli.clock.setTimer(timeoutMs, () => expired.abort(new SwarmdError('TIMEOUT', 'timed out')));
+  const signal = AbortSignal.any([cli.interrupt, expired.signal]);
   let reason: string | null = 'the manager did not respond';
   try {
     for (;;) {
@@ -154,7 +152,7 @@ export async function waitForCluster(
         if (!(error instanceof SwarmdError) || signal.aborted) throw error;
         reason = error.message;
       }
-      await sleep(outside.clock, POLL_MS, signal);
+      await sleep(cli.clock, POLL_MS, signal);
     }
   } catch (error) {
     if (!expired.signal.aborted) throw error;
@@ -183,11 +181,11 @@ export async function waitUntilReady(rollout: Rollout, nodeId: string, version?:
 
 /** Records in the cluster how a node is reached, so that `node upgrade` finds it from any machine. */
 export async function rememberAddress(
-  { outside, api }: Rollout,
+  { cli, api }: Rollout,
   nodeId: string,
   { url }: SshAddress,
 ): Promise<void> {
-  const options = { signal: outside.interrupt };
+  const options = { signal: cli.interrupt };
   await retryOnConflict(async () => {
     const { meta, spec } = await api.call('node.inspect', { ref: nodeId }, options);
     if (spec.labels[SSH_LABEL] === url) return;

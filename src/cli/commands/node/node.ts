@@ -32,8 +32,8 @@ export function registerNode(program: SwarmdCommand, run: Run): void {
 }
 
 /** `self` is the node that answers. */
-export async function inspectNode(outside: CliEnv, api: ApiConnection, ref: string): Promise<NodeView> {
-  const options = { signal: outside.interrupt };
+export async function inspectNode(cli: CliEnv, api: ApiConnection, ref: string): Promise<NodeView> {
+  const options = { signal: cli.interrupt };
   if (ref === 'self') {
     const { nodeId } = await api.call('info', {}, options);
     return api.call('node.inspect', { ref: nodeId }, options);
@@ -75,7 +75,7 @@ function registerAdd(parent: SwarmdCommand, run: Run): void {
     .value('--node-data-dir <directory>', 'its data directory (default: /var/lib/swarmd)')
     .value('--engine-host <address>', 'its Docker Engine, or "none" (default: /var/run/docker.sock)');
   withRolloutFlags(command).run(run, async ([url = ''], self) =>
-    (await import('./add.ts')).addNode(run.outside, self, url),
+    (await import('./add.ts')).addNode(run.cli, self, url),
   );
 }
 
@@ -86,7 +86,7 @@ function registerUpgrade(parent: SwarmdCommand, run: Run): void {
     .list('--ssh <node=address>', 'how to reach a node that `node add` did not add: web1=ssh://root@web1')
     .flag('--dry-run', 'show the order and check the hosts; nothing is changed');
   withRolloutFlags(command).run(run, async (refs, self) =>
-    (await import('./upgrade.ts')).upgradeNodes(run.outside, self, refs),
+    (await import('./upgrade.ts')).upgradeNodes(run.cli, self, refs),
   );
 }
 
@@ -95,28 +95,28 @@ function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeS
   const help = role === 'manager' ? 'make workers managers' : 'make managers workers';
   const command = parent.sub(name, help).argument('<node...>', 'names, ids or "self"');
   withConnectionFlags(command).run(run, (refs, self) => {
-    const { outside } = run;
-    return withApi(self, outside, (api) =>
+    const { cli } = run;
+    return withApi(self, cli, (api) =>
       forEachRef(
         refs,
-        async (ref) => printLine(outside, await retryOnConflict(() => setRole(outside, api, ref, role))),
-        (error) => printError(outside, `Error: ${error.message}`),
+        async (ref) => printLine(cli, await retryOnConflict(() => setRole(cli, api, ref, role))),
+        (error) => printError(cli, `Error: ${error.message}`),
       ),
     );
   });
 }
 
 async function setRole(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   ref: string,
   role: NodeSpec['role'],
 ): Promise<string> {
-  const node = await inspectNode(outside, api, ref);
+  const node = await inspectNode(cli, api, ref);
   const { hostname } = node.description;
   if (node.spec.role === role) return `Node ${hostname} is already a ${role}.`;
   const params = { ref: node.id, version: node.meta.version, spec: { ...node.spec, role } };
-  await api.call('node.update', params, { signal: outside.interrupt });
+  await api.call('node.update', params, { signal: cli.interrupt });
   return role === 'manager'
     ? `Node ${hostname} promoted to a manager in the swarm.`
     : `Manager ${hostname} demoted in the swarm.`;
@@ -128,15 +128,15 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     .alias('list')
     .flag('--versions', "add a column with each node's swarmd version");
   withListFlags(list).run(run, (_args, command) => {
-    const { outside } = run;
-    return withApi(command, outside, async (api) => {
+    const { cli } = run;
+    return withApi(command, cli, async (api) => {
       const options = command.opts<{
         filter: string[];
         format?: string;
         quiet?: boolean;
         versions?: boolean;
       }>();
-      const signal = outside.interrupt;
+      const signal = cli.interrupt;
       const [nodes, info] = await Promise.all([
         api.call('node.list', {}, { signal }),
         api.call('info', {}, { signal }),
@@ -162,8 +162,8 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         .sort((a, b) => naturalCompare(a.description.hostname, b.description.hostname));
       const rows = listed.map((node) => nodeRow(node, info.nodeId));
       const extra = options.versions === true ? [['VERSION', 'Version'] as const] : [];
-      printList(outside, rows, [...nodeColumns, ...extra], options);
-      if (options.format === undefined && options.quiet !== true) printWarnings(outside, listed);
+      printList(cli, rows, [...nodeColumns, ...extra], options);
+      if (options.format === undefined && options.quiet !== true) printWarnings(cli, listed);
       return 0;
     });
   });
@@ -173,15 +173,15 @@ function registerList(parent: SwarmdCommand, run: Run): void {
 const WARNINGS_MAX = 5;
 
 /** What a node that is down said last may be over. */
-function printWarnings(outside: CliEnv, nodes: readonly NodeView[]): void {
+function printWarnings(cli: CliEnv, nodes: readonly NodeView[]): void {
   const lines = nodes
     .filter(({ status }) => status.state !== 'down')
     .flatMap(({ description: { hostname, warnings = [] } }) =>
       warnings.map((text) => `${hostname}: ${text}`),
     );
-  for (const line of lines.slice(0, WARNINGS_MAX)) printError(outside, `Warning: ${line}`);
+  for (const line of lines.slice(0, WARNINGS_MAX)) printError(cli, `Warning: ${line}`);
   if (lines.length > WARNINGS_MAX)
-    printError(outside, `and ${lines.length - WARNINGS_MAX} more; see "swarmd node inspect --pretty NODE"`);
+    printError(cli, `and ${lines.length - WARNINGS_MAX} more; see "swarmd node inspect --pretty NODE"`);
 }
 
 function registerInspect(parent: SwarmdCommand, run: Run): void {
@@ -191,19 +191,19 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
     .value('-f, --format <format>', 'json or a template such as "{{.Status.State}}"')
     .flag('--pretty', 'for people');
   withConnectionFlags(command).run(run, (refs, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: NodeView[] = [];
       const exitCode = await forEachRef(
         refs,
         async (ref) => {
-          found.push(await inspectNode(outside, api, ref));
+          found.push(await inspectNode(cli, api, ref));
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       );
-      if (pretty === true) for (const node of found) outside.terminal.stdout.write(prettyNode(node));
-      else printInspect(outside, found, format);
+      if (pretty === true) for (const node of found) cli.terminal.stdout.write(prettyNode(node));
+      else printInspect(cli, found, format);
       return exitCode;
     });
   });
@@ -219,7 +219,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     .flag('--dry-run', 'with --availability drain: show where its tasks would go; nothing is changed')
     .value('--role <role>', 'worker or manager');
   withConnectionFlags(command).run(run, (args, self) => {
-    const { outside } = run;
+    const { cli } = run;
     const flags = new FlagReader(self.opts());
     const availability = flags.oneOf('availability', ['active', 'pause', 'drain']);
     const role = flags.oneOf('role', ['worker', 'manager']);
@@ -234,18 +234,18 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     if (dryRun && availability !== 'drain') {
       throw new UsageError('--dry-run goes with --availability drain', fullName(self));
     }
-    return withApi(self, outside, async (api) => {
+    return withApi(self, cli, async (api) => {
       if (dryRun) {
-        const node = await inspectNode(outside, api, args[0] ?? '');
+        const node = await inspectNode(cli, api, args[0] ?? '');
         const params = { lose: [], drain: [node.id] };
-        const forecast = await api.call('node.forecast', params, { signal: outside.interrupt });
-        printForecast(outside, forecast, undefined);
+        const forecast = await api.call('node.forecast', params, { signal: cli.interrupt });
+        printForecast(cli, forecast, undefined);
         return 0;
       }
       const removed = new Set(flags.list('label-rm'));
       const added = keyValues('label-add', flags.list('label-add'));
       await retryOnConflict(async () => {
-        const { id, meta, spec: before } = await inspectNode(outside, api, args[0] ?? '');
+        const { id, meta, spec: before } = await inspectNode(cli, api, args[0] ?? '');
         const kept = Object.entries(before.labels).filter(([name]) => !removed.has(name));
         const spec: NodeSpec = {
           ...before,
@@ -253,13 +253,9 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
           role: role ?? before.role,
           labels: { ...Object.fromEntries(kept), ...added },
         };
-        await api.call(
-          'node.update',
-          { ref: id, version: meta.version, spec },
-          { signal: outside.interrupt },
-        );
+        await api.call('node.update', { ref: id, version: meta.version, spec }, { signal: cli.interrupt });
       });
-      printLine(outside, args[0] ?? '');
+      printLine(cli, args[0] ?? '');
       return 0;
     });
   });
@@ -270,16 +266,16 @@ function registerPs(parent: SwarmdCommand, run: Run): void {
     .sub('ps', 'list the tasks of nodes')
     .argument('[node...]', 'names or ids (default: self)');
   withTaskFlags(command).run(run, (refs, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
-      const signal = outside.interrupt;
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
+      const signal = cli.interrupt;
       const nodes = await api.call('node.list', {}, { signal });
       const lists = [];
       for (const ref of refs.length === 0 ? ['self'] : refs) {
-        const node = await inspectNode(outside, api, ref);
+        const node = await inspectNode(cli, api, ref);
         lists.push(await api.call('task.list', { service: null, node: node.id, stack: null }, { signal }));
       }
-      printTasks(outside, lists.flat(), nodes, self.opts());
+      printTasks(cli, lists.flat(), nodes, self.opts());
       return 0;
     });
   });
@@ -292,28 +288,24 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .argument('<node...>', 'names or ids')
     .flag('-f, --force', 'even if the node is not down');
   withConnectionFlags(command).run(run, (refs, self) => {
-    const { outside } = run;
+    const { cli } = run;
     const force = self.opts<{ force?: boolean }>().force === true;
-    return withApi(self, outside, (api) =>
+    return withApi(self, cli, (api) =>
       forEachRef(
         refs,
         async (ref) => {
-          const node = await inspectNode(outside, api, ref);
-          const removed = await api.call(
-            'node.remove',
-            { ref: node.id, force },
-            { signal: outside.interrupt },
-          );
-          printLine(outside, ref);
+          const node = await inspectNode(cli, api, ref);
+          const removed = await api.call('node.remove', { ref: node.id, force }, { signal: cli.interrupt });
+          printLine(cli, ref);
           for (const { name, services } of removed?.volumes ?? []) {
             const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
             printError(
-              outside,
+              cli,
               `warning: gave up volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
             );
           }
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       ),
     );
   });

@@ -66,23 +66,23 @@ interface Routes {
 }
 
 export async function upgradeNodes(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   refs: readonly string[],
 ): Promise<number> {
   const flags = new FlagReader(command.opts());
   const pairs = flags.list('ssh').map((text) => parsePair(command, text));
-  const settings = await rolloutSettings(outside, flags);
-  return await withApi(command, outside, async (api) => {
+  const settings = await rolloutSettings(cli, flags);
+  return await withApi(command, cli, async (api) => {
     const rollout = { ...settings, api };
     const { version } = rollout.binaries;
     const { order, skipped } = await selectNodes(rollout, refs);
     const given = new Map<string, SshAddress>();
-    for (const [ref, address] of pairs) given.set((await inspectNode(outside, api, ref)).id, address);
-    const manager = await api.call('info', {}, { signal: outside.interrupt });
-    const targets = targetsOf(order, { given, endpoint: endpointOf(command, outside), manager });
+    for (const [ref, address] of pairs) given.set((await inspectNode(cli, api, ref)).id, address);
+    const manager = await api.call('info', {}, { signal: cli.interrupt });
+    const targets = targetsOf(order, { given, endpoint: endpointOf(command, cli), manager });
     if (targets.length > 0) await upgradeTargets(rollout, targets, flags.bool('dry-run') === true);
-    else if (skipped.length === 0) printLine(outside, `Nothing to upgrade: the nodes run swarmd ${version}.`);
+    else if (skipped.length === 0) printLine(cli, `Nothing to upgrade: the nodes run swarmd ${version}.`);
     if (skipped.length > 0)
       throw refusal(`skipped because they are down: ${namesOf(skipped)}; name a node to upgrade it anyway`);
     return 0;
@@ -98,12 +98,12 @@ function parsePair(command: SwarmdCommand, text: string): readonly [string, SshA
 
 /** The nodes to upgrade, in order. A daemon that is down may have been stopped on purpose, so only a named one is started. */
 async function selectNodes(
-  { outside, api, binaries: { version } }: Rollout,
+  { cli, api, binaries: { version } }: Rollout,
   refs: readonly string[],
 ): Promise<{ readonly order: NodeView[]; readonly skipped: NodeView[] }> {
-  const cluster = await api.call('node.list', {}, { signal: outside.interrupt });
+  const cluster = await api.call('node.list', {}, { signal: cli.interrupt });
   const named = new Set<string>();
-  for (const ref of refs) named.add((await inspectNode(outside, api, ref)).id);
+  for (const ref of refs) named.add((await inspectNode(cli, api, ref)).id);
   const selected = cluster.filter(({ id }) => named.size === 0 || named.has(id));
   const newer = selected.filter(({ description }) => compareVersions(description.swarmdVersion, version) > 0);
   if (newer.length > 0)
@@ -144,14 +144,14 @@ async function upgradeTargets(
   targets: readonly Target[],
   isDryRun: boolean,
 ): Promise<void> {
-  const { outside, binaries } = rollout;
+  const { cli, binaries } = rollout;
   const shells: RootShell[] = [];
   try {
-    printPlan(outside, targets, binaries.version);
+    printPlan(cli, targets, binaries.version);
     const steps: Step[] = [];
     for (const target of targets) {
-      report(outside, target.node.description.hostname, 'checking the host');
-      const shell = await RootShell.open(target.address, outside.sshSettings(), outside.interrupt);
+      report(cli, target.node.description.hostname, 'checking the host');
+      const shell = await RootShell.open(target.address, cli.sshSettings(), cli.interrupt);
       shells.push(shell);
       const host = await inspectHost(
         rollout,
@@ -167,7 +167,7 @@ async function upgradeTargets(
   }
 }
 
-function printPlan(outside: CliEnv, targets: readonly Target[], version: string): void {
+function printPlan(cli: CliEnv, targets: readonly Target[], version: string): void {
   const rows = targets.map(({ node, address }) =>
     [
       node.description.hostname,
@@ -177,15 +177,15 @@ function printPlan(outside: CliEnv, targets: readonly Target[], version: string)
       address?.url ?? 'this machine',
     ].map(printable),
   );
-  printLine(outside, formatTable(['NODE', 'ROLE', 'FROM', 'TO', 'HOST'], rows));
+  printLine(cli, formatTable(['NODE', 'ROLE', 'FROM', 'TO', 'HOST'], rows));
 }
 
-async function finishDryRun({ outside, api }: Rollout, targets: readonly Target[]): Promise<void> {
-  const cluster = await api.call('node.list', {}, { signal: outside.interrupt });
+async function finishDryRun({ cli, api }: Rollout, targets: readonly Target[]): Promise<void> {
+  const cluster = await api.call('node.list', {}, { signal: cli.interrupt });
   const firstManager = targets.find(({ node }) => node.managerStatus !== undefined);
   const obstacle = firstManager === undefined ? null : quorumObstacle(cluster, firstManager.node);
   if (obstacle !== null) throw refusal(obstacle);
-  printLine(outside, 'All hosts passed the checks. Nothing was changed.');
+  printLine(cli, 'All hosts passed the checks. Nothing was changed.');
 }
 
 async function runSteps(rollout: Rollout, steps: readonly Step[]): Promise<void> {
@@ -206,7 +206,7 @@ async function runSteps(rollout: Rollout, steps: readonly Step[]): Promise<void>
     );
   }
   printLine(
-    rollout.outside,
+    rollout.cli,
     `Upgraded ${steps.length} node${steps.length === 1 ? '' : 's'} to swarmd ${version}.`,
   );
 }
@@ -224,7 +224,7 @@ async function nextStep(rollout: Rollout, remaining: readonly Step[]): Promise<S
   const cluster = await waitForCluster(rollout, (nodes) => {
     const node = firstOf(nodes);
     const obstacle = node === undefined ? null : quorumObstacle(nodes, node);
-    if (obstacle !== null && obstacle !== reported) report(rollout.outside, 'waiting', obstacle);
+    if (obstacle !== null && obstacle !== reported) report(rollout.cli, 'waiting', obstacle);
     reported = obstacle;
     return obstacle;
   });
@@ -232,22 +232,22 @@ async function nextStep(rollout: Rollout, remaining: readonly Step[]): Promise<S
 }
 
 async function runStep(rollout: Rollout, { node, address, shell, change }: Step): Promise<void> {
-  const { outside, api, binaries } = rollout;
-  const options = { signal: outside.interrupt };
+  const { cli, api, binaries } = rollout;
+  const options = { signal: cli.interrupt };
   const { hostname } = node.description;
   if (address !== null) await rememberAddress(rollout, node.id, address);
   // Read beforehand: the only manager cannot supply its key while it is locked.
   const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false }, options);
-  await applyChange(outside, shell, hostname, change);
+  await applyChange(cli, shell, hostname, change);
   if (unlockKey !== null && node.managerStatus !== undefined) {
     await withHostApi(shell, change.dataDir, async (hostApi) => {
       if ((await hostApi.call('info', {}, options)).isLocked !== true) return;
-      report(outside, hostname, 'unlocking');
+      report(cli, hostname, 'unlocking');
       await hostApi.call('node.unlock', { key: unlockKey }, options);
     });
   }
   await waitUntilReady(rollout, node.id, binaries.version);
-  report(outside, hostname, `ready with swarmd ${binaries.version}`);
+  report(cli, hostname, `ready with swarmd ${binaries.version}`);
 }
 
 function refusal(message: string): SwarmdError {

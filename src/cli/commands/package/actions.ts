@@ -42,11 +42,7 @@ import { type DeployFlags, prepareDeployment } from '../stack/deploy.ts';
 import { removeStack } from '../stack/stack.ts';
 
 /** Gives the exit code. */
-type Action = (
-  outside: CliEnv,
-  command: SwarmdCommand,
-  args: readonly (string | undefined)[],
-) => Promise<number>;
+type Action = (cli: CliEnv, command: SwarmdCommand, args: readonly (string | undefined)[]) => Promise<number>;
 
 interface PackageFlags {
   readonly set: readonly string[];
@@ -55,33 +51,33 @@ interface PackageFlags {
   readonly sha256?: string;
 }
 
-export const describe: Action = async (outside, command, [source = '']) => {
+export const describe: Action = async (cli, command, [source = '']) => {
   const { name, version, description, options } = await fetchPackage(
-    outside,
+    cli,
     source,
     command.opts<PackageFlags>().sha256,
   );
-  printLine(outside, `${name} ${version}\n${description}`.trimEnd());
+  printLine(cli, `${name} ${version}\n${description}`.trimEnd());
   const rows = [...options].map(([key, option]) => {
     const fallback = option.default ?? (option.generate === true ? '(generated)' : '(must be given)');
     return [key, rangeOf(option), fallback, option.description];
   });
   if (rows.length > 0)
-    printLine(outside, `\n${formatTable(['OPTION', 'TAKES', 'DEFAULT', 'DESCRIPTION'], rows).trimEnd()}`);
+    printLine(cli, `\n${formatTable(['OPTION', 'TAKES', 'DEFAULT', 'DESCRIPTION'], rows).trimEnd()}`);
   return 0;
 };
 
-export const install: Action = async (outside, command, [source = '', name]) => {
-  const from = await fetchPackage(outside, source, command.opts<PackageFlags>().sha256);
-  const values = await givenValues(outside, command);
+export const install: Action = async (cli, command, [source = '', name]) => {
+  const from = await fetchPackage(cli, source, command.opts<PackageFlags>().sha256);
+  const values = await givenValues(cli, command);
   const stack = name ?? from.name;
   if (stack.length > STACK_NAME_MAX)
     throw new SwarmdError(
       'INVALID_ARGUMENT',
       `the name ${stack} is too long; use ${STACK_NAME_MAX} characters or fewer`,
     );
-  return await withApi(command, outside, async (api) => {
-    const signal = outside.interrupt;
+  return await withApi(command, cli, async (api) => {
+    const signal = cli.interrupt;
     if ((await listRevisions(api, stack, signal)).length > 0)
       throw new SwarmdError(
         'ALREADY_EXISTS',
@@ -97,30 +93,30 @@ export const install: Action = async (outside, command, [source = '', name]) => 
         'ALREADY_EXISTS',
         `a stack ${stack} exists; write another name after the package`,
       );
-    return await deploy(outside, command, api, { stack, revisions: [] }, { from, values });
+    return await deploy(cli, command, api, { stack, revisions: [] }, { from, values });
   });
 };
 
-export const upgrade: Action = (outside, command, [stack = '', source]) =>
-  withApi(command, outside, async (api) => {
+export const upgrade: Action = (cli, command, [stack = '', source]) =>
+  withApi(command, cli, async (api) => {
     const { sha256, unset } = command.opts<PackageFlags>();
-    const found = await installed(outside, api, stack);
+    const found = await installed(cli, api, stack);
     const { current } = found;
-    const from = source === undefined ? current.from : await fetchPackage(outside, source, sha256);
+    const from = source === undefined ? current.from : await fetchPackage(cli, source, sha256);
     if (from.name !== current.from.name)
       throw new SwarmdError(
         'FAILED_PRECONDITION',
         `${stack} is the package ${current.from.name}, not ${from.name}; install that one beside it`,
       );
-    const given = await givenValues(outside, command);
+    const given = await givenValues(cli, command);
     checkSecrecy(current.from, from, given);
-    const values = new Map([...keptValues(outside, current, from, unset), ...given]);
-    return await deploy(outside, command, api, found, { from, values });
+    const values = new Map([...keptValues(cli, current, from, unset), ...given]);
+    return await deploy(cli, command, api, found, { from, values });
   });
 
-export const rollback: Action = (outside, command, [stack = '', number]) =>
-  withApi(command, outside, async (api) => {
-    const found = await installed(outside, api, stack);
+export const rollback: Action = (cli, command, [stack = '', number]) =>
+  withApi(command, cli, async (api) => {
+    const found = await installed(cli, api, stack);
     const { revisions } = found;
     const wanted =
       number === undefined ? revisions.at(-2) : revisions.find((one) => String(one.number) === number);
@@ -131,9 +127,9 @@ export const rollback: Action = (outside, command, [stack = '', number]) =>
         `${stack} has no revision ${number ?? 'to go back to'}; it has ${known}`,
       );
     }
-    const release = await readRevision(api, wanted, outside.interrupt);
+    const release = await readRevision(api, wanted, cli.interrupt);
     checkSecrecy(found.current.from, release.from, new Map());
-    return await deploy(outside, command, api, found, release);
+    return await deploy(cli, command, api, found, release);
   });
 
 const COLUMNS = [
@@ -153,32 +149,30 @@ function rowOf({ clock }: CliEnv, { stack, number, name, version, at }: Revision
   };
 }
 
-export const list: Action = (outside, command) =>
-  withApi(command, outside, async (api) => {
-    const latest = new Map(
-      (await listRevisions(api, null, outside.interrupt)).map((one) => [one.stack, one]),
-    );
+export const list: Action = (cli, command) =>
+  withApi(command, cli, async (api) => {
+    const latest = new Map((await listRevisions(api, null, cli.interrupt)).map((one) => [one.stack, one]));
     const rows = [...latest.values()]
       .sort((a, b) => naturalCompare(a.stack, b.stack))
-      .map((one) => rowOf(outside, one));
-    printList(outside, rows, [['NAME', 'Name'], ...COLUMNS], command.opts());
+      .map((one) => rowOf(cli, one));
+    printList(cli, rows, [['NAME', 'Name'], ...COLUMNS], command.opts());
     return 0;
   });
 
-export const history: Action = (outside, command, [stack = '']) =>
-  withApi(command, outside, async (api) => {
-    const rows = (await installed(outside, api, stack)).revisions.map(async (revision) => {
-      const release = await readRevision(api, revision, outside.interrupt);
-      return { ...rowOf(outside, revision), Options: labelsText(publicValues(release)) };
+export const history: Action = (cli, command, [stack = '']) =>
+  withApi(command, cli, async (api) => {
+    const rows = (await installed(cli, api, stack)).revisions.map(async (revision) => {
+      const release = await readRevision(api, revision, cli.interrupt);
+      return { ...rowOf(cli, revision), Options: labelsText(publicValues(release)) };
     });
-    printList(outside, await Promise.all(rows), [...COLUMNS, ['OPTIONS', 'Options']], command.opts());
+    printList(cli, await Promise.all(rows), [...COLUMNS, ['OPTIONS', 'Options']], command.opts());
     return 0;
   });
 
-export const uninstall: Action = (outside, command, [stack = '']) =>
-  withApi(command, outside, async (api) => {
-    await installed(outside, api, stack);
-    return (await removeStack(outside, api, stack, true)) ? 0 : 1;
+export const uninstall: Action = (cli, command, [stack = '']) =>
+  withApi(command, cli, async (api) => {
+    await installed(cli, api, stack);
+    return (await removeStack(cli, api, stack, true)) ? 0 : 1;
   });
 
 interface Installation {
@@ -208,17 +202,17 @@ async function installed(
   );
 }
 
-async function givenValues(outside: CliEnv, command: SwarmdCommand): Promise<OptionValues> {
+async function givenValues(cli: CliEnv, command: SwarmdCommand): Promise<OptionValues> {
   const { options, set } = command.opts<PackageFlags>();
   const values = new Map<string, string>();
   for (const file of options) {
     // Taken as written: a `$` or a quote may be part of a password.
-    const read = parseEnvFile(Buffer.from(readGiven(outside, file)), (name) => outside.env[name]);
+    const read = parseEnvFile(Buffer.from(readGiven(cli, file)), (name) => cli.env[name]);
     if (!read.ok) throw new UsageError(`--options ${file}: ${read.reason}`, fullName(command));
     for (const [name, value] of read.value) values.set(name, value);
   }
   for (const entry of set) {
-    const [, name = '', value = outside.env[name]] = /^([^=]*)(?:=(.*))?$/s.exec(entry) ?? [];
+    const [, name = '', value = cli.env[name]] = /^([^=]*)(?:=(.*))?$/s.exec(entry) ?? [];
     if (value === undefined)
       throw new UsageError(
         `--set ${name}: your environment has no such variable; write NAME=VALUE`,
@@ -230,12 +224,7 @@ async function givenValues(outside: CliEnv, command: SwarmdCommand): Promise<Opt
 }
 
 /** What was given before, as far as the next version still has it. */
-function keptValues(
-  outside: CliEnv,
-  current: Release,
-  next: Package,
-  unset: readonly string[],
-): OptionValues {
+function keptValues(cli: CliEnv, current: Release, next: Package, unset: readonly string[]): OptionValues {
   const unknown = unset.filter((name) => !current.values.has(name) && !next.options.has(name));
   rejectValues(
     next,
@@ -244,12 +233,12 @@ function keptValues(
   const kept = [...current.values].filter(([name]) => !unset.includes(name));
   for (const [name] of kept)
     if (!next.options.has(name))
-      printError(outside, `warning: ${next.name} ${next.version} has no option ${name} any more`);
+      printError(cli, `warning: ${next.name} ${next.version} has no option ${name} any more`);
   return new Map(kept.filter(([name]) => next.options.has(name)));
 }
 
 async function deploy(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   api: ApiConnection,
   installation: Installation,
@@ -257,19 +246,19 @@ async function deploy(
 ): Promise<number> {
   const { stack } = installation;
   const { from, values } = release;
-  const call = { signal: outside.interrupt };
+  const call = { signal: cli.interrupt };
   const existing = {
     services: await api.call('service.list', { stack }, call),
     secrets: await api.call('secret.list', { stack }, call),
   };
   const plan = planPackage(from, stack, values, existing, systemRandom());
-  const code = await prepareDeployment(outside, command, plan, (...job) =>
+  const code = await prepareDeployment(cli, command, plan, (...job) =>
     asRevision(api, installation, release, call.signal, () => deployStack(...job)),
   )(api);
   const { quiet, dryRun } = command.opts<DeployFlags>();
   if (code === 0 && quiet !== true && dryRun !== true)
     printLine(
-      outside,
+      cli,
       `${from.name} ${from.version} is deployed as stack ${stack}\n${notesOf(from, values)}`.trimEnd(),
     );
   return code;

@@ -15,7 +15,7 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
     'ready-made stacks with options: describe, install, upgrade, rollback, ls, history, uninstall',
   );
   const does = (action: keyof typeof actions, command: SwarmdCommand): void => {
-    command.run(run, async (args, self) => (await import('./actions.ts'))[action](run.outside, self, args));
+    command.run(run, async (args, self) => (await import('./actions.ts'))[action](run.cli, self, args));
   };
   const deploying = (command: SwarmdCommand): SwarmdCommand =>
     withDeployFlags(

@@ -14,7 +14,7 @@ const REDIRECTS_MAX = 5;
  * Throws UNAVAILABLE, INVALID_ARGUMENT or COMPOSE.
  */
 export async function fetchPackage(
-  outside: CliEnv,
+  cli: CliEnv,
   source: string,
   sha256: string | undefined,
 ): Promise<Package> {
@@ -23,8 +23,8 @@ export async function fetchPackage(
   const file = url === null ? source : `${url.origin}${url.pathname}`;
   const text =
     url === null
-      ? await readSource(outside, source)
-      : await download(url, file, sha256 !== undefined, outside.interrupt);
+      ? await readSource(cli, source)
+      : await download(url, file, sha256 !== undefined, cli.interrupt);
   if (Buffer.byteLength(text) > PACKAGE_BYTES_MAX)
     throw new SwarmdError(
       'INVALID_ARGUMENT',

@@ -31,69 +31,64 @@ export function registerServiceCreate(parent: SwarmdCommand, run: Run): void {
   addServiceFlags(command, 'create');
   // `--host` is a hosts entry here, as in docker's command: the daemon is chosen with -H.
   withConnectionFlags(command, '-H <address>');
-  command.run(run, (args, self) => create(run.outside, self, args));
+  command.run(run, (args, self) => create(run.cli, self, args));
 }
 
-async function create(outside: CliEnv, command: SwarmdCommand, args: readonly string[]): Promise<number> {
+async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string[]): Promise<number> {
   const flags = new FlagReader(command.opts());
   if (args.length === 0) throw new UsageError('an image is missing', fullName(command), 1);
   const timeoutMs = flags.durationMs('timeout') ?? null;
-  return withApi(command, outside, async (api) => {
+  return withApi(command, cli, async (api) => {
     const isForecast = flags.bool('dry-run') === true;
-    const environment = (name: string): string | undefined => outside.env[name];
+    const environment = (name: string): string | undefined => cli.env[name];
     const spec = createSpec({
       flags,
       args,
       name: flags.text('name') || `service-${randomBase36(systemRandom(), 8)}`,
-      envFileLines: flags.list('env-file').flatMap((file) => readEnvLines(outside, file)),
+      envFileLines: flags.list('env-file').flatMap((file) => readEnvLines(cli, file)),
       environment,
-      ids: await fetchIds(outside, api, isForecast ? [] : flags.list('network')),
+      ids: await fetchIds(cli, api, isForecast ? [] : flags.list('network')),
     });
-    await warnOfRootProcesses(outside, api, [spec]);
+    await warnOfRootProcesses(cli, api, [spec]);
     if (isForecast) {
-      const forecast = await api.call(
-        'service.forecast',
-        { service: null, spec },
-        { signal: outside.interrupt },
-      );
-      printForecast(outside, forecast, undefined);
+      const forecast = await api.call('service.forecast', { service: null, spec }, { signal: cli.interrupt });
+      printForecast(cli, forecast, undefined);
       return 0;
     }
     const credentials =
-      flags.bool('with-registry-auth') === true ? registryAuthFor(outside, spec.task.container.image) : {};
+      flags.bool('with-registry-auth') === true ? registryAuthFor(cli, spec.task.container.image) : {};
     const named =
       flags.bool('resolve-image') === false
         ? spec
         : withImage(
             spec,
-            await resolveImage(outside, command, spec.task.container.image, credentials.registryAuth),
+            await resolveImage(cli, command, spec.task.container.image, credentials.registryAuth),
           );
     const params = { spec: named, ...credentials };
-    const service = await api.call('service.create', params, { signal: outside.interrupt });
-    warnOfLocalVolumes(outside, 'flag', [service.spec]);
-    printLine(outside, service.id);
+    const service = await api.call('service.create', params, { signal: cli.interrupt });
+    warnOfLocalVolumes(cli, 'flag', [service.spec]);
+    printLine(cli, service.id);
     const isRun = flags.bool('run-now') === true;
-    if (isRun)
-      await api.call('service.run', { ref: service.id, replace: false }, { signal: outside.interrupt });
+    if (isRun) await api.call('service.run', { ref: service.id, replace: false }, { signal: cli.interrupt });
     if (flags.bool('detach') === true) return 0;
     const strict = flags.bool('strict') === true;
     const quiet = flags.bool('quiet') === true;
     const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, isRun };
-    const outcome = await waitForService(outside, api, service.id, wait);
-    return reportOutcome(outside, outcome, strict, service.spec.name);
+    const outcome = await waitForService(cli, api, service.id, wait);
+    return reportOutcome(cli, outcome, strict, service.spec.name);
   });
 }
 
-function readEnvLines(outside: CliEnv, file: string): string[] {
+function readEnvLines(cli: CliEnv, file: string): string[] {
   let content: Uint8Array;
   try {
-    content = readFileSync(resolve(outside.cwd, file));
+    content = readFileSync(resolve(cli.cwd, file));
   } catch (error) {
     throw new UsageError(`--env-file: ${errorMessage(error)}`);
   }
   const pairs = unwrap(
     'env-file',
-    parseEnvFile(content, (name) => outside.env[name]),
+    parseEnvFile(content, (name) => cli.env[name]),
   );
   return pairs.map(([name, value]) => `${name}=${value}`);
 }

@@ -21,18 +21,18 @@ export function registerServiceExplain(parent: SwarmdCommand, run: Run): void {
     .sub('explain', 'why the tasks of a service run where they do, and which nodes could take another')
     .argument('<service>', 'name or id');
   withFormat(command).run(run, ([ref = ''], self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
-      const service = await viewService(outside, api, ref);
-      const found = await api.call('service.explain', { ref: service.id }, { signal: outside.interrupt });
-      if (isJson(self)) printLine(outside, JSON.stringify(found));
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
+      const service = await viewService(cli, api, ref);
+      const found = await api.call('service.explain', { ref: service.id }, { signal: cli.interrupt });
+      if (isJson(self)) printLine(cli, JSON.stringify(found));
       else {
-        const nowMs = outside.clock.nowMs();
+        const nowMs = cli.clock.nowMs();
         for (const fact of [...scheduleFacts(service, nowMs), ...autoscaleFacts(service, nowMs)])
-          printLine(outside, fact.join(' '));
+          printLine(cli, fact.join(' '));
         const help = scheduleHelp(service);
-        if (help !== null) printLine(outside, `  ${help}`);
-        printExplanation(outside, found.tasks, found.nodes, 'The next task');
+        if (help !== null) printLine(cli, `  ${help}`);
+        printExplanation(cli, found.tasks, found.nodes, 'The next task');
       }
       return 0;
     });
@@ -46,11 +46,11 @@ export function registerTask(program: SwarmdCommand, run: Run): void {
     .sub('explain', 'why a task runs where it does, or does not run')
     .argument('<task>', 'id, or name such as web.1');
   withFormat(command).run(run, ([ref = ''], self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
-      const found = await api.call('task.explain', { ref }, { signal: outside.interrupt });
-      if (isJson(self)) printLine(outside, JSON.stringify(found));
-      else printExplanation(outside, [found.task], found.nodes, `Task ${found.task.name}, placed now,`);
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
+      const found = await api.call('task.explain', { ref }, { signal: cli.interrupt });
+      if (isJson(self)) printLine(cli, JSON.stringify(found));
+      else printExplanation(cli, [found.task], found.nodes, `Task ${found.task.name}, placed now,`);
       return 0;
     });
   });
@@ -64,7 +64,7 @@ export function registerWhatIf(program: SwarmdCommand, run: Run): void {
     .option('--drain <node...>', 'nodes that would be drained')
     .value('--format <format>', 'table, json, or a template such as "{{.Task}} {{.To}}"');
   withConnectionFlags(command).run(run, (args, self) => {
-    const { outside } = run;
+    const { cli } = run;
     const {
       lose = [],
       drain = [],
@@ -77,9 +77,9 @@ export function registerWhatIf(program: SwarmdCommand, run: Run): void {
     if (lose.length + drain.length === 0 || args.length > 0) {
       throw new UsageError('name nodes with --lose or --drain', fullName(self), 1);
     }
-    return withApi(self, outside, async (api) => {
-      const found = await api.call('node.forecast', { lose, drain }, { signal: outside.interrupt });
-      printForecast(outside, found, format);
+    return withApi(self, cli, async (api) => {
+      const found = await api.call('node.forecast', { lose, drain }, { signal: cli.interrupt });
+      printForecast(cli, found, format);
       return 0;
     });
   });
@@ -90,13 +90,13 @@ function isJson(command: SwarmdCommand): boolean {
 }
 
 function printExplanation(
-  outside: CliEnv,
+  cli: CliEnv,
   tasks: readonly TaskExplanation[],
   nodes: readonly NodeExplanation[],
   subject: string,
 ): void {
-  const { stdout } = outside.terminal;
-  if (tasks.length === 0) printLine(outside, 'It has no tasks.');
+  const { stdout } = cli.terminal;
+  if (tasks.length === 0) printLine(cli, 'It has no tasks.');
   else {
     stdout.write(
       formatTable(
@@ -106,9 +106,9 @@ function printExplanation(
     );
   }
   for (const help of new Set(tasks.flatMap((task) => task.help)))
-    printLine(outside, `  help: ${escapeValue(help)}`);
+    printLine(cli, `  help: ${escapeValue(help)}`);
   const able = nodes.filter((node) => node.rank !== null).length;
-  printLine(outside, `\n${subject} could run on ${able} of ${nodes.length} nodes, in this order:`);
+  printLine(cli, `\n${subject} could run on ${able} of ${nodes.length} nodes, in this order:`);
   stdout.write(
     formatTable(
       ['ORDER', 'NODE', 'TASKS OF SERVICE', 'TASKS', 'FAILURES', 'PREFERENCES', 'VERDICT'],

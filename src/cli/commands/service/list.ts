@@ -45,22 +45,22 @@ export function withTaskFlags(command: SwarmdCommand): SwarmdCommand {
 
 export function registerServiceList(parent: SwarmdCommand, run: Run): void {
   withListFlags(parent.sub('ls', 'list services').alias('list')).run(run, async (_args, command) => {
-    const { outside } = run;
-    const services = await withApi(command, outside, async (api) =>
+    const { cli } = run;
+    const services = await withApi(command, cli, async (api) =>
       withAutoscaling(
         api,
-        await api.call('service.list', { stack: null }, { signal: outside.interrupt }),
-        outside.interrupt,
+        await api.call('service.list', { stack: null }, { signal: cli.interrupt }),
+        cli.interrupt,
       ),
     );
-    printServices(outside, services, command.opts<ListFlags>(), []);
+    printServices(cli, services, command.opts<ListFlags>(), []);
     return 0;
   });
 }
 
 /** Prints services as `service ls` and `stack services` do. */
 export function printServices(
-  outside: CliEnv,
+  cli: CliEnv,
   services: readonly ServiceView[],
   options: ListFlags,
   moreFilters: readonly string[],
@@ -76,12 +76,12 @@ export function printServices(
         matchesLabels(filters, 'label', spec.labels),
     )
     .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
-    .map((service) => serviceRow(service, outside.clock.nowMs()));
+    .map((service) => serviceRow(service, cli.clock.nowMs()));
   // Columns of what no service of the list has are left out.
   const extras = [autoscaleColumns, scheduleColumns].filter((columns) =>
     rows.some((row) => columns.some(([, field]) => row[field] !== '')),
   );
-  printList(outside, rows, [...serviceColumns, ...extras.flat()], options);
+  printList(cli, rows, [...serviceColumns, ...extras.flat()], options);
 }
 
 interface TaskFlags extends ListFlags {
@@ -91,7 +91,7 @@ interface TaskFlags extends ListFlags {
 
 /** Prints tasks as `service ps`, `stack ps` and `node ps` do. */
 export function printTasks(
-  outside: CliEnv,
+  cli: CliEnv,
   tasks: readonly Task[],
   nodes: readonly ClusterNode[],
   options: TaskFlags,
@@ -110,36 +110,36 @@ export function printTasks(
   const rows = taskRows(matching, nodes, {
     full: options.trunc === false,
     raw: options.resolve === false,
-    nowMs: outside.clock.nowMs(),
+    nowMs: cli.clock.nowMs(),
   });
-  printList(outside, rows, taskColumns, options);
+  printList(cli, rows, taskColumns, options);
 }
 
 export function registerServicePs(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('ps', 'list the tasks of services').argument('<service...>', 'names or ids');
   withTaskFlags(command).run(run, async (refs, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
-      const signal = outside.interrupt;
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
+      const signal = cli.interrupt;
       const nodes = await api.call('node.list', {}, { signal });
       const tasks: Task[] = [];
       const notes: string[] = [];
       const exitCode = await forEachRef(
         refs,
         async (ref) => {
-          const service = await viewService(outside, api, ref);
-          notes.push(...notesOf(service, outside.clock.nowMs()));
+          const service = await viewService(cli, api, ref);
+          notes.push(...notesOf(service, cli.clock.nowMs()));
           tasks.push(
             ...(await api.call('task.list', { service: service.id, node: null, stack: null }, { signal })),
           );
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       );
       const options = self.opts<TaskFlags>();
-      if (exitCode === 0 || tasks.length > 0) printTasks(outside, tasks, nodes, options);
+      if (exitCode === 0 || tasks.length > 0) printTasks(cli, tasks, nodes, options);
       // Not for scripts, which read the list.
       if (options.quiet !== true && options.format === undefined)
-        for (const note of notes) printError(outside, note);
+        for (const note of notes) printError(cli, note);
       return exitCode;
     });
   });
@@ -158,30 +158,30 @@ function notesOf(service: ScaledView, nowMs: number): string[] {
 }
 
 /** A service by reference; an unknown one is told with the nearest name. */
-export async function inspectService(outside: CliEnv, api: ApiConnection, ref: string): Promise<ServiceView> {
+export async function inspectService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ServiceView> {
   try {
-    return await api.call('service.inspect', { ref }, { signal: outside.interrupt });
+    return await api.call('service.inspect', { ref }, { signal: cli.interrupt });
   } catch (error) {
-    throw await withNearestService(outside, api, error, ref);
+    throw await withNearestService(cli, api, error, ref);
   }
 }
 
 /** The same with what its tasks need, where it scales itself. */
-export async function viewService(outside: CliEnv, api: ApiConnection, ref: string): Promise<ScaledView> {
-  const service = await inspectService(outside, api, ref);
-  const [view = service] = await withAutoscaling(api, [service], outside.interrupt);
+export async function viewService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ScaledView> {
+  const service = await inspectService(cli, api, ref);
+  const [view = service] = await withAutoscaling(api, [service], cli.interrupt);
   return view;
 }
 
 /** The error, with the nearest name where it says that there is no service `ref`. */
 export async function withNearestService(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   error: unknown,
   ref: string,
 ): Promise<unknown> {
   if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND') return error;
-  const services = await api.call('service.list', { stack: null }, { signal: outside.interrupt });
+  const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
   return withNearestName(
     error,
     ref,
@@ -196,22 +196,22 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
     .value('-f, --format <format>', 'json or a template such as "{{.Spec.Name}}"')
     .flag('--pretty', 'for people');
   withConnectionFlags(command).run(run, (refs, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
       const found: ScaledView[] = [];
       const exitCode = await forEachRef(
         refs,
         async (ref) => {
-          found.push(await viewService(outside, api, ref));
+          found.push(await viewService(cli, api, ref));
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       );
       if (pretty === true) {
-        const networks = await api.call('network.list', { stack: null }, { signal: outside.interrupt });
+        const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
         for (const service of found)
-          outside.terminal.stdout.write(prettyService(service, networks, outside.clock.nowMs()));
-      } else printInspect(outside, found, format);
+          cli.terminal.stdout.write(prettyService(service, networks, cli.clock.nowMs()));
+      } else printInspect(cli, found, format);
       return exitCode;
     });
   });
@@ -223,16 +223,16 @@ export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {
     .alias('remove')
     .argument('<service...>', 'names or ids');
   withConnectionFlags(command).run(run, (refs, self) => {
-    const { outside } = run;
-    return withApi(self, outside, (api) =>
+    const { cli } = run;
+    return withApi(self, cli, (api) =>
       forEachRef(
         refs,
         async (ref) => {
-          const service = await inspectService(outside, api, ref);
-          await api.call('service.remove', { ref: service.id }, { signal: outside.interrupt });
-          printLine(outside, ref);
+          const service = await inspectService(cli, api, ref);
+          await api.call('service.remove', { ref: service.id }, { signal: cli.interrupt });
+          printLine(cli, ref);
         },
-        (error) => printError(outside, `Error: ${error.message}`),
+        (error) => printError(cli, `Error: ${error.message}`),
       ),
     );
   });

@@ -36,36 +36,36 @@ export function registerServiceLogs(parent: SwarmdCommand, run: Run): void {
     .flag('--no-trunc', 'full ids')
     .flag('--no-resolve', 'ids instead of names')
     .flag('--no-task-ids', 'without task ids');
-  withConnectionFlags(command).run(run, (args, self) => logs(run.outside, self, args[0] ?? ''));
+  withConnectionFlags(command).run(run, (args, self) => logs(run.cli, self, args[0] ?? ''));
 }
 
-async function logs(outside: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
+async function logs(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const flags = command.opts<LogFlags>();
   const params = {
     ref,
     follow: flags.follow === true,
     tail: parseTail(command, flags.tail),
-    sinceMs: flags.since === undefined ? null : parseSince(command, flags.since, outside.clock.nowMs()),
+    sinceMs: flags.since === undefined ? null : parseSince(command, flags.since, cli.clock.nowMs()),
     ...(flags.container === undefined ? {} : { container: flags.container }),
   };
-  return withApi(command, outside, async (api) => {
+  return withApi(command, cli, async (api) => {
     let exitCode = 0;
     try {
-      for await (const batch of api.serviceLogs(params, { signal: outside.interrupt })) {
+      for await (const batch of api.serviceLogs(params, { signal: cli.interrupt })) {
         if (batch.kind === 'notice') exitCode = 1;
-        printBatch(outside, batch, flags);
+        printBatch(cli, batch, flags);
       }
     } catch (error) {
       // Ctrl-C is how a follow ends.
-      if (!outside.interrupt.aborted) throw await withNearestService(outside, api, error, ref);
+      if (!cli.interrupt.aborted) throw await withNearestService(cli, api, error, ref);
     }
     return exitCode;
   });
 }
 
 /** Prints a batch in as few writes as its changes between stdout and stderr allow. */
-function printBatch(outside: CliEnv, batch: ServiceLogBatch, flags: LogFlags): void {
-  const { terminal } = outside;
+function printBatch(cli: CliEnv, batch: ServiceLogBatch, flags: LogFlags): void {
+  const { terminal } = cli;
   if (batch.kind === 'notice') {
     terminal.stderr.write(`${escapeValue(formatNotice(batch, flags))}\n`);
     return;
@@ -75,18 +75,18 @@ function printBatch(outside: CliEnv, batch: ServiceLogBatch, flags: LogFlags): v
   let stream: LogRecord['stream'] = 'stdout';
   for (const record of batch.records) {
     if (record.stream !== stream && text !== '') {
-      printRaw(outside, text, stream);
+      printRaw(cli, text, stream);
       text = '';
     }
     stream = record.stream;
     const before = prefixOf(batch, record, prefix, flags);
     if (flags.raw === true && record.bytes !== undefined) {
-      printRaw(outside, text + before, stream);
+      printRaw(cli, text + before, stream);
       terminal[stream].write(Buffer.from(record.bytes, 'base64'));
       text = record.partial === true ? '' : '\n';
     } else text += `${before}${record.line}${flags.raw === true && record.partial === true ? '' : '\n'}`;
   }
-  if (text !== '') printRaw(outside, text, stream);
+  if (text !== '') printRaw(cli, text, stream);
 }
 
 function formatNotice(notice: Extract<ServiceLogBatch, { kind: 'notice' }>, flags: LogFlags): string {

@@ -15,19 +15,19 @@ export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
     .flag('-q, --quiet', 'no progress')
     .value('--timeout <duration>', 'longest wait');
   withConnectionFlags(command).run(run, ([ref = ''], self) => {
-    const { outside } = run;
+    const { cli } = run;
     const flags = new FlagReader(self.opts());
     const timeoutMs = flags.durationMs('timeout') ?? null;
-    return withApi(self, outside, async (api) => {
-      const { id } = await inspectService(outside, api, ref);
+    return withApi(self, cli, async (api) => {
+      const { id } = await inspectService(cli, api, ref);
       const replace = flags.bool('replace') === true;
-      await api.call('service.run', { ref: id, replace }, { signal: outside.interrupt });
-      printLine(outside, ref);
+      await api.call('service.run', { ref: id, replace }, { signal: cli.interrupt });
+      printLine(cli, ref);
       if (flags.bool('detach') === true) return 0;
       const quiet = flags.bool('quiet') === true;
       const wait = { quiet, strict: false, watchMaxMs: 0, timeoutMs, isRun: true };
-      const outcome = await waitForService(outside, api, id, wait);
-      return reportOutcome(outside, outcome, false, ref);
+      const outcome = await waitForService(cli, api, id, wait);
+      return reportOutcome(cli, outcome, false, ref);
     });
   });
 }

@@ -29,52 +29,52 @@ export function registerServiceUpdate(parent: SwarmdCommand, run: Run): void {
     .flag('--rollback', 'go back to the previous spec');
   addServiceFlags(command, 'update');
   withConnectionFlags(command);
-  command.run(run, (args, self) => update(run.outside, self, args[0] ?? ''));
+  command.run(run, (args, self) => update(run.cli, self, args[0] ?? ''));
 }
 
-async function update(outside: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
+async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   if (flags.bool('rollback') === true && flags.bool('dry-run') === true) {
     throw new UsageError('--dry-run does not go with --rollback', fullName(command));
   }
-  if (flags.bool('rollback') === true) return rollback(outside, command, ref);
-  return withApi(command, outside, async (api) => {
-    const signal = outside.interrupt;
+  if (flags.bool('rollback') === true) return rollback(cli, command, ref);
+  return withApi(command, cli, async (api) => {
+    const signal = cli.interrupt;
     const isForecast = flags.bool('dry-run') === true;
-    const ids = await fetchIds(outside, api, isForecast ? [] : flags.list('network-add'));
+    const ids = await fetchIds(cli, api, isForecast ? [] : flags.list('network-add'));
     const changed = async (): Promise<{ service: Service; spec: ServiceSpec }> => {
-      const service = await inspectService(outside, api, ref);
-      const environment = (name: string): string | undefined => outside.env[name];
+      const service = await inspectService(cli, api, ref);
+      const environment = (name: string): string | undefined => cli.env[name];
       return { service, spec: changeSpec({ flags, spec: service.spec, environment, ids }) };
     };
     if (isForecast) {
       const { service, spec } = await changed();
       const forecast = await api.call('service.forecast', { service: service.id, spec }, { signal });
-      printForecast(outside, forecast, undefined);
+      printForecast(cli, forecast, undefined);
       return 0;
     }
     let resolved: ResolvedImage | undefined;
     const service = await retryOnConflict(async () => {
       const { service: latest, spec } = await changed();
       const { image } = spec.task.container;
-      const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(outside, image) : {};
+      const credentials = flags.bool('with-registry-auth') === true ? registryAuthFor(cli, image) : {};
       if (flags.has('image') && flags.bool('resolve-image') !== false)
-        resolved ??= await resolveImage(outside, command, image, credentials.registryAuth);
+        resolved ??= await resolveImage(cli, command, image, credentials.registryAuth);
       const named = flags.has('image') ? withImage(spec, resolved ?? { image }, latest.spec) : spec;
       const params = { ref: latest.id, version: latest.meta.version, spec: named, ...credentials };
       await api.call('service.update', params, { signal });
-      if (flags.has('user')) await warnOfRootProcesses(outside, api, [spec]);
-      warnOfLocalVolumes(outside, 'flag', [named], [latest]);
+      if (flags.has('user')) await warnOfRootProcesses(cli, api, [spec]);
+      warnOfLocalVolumes(cli, 'flag', [named], [latest]);
       return latest;
     });
-    printLine(outside, ref);
-    return waitUnlessDetached(outside, api, service, { ref, flags, timeoutMs });
+    printLine(cli, ref);
+    return waitUnlessDetached(cli, api, service, { ref, flags, timeoutMs });
   });
 }
 
 async function waitUnlessDetached(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   { id, updateStatus: before }: Service,
   { ref, flags, timeoutMs }: { ref: string; flags: FlagReader; timeoutMs: number | null },
@@ -84,8 +84,8 @@ async function waitUnlessDetached(
   const isRun = flags.bool('force') === true;
   const quiet = flags.bool('quiet') === true;
   const wait = { quiet, strict, watchMaxMs: Infinity, timeoutMs, before, isRun };
-  const outcome = await waitForService(outside, api, id, wait);
-  return reportOutcome(outside, outcome, strict, ref);
+  const outcome = await waitForService(cli, api, id, wait);
+  return reportOutcome(cli, outcome, strict, ref);
 }
 
 export function registerServiceRollback(parent: SwarmdCommand, run: Run): void {
@@ -96,26 +96,26 @@ export function registerServiceRollback(parent: SwarmdCommand, run: Run): void {
     .flag('-q, --quiet', 'no progress')
     .value('--timeout <duration>', 'longest wait');
   withConnectionFlags(command);
-  command.run(run, (args, self) => rollback(run.outside, self, args[0] ?? ''));
+  command.run(run, (args, self) => rollback(run.cli, self, args[0] ?? ''));
 }
 
-async function rollback(outside: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
+async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<number> {
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
-  return withApi(command, outside, async (api) => {
-    const signal = outside.interrupt;
-    const service = await inspectService(outside, api, ref);
+  return withApi(command, cli, async (api) => {
+    const signal = cli.interrupt;
+    const service = await inspectService(cli, api, ref);
     await retryOnConflict(async () => {
-      const { specVersion, meta } = await inspectService(outside, api, service.id);
+      const { specVersion, meta } = await inspectService(cli, api, service.id);
       requireSameSpec(ref, service, { specVersion }, 'look at it, then roll it back');
       await api.call('service.rollback', { ref: service.id, version: meta.version }, { signal });
     });
-    printLine(outside, ref);
+    printLine(cli, ref);
     if (flags.bool('detach') === true) return 0;
     const quiet = flags.bool('quiet') === true;
     const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, isRollback: true };
-    const outcome = await waitForService(outside, api, service.id, wait);
-    return reportOutcome(outside, outcome, false, ref);
+    const outcome = await waitForService(cli, api, service.id, wait);
+    return reportOutcome(cli, outcome, false, ref);
   });
 }
 
@@ -128,7 +128,7 @@ export function registerServiceScale(parent: SwarmdCommand, run: Run): void {
     .value('--timeout <duration>', 'longest wait for each service')
     .flag('--dry-run', 'show where the tasks would go, each service for itself; nothing is changed');
   withConnectionFlags(command);
-  command.run(run, (args, self) => scale(run.outside, self, args));
+  command.run(run, (args, self) => scale(run.cli, self, args));
 }
 
 function parseScale(
@@ -147,21 +147,21 @@ interface ScaleFlags {
   readonly quiet?: boolean;
 }
 
-async function scale(outside: CliEnv, command: SwarmdCommand, args: readonly string[]): Promise<number> {
+async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[]): Promise<number> {
   const wanted = new Map(
     args.map((text) => parseScale(command, text)).map((entry) => [entry.ref, entry.replicas]),
   );
   const { detach, dryRun, quiet = false } = command.opts<ScaleFlags>();
   const timeoutMs = new FlagReader(command.opts()).durationMs('timeout') ?? null;
-  return withApi(command, outside, async (api) => {
+  return withApi(command, cli, async (api) => {
     const scaled: Service[] = [];
-    const failed = (error: SwarmdError): void => printError(outside, `Error: ${error.message}`);
+    const failed = (error: SwarmdError): void => printError(cli, `Error: ${error.message}`);
     let exitCode = await forEachRef(
       [...wanted.keys()],
       async (ref) => {
         const replicas = wanted.get(ref) ?? 0;
         try {
-          scaled.push(await retryOnConflict(() => scaleOne(outside, api, ref, replicas, dryRun === true)));
+          scaled.push(await retryOnConflict(() => scaleOne(cli, api, ref, replicas, dryRun === true)));
         } catch (error) {
           throw asTyped(error, `${ref}=${replicas}`);
         }
@@ -171,8 +171,8 @@ async function scale(outside: CliEnv, command: SwarmdCommand, args: readonly str
     if (detach === true || dryRun === true) return exitCode;
     for (const { id, spec, updateStatus: before } of scaled) {
       const wait = { quiet, strict: false, watchMaxMs: Infinity, timeoutMs, before };
-      const outcome = await waitForService(outside, api, id, wait);
-      exitCode = Math.max(exitCode, reportOutcome(outside, outcome, false, spec.name));
+      const outcome = await waitForService(cli, api, id, wait);
+      exitCode = Math.max(exitCode, reportOutcome(cli, outcome, false, spec.name));
       if (outcome.kind === 'interrupted') break;
     }
     return exitCode;
@@ -192,14 +192,14 @@ function asTyped(error: unknown, typed: string): unknown {
 
 /** Scales one service; gives it as it was before. */
 async function scaleOne(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   ref: string,
   replicas: number,
   dryRun: boolean,
 ): Promise<Service> {
-  const signal = outside.interrupt;
-  const service = await inspectService(outside, api, ref);
+  const signal = cli.interrupt;
+  const service = await inspectService(cli, api, ref);
   const { mode } = service.spec;
   if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
     throw new SwarmdError(
@@ -211,15 +211,15 @@ async function scaleOne(
     mode.kind === 'replicated' ? { ...mode, replicas } : { ...mode, totalCompletions: replicas };
   const spec = { ...service.spec, mode: changed };
   if (dryRun) {
-    printLine(outside, `${ref} scaled to ${replicas} would mean:`);
+    printLine(cli, `${ref} scaled to ${replicas} would mean:`);
     printForecast(
-      outside,
+      cli,
       await api.call('service.forecast', { service: service.id, spec }, { signal }),
       undefined,
     );
     return service;
   }
   await api.call('service.update', { ref: service.id, version: service.meta.version, spec }, { signal });
-  printLine(outside, `${ref} scaled to ${replicas}`);
+  printLine(cli, `${ref} scaled to ${replicas}`);
   return service;
 }

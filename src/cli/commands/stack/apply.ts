@@ -58,39 +58,39 @@ export async function deployStack(...job: Parameters<typeof deployOnce>): Promis
 }
 
 async function deployOnce(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   asked: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed> {
   const say: Say = (line) => {
-    if (!options.quiet) printLine(outside, line);
+    if (!options.quiet) printLine(cli, line);
   };
-  const { plan, services, needed, superseded } = await compare(outside, api, asked);
+  const { plan, services, needed, superseded } = await compare(cli, api, asked);
   const made: StackObject[] = [];
   try {
-    await makeNeeded(outside, api, needed, say, made);
-    const changed = await deployServices(outside, api, plan, services, options, say);
-    if (options.prune) await removeUnused(outside, api, superseded, say);
+    await makeNeeded(cli, api, needed, say, made);
+    const changed = await deployServices(cli, api, plan, services, options, say);
+    if (options.prune) await removeUnused(cli, api, superseded, say);
     const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
     return { changed: new Set(changed), before };
   } catch (error) {
     // Left behind, they would stand in the way of the next try: secrets and configs never change.
-    if (isRejection(error)) await removeUnused(outside, api, made, say);
+    if (isRejection(error)) await removeUnused(cli, api, made, say);
     throw error;
   }
 }
 
 /** Prints what deploying the plan would create, update and remove; changes nothing. */
 export async function previewStack(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   asked: StackPlan,
   { prune, withImages }: DeployOptions,
 ): Promise<void> {
-  const { plan, services, needed, superseded } = await compare(outside, api, asked);
+  const { plan, services, needed, superseded } = await compare(cli, api, asked);
   const named = { ...plan, services: await withImages(plan.services, services) };
-  const { changes, problems } = planServices(named, services, withNew(await fetchIds(outside, api), needed));
+  const { changes, problems } = planServices(named, services, withNew(await fetchIds(cli, api), needed));
   refuseProblems(plan, problems);
   const made = (['secrets', 'configs', 'networks'] as const).flatMap((kinds) =>
     needed[kinds].map(({ name }) => `Would create ${kinds.slice(0, -1)} ${name}`),
@@ -103,7 +103,7 @@ export async function previewStack(
     ...(prune ? superseded : []).map(({ kind, name }) => `Would remove ${kind} ${name}`),
     'nothing was changed',
   ])
-    printLine(outside, line);
+    printLine(cli, line);
 }
 
 function previewLine(change: ServiceChange): string {
@@ -128,26 +128,26 @@ function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
 
 /** What the cluster has of services, and what the plan needs besides them. Throws when the plan cannot be deployed. */
 async function compare(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   asked: StackPlan,
 ): Promise<
   Omit<VersionedPlan, 'problems'> & { readonly services: readonly Service[]; readonly needed: Prerequisites }
 > {
-  const call = { signal: outside.interrupt };
+  const call = { signal: cli.interrupt };
   const [services, networks, secrets, configs] = await Promise.all([
     api.call('service.list', { stack: null }, call),
     api.call('network.list', { stack: null }, call),
     api.call('secret.list', { stack: null }, call),
-    listConfigs(api, null, outside.interrupt),
+    listConfigs(api, null, cli.interrupt),
   ]);
   const existing = { services, networks, secrets, configs };
-  const { plan, superseded, problems } = await chooseVersions(api, asked, existing, outside.interrupt);
+  const { plan, superseded, problems } = await chooseVersions(api, asked, existing, cli.interrupt);
   const needed = planPrerequisites(plan, existing);
   refuseProblems(plan, [...needed.problems, ...problems]);
-  for (const note of needed.notes) printError(outside, `warning: ${note}`);
-  await warnOfRootProcesses(outside, api, plan.services);
-  warnOfLocalVolumes(outside, 'compose', plan.services, services);
+  for (const note of needed.notes) printError(cli, `warning: ${note}`);
+  await warnOfRootProcesses(cli, api, plan.services);
+  warnOfLocalVolumes(cli, 'compose', plan.services, services);
   return { plan, superseded, services, needed };
 }
 
@@ -168,13 +168,13 @@ type Say = (line: string) => void;
 
 /** Makes the secrets, configs and networks that the services need, and adds each to `made`. */
 async function makeNeeded(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   needed: Prerequisites,
   say: Say,
   made: StackObject[],
 ): Promise<void> {
-  const call = { signal: outside.interrupt };
+  const call = { signal: cli.interrupt };
   const add = async (
     kind: StackObject['kind'],
     name: string,
@@ -193,14 +193,14 @@ async function makeNeeded(
 
 /** Removes objects, as far as nobody uses them by now. */
 async function removeUnused(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   objects: readonly StackObject[],
   say: Say,
 ): Promise<void> {
   for (const { kind, id, name } of objects) {
     try {
-      await api.call(`${kind}.remove`, { ref: id }, { signal: outside.interrupt });
+      await api.call(`${kind}.remove`, { ref: id }, { signal: cli.interrupt });
       say(`Removing ${kind} ${name}`);
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
@@ -213,19 +213,19 @@ async function removeUnused(
  * created or changed.
  */
 async function deployServices(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   plan: StackPlan,
   services: readonly Service[],
   options: DeployOptions,
   say: Say,
 ): Promise<readonly string[]> {
-  const call = { signal: outside.interrupt };
+  const call = { signal: cli.interrupt };
   const named = { ...plan, services: await options.withImages(plan.services, services) };
-  const { changes, problems } = planServices(named, services, await fetchIds(outside, api));
+  const { changes, problems } = planServices(named, services, await fetchIds(cli, api));
   refuseProblems(plan, problems);
   const removed = options.prune ? servicesToPrune(plan, services) : [];
-  const steps = changes.map((change) => stepOf(outside, change, options.withRegistryAuth));
+  const steps = changes.map((change) => stepOf(cli, change, options.withRegistryAuth));
   for (const [i, entry] of inEntries(steps).entries()) {
     const leaving = i === 0 ? removed : [];
     const wishes = entry.flatMap(({ wish }) => wish ?? []);
@@ -244,10 +244,10 @@ interface Step {
   readonly line: string;
 }
 
-function stepOf(outside: CliEnv, change: ServiceChange, withRegistryAuth: boolean): Step {
+function stepOf(cli: CliEnv, change: ServiceChange, withRegistryAuth: boolean): Step {
   const { spec } = change;
   if (change.kind === 'unchanged') return { wish: null, line: `Service ${spec.name} is up to date` };
-  const credentials = withRegistryAuth ? registryAuthFor(outside, spec.task.container.image) : {};
+  const credentials = withRegistryAuth ? registryAuthFor(cli, spec.task.container.image) : {};
   if (change.kind === 'create')
     return { wish: { spec, specVersion: null, ...credentials }, line: `Creating service ${spec.name}` };
   const { id, specVersion } = change.existing;

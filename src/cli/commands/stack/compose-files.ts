@@ -49,33 +49,29 @@ export interface StackFiles {
 }
 
 /** Loads the stack `name`. Throws SwarmdError COMPOSE. */
-export async function readStack(outside: CliEnv, name: string | null, files: StackFiles): Promise<StackPlan> {
-  return loadSources(outside, await readSources(outside, name, files), files);
+export async function readStack(cli: CliEnv, name: string | null, files: StackFiles): Promise<StackPlan> {
+  return loadSources(cli, await readSources(cli, name, files), files);
 }
 
 /** The plan of files that were read, with a hint where their variables are in a file that was not named. */
-export async function loadSources(
-  outside: CliEnv,
-  input: LoadStackInput,
-  files: StackFiles,
-): Promise<StackPlan> {
+export async function loadSources(cli: CliEnv, input: LoadStackInput, files: StackFiles): Promise<StackPlan> {
   const { loadStack } = await import('../../../compose/load-stack.ts');
   try {
     const plan = loadStack(input);
     const hint = await hintOfVariables(
-      outside,
+      cli,
       input,
       files,
       plan.warnings.map(({ message }) => message),
     );
-    if (hint !== '') printError(outside, `warning: ${hint}`);
+    if (hint !== '') printError(cli, `warning: ${hint}`);
     return plan;
   } catch (error) {
     if (!(error instanceof SwarmdError)) throw error;
     const unset = (error.details['unset'] ?? []) as readonly StackWarning[];
-    for (const warning of unset) printError(outside, `warning: ${warningText(warning)}`);
+    for (const warning of unset) printError(cli, `warning: ${warningText(warning)}`);
     const complaints = [error.message, ...unset.map(({ message }) => message)];
-    const hint = await hintOfVariables(outside, input, files, complaints);
+    const hint = await hintOfVariables(cli, input, files, complaints);
     if (hint === '') throw error;
     throw new SwarmdError(error.code, `${error.message}\n${hint}`, { details: error.details, cause: error });
   }
@@ -86,7 +82,7 @@ export async function loadSources(
  * said to lack; '' otherwise.
  */
 async function hintOfVariables(
-  outside: CliEnv,
+  cli: CliEnv,
   { directory }: LoadStackInput,
   { envFile = [] }: StackFiles,
   complaints: readonly string[],
@@ -96,36 +92,36 @@ async function hintOfVariables(
   ]);
   const path = join(directory, '.env');
   if (lacking.length === 0 || envFile.length > 0 || !existsSync(path)) return '';
-  const variables = await readVariables(outside, path);
+  const variables = await readVariables(cli, path);
   // One that cannot be read was not asked for.
   if (!variables.ok) return '';
   const names = [...new Set(lacking.flatMap(([, name = '']) => (variables.value.has(name) ? name : [])))];
   if (names.length === 0) return '';
   const shown =
     names.length > 3 ? `${names.slice(0, 2).join(', ')} and ${names.length - 2} more` : names.join(', ');
-  const near = relative(outside.cwd, path);
+  const near = relative(cli.cwd, path);
   const file = near.startsWith('..') ? path : near;
   return `${file} has ${shown}; it is read with --env-file ${file}`;
 }
 
-async function readVariables(outside: CliEnv, file: string): Promise<Result<ReadonlyMap<string, string>>> {
+async function readVariables(cli: CliEnv, file: string): Promise<Result<ReadonlyMap<string, string>>> {
   const { parseVariables } = await import('../../../compose/variables-file.ts');
-  const content = readFile(resolve(outside.cwd, file));
-  return content.ok ? parseVariables(content.value, (name) => outside.env[name]) : content;
+  const content = readFile(resolve(cli.cwd, file));
+  return content.ok ? parseVariables(content.value, (name) => cli.env[name]) : content;
 }
 
 /** What the loader needs of compose files. */
 export async function readSources(
-  outside: CliEnv,
+  cli: CliEnv,
   name: string | null,
   { composeFile: files, envFile = [] }: StackFiles,
 ): Promise<LoadStackInput> {
   const sources: StackSource[] = [];
   for (const file of files)
-    sources.push({ file: file === '-' ? 'stdin' : file, text: await readSource(outside, file) });
+    sources.push({ file: file === '-' ? 'stdin' : file, text: await readSource(cli, file) });
   const variables = new Map<string, string>();
   for (const file of envFile) {
-    const read = await readVariables(outside, file);
+    const read = await readVariables(cli, file);
     if (!read.ok) throw new SwarmdError('COMPOSE', `--env-file ${file}: ${read.reason}`);
     for (const [variable, value] of read.value) variables.set(variable, value);
   }
@@ -133,27 +129,27 @@ export async function readSources(
   return {
     sources,
     stack: name,
-    environment: (variable) => outside.env[variable] ?? variables.get(variable),
+    environment: (variable) => cli.env[variable] ?? variables.get(variable),
     readFile,
-    directory: first === undefined ? outside.cwd : dirname(resolve(outside.cwd, first)),
-    home: outside.home,
+    directory: first === undefined ? cli.cwd : dirname(resolve(cli.cwd, first)),
+    home: cli.home,
   };
 }
 
 /** The text of a file a flag names. Throws INVALID_ARGUMENT when it cannot be read. */
-export function readGiven(outside: CliEnv, file: string): string {
+export function readGiven(cli: CliEnv, file: string): string {
   try {
-    return readFileSync(resolve(outside.cwd, file), 'utf8');
+    return readFileSync(resolve(cli.cwd, file), 'utf8');
   } catch (error) {
     throw new SwarmdError('INVALID_ARGUMENT', fileProblem(file, error), { cause: error });
   }
 }
 
 /** The text of a compose file; `-` is standard input. Throws COMPOSE. */
-export async function readSource(outside: CliEnv, file: string): Promise<string> {
-  if (file === '-') return Buffer.from(await outside.readStdin()).toString('utf8');
+export async function readSource(cli: CliEnv, file: string): Promise<string> {
+  if (file === '-') return Buffer.from(await cli.readStdin()).toString('utf8');
   try {
-    return readFileSync(resolve(outside.cwd, file), 'utf8');
+    return readFileSync(resolve(cli.cwd, file), 'utf8');
   } catch (error) {
     throw new SwarmdError('COMPOSE', fileProblem(file, error), { cause: error });
   }

@@ -5,7 +5,7 @@ import { printError, printRaw } from '../../output/format.ts';
 import { ENV_FILE, loadSources, readSources, type StackFiles, warningText } from './compose-files.ts';
 
 export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
-  const { outside } = run;
+  const { cli } = run;
   const command = parent
     .sub('config', 'show the one file that compose files amount to, after checking it')
     .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
@@ -17,13 +17,12 @@ export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
       throw new UsageError('give at least one compose file with -c', fullName(self), 1);
     const { renderStack } = await import('../../../compose/render.ts');
     // The name of the stack appears nowhere in the file.
-    const input = await readSources(outside, 'stack', flags);
+    const input = await readSources(cli, 'stack', flags);
     const warnings: StackWarning[] = [];
-    if (flags.skipInterpolation !== true)
-      warnings.push(...(await loadSources(outside, input, flags)).warnings);
+    if (flags.skipInterpolation !== true) warnings.push(...(await loadSources(cli, input, flags)).warnings);
     const text = renderStack(input, flags.skipInterpolation !== true, warnings);
-    for (const line of new Set(warnings.map(warningText))) printError(outside, `warning: ${line}`);
-    printRaw(outside, text);
+    for (const line of new Set(warnings.map(warningText))) printError(cli, `warning: ${line}`);
+    printRaw(cli, text);
     return 0;
   });
 }

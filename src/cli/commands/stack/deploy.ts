@@ -40,7 +40,7 @@ export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
       '--prune',
       'remove services that are no longer in the file, and unused versions of its secrets and configs',
     );
-  withDeployFlags(command).run(run, (args, self) => deploy(run.outside, self, args[0] ?? null));
+  withDeployFlags(command).run(run, (args, self) => deploy(run.cli, self, args[0] ?? null));
 }
 
 /** Adds the flags of every command that deploys a stack. */
@@ -60,14 +60,14 @@ export function withDeployFlags(command: SwarmdCommand): SwarmdCommand {
   return withConnectionFlags(command);
 }
 
-async function deploy(outside: CliEnv, command: SwarmdCommand, name: string | null): Promise<number> {
+async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null): Promise<number> {
   const flags = command.opts<StackFiles>();
   if (flags.composeFile.length === 0) {
     const file = name !== null && /\.ya?ml$/.test(name) ? `: -c ${name}` : '';
     throw new UsageError(`give at least one compose file with -c${file}`, fullName(command), 1);
   }
-  const deployment = prepareDeployment(outside, command, await readStack(outside, name, flags));
-  return withApi(command, outside, deployment);
+  const deployment = prepareDeployment(cli, command, await readStack(cli, name, flags));
+  return withApi(command, cli, deployment);
 }
 
 /**
@@ -75,7 +75,7 @@ async function deploy(outside: CliEnv, command: SwarmdCommand, name: string | nu
  * @param deploys makes the change itself; a dry run does not call it.
  */
 export function prepareDeployment(
-  outside: CliEnv,
+  cli: CliEnv,
   command: SwarmdCommand,
   plan: StackPlan,
   deploys = deployStack,
@@ -83,45 +83,45 @@ export function prepareDeployment(
   const flags = command.opts<DeployFlags>();
   const timeoutMs = unwrap('timeout', parseDurationMs(flags.timeout));
   const strict = flags.strict === true;
-  reportWarnings(outside, plan, strict);
+  reportWarnings(cli, plan, strict);
   return async (api) => {
     const quiet = flags.quiet === true;
     const withRegistryAuth = flags.withRegistryAuth === true;
     const authOf = (image: string): string | undefined =>
-      withRegistryAuth ? registryAuthFor(outside, image).registryAuth : undefined;
+      withRegistryAuth ? registryAuthFor(cli, image).registryAuth : undefined;
     const mode = flags.resolveImage ?? 'always';
     const options: DeployOptions = {
       prune: flags.prune === true,
       quiet,
       withRegistryAuth,
-      withImages: (specs, existing) => pinStack(outside, command, mode, specs, existing, authOf),
+      withImages: (specs, existing) => pinStack(cli, command, mode, specs, existing, authOf),
     };
     if (flags.dryRun === true) {
-      await previewStack(outside, api, plan, options);
+      await previewStack(cli, api, plan, options);
       return 0;
     }
-    const { changed, before } = await deploys(outside, api, plan, options);
+    const { changed, before } = await deploys(cli, api, plan, options);
     if (flags.detach) return 0;
     const names = plan.services.map((service) => service.name);
-    const results = await waitForServices(outside, api, names, (name) => {
+    const results = await waitForServices(cli, api, names, (name) => {
       const watchMaxMs = changed.has(name) ? Infinity : STEADY_MS;
       return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name) };
     });
     if (results.some(({ outcome }) => outcome.kind === 'interrupted')) {
-      printError(outside, `The work goes on without this command. To look: swarmd stack ps ${plan.name}`);
+      printError(cli, `The work goes on without this command. To look: swarmd stack ps ${plan.name}`);
     }
     const codes = results.map(({ ref, outcome }) =>
-      outcome.kind === 'interrupted' ? 0 : reportOutcome(outside, outcome, strict, ref),
+      outcome.kind === 'interrupted' ? 0 : reportOutcome(cli, outcome, strict, ref),
     );
     return Math.max(0, ...codes);
   };
 }
 
 /** Prints warnings, or refuses the stack for them. */
-function reportWarnings(outside: CliEnv, plan: StackPlan, strict: boolean): void {
+function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
   const lines = plan.warnings.map(warningText);
   if (strict && lines.length > 0) {
     throw new SwarmdError('COMPOSE', `refused by --strict:\n  ${lines.map(escapeValue).join('\n  ')}`);
   }
-  for (const line of lines) printError(outside, `warning: ${line}`);
+  for (const line of lines) printError(cli, `warning: ${line}`);
 }

@@ -31,9 +31,9 @@ function registerList(parent: SwarmdCommand, run: Run): void {
     .alias('list')
     .value('--format <format>', 'table, json or a template');
   withConnectionFlags(command).run(run, (_args, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
-      const services = await api.call('service.list', { stack: null }, { signal: outside.interrupt });
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
+      const services = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
       const counts = new Map<string, number>();
       for (const service of services) {
         const name = service.spec.labels[STACK_LABEL];
@@ -46,20 +46,20 @@ function registerList(parent: SwarmdCommand, run: Run): void {
         ['NAME', 'Name'],
         ['SERVICES', 'Services'],
       ] as const;
-      printList(outside, rows, columns, self.opts<{ format?: string }>(), 'Name');
+      printList(cli, rows, columns, self.opts<{ format?: string }>(), 'Name');
       return 0;
     });
   });
 }
 
-async function stackServices(outside: CliEnv, api: ApiConnection, stack: string): Promise<ServiceView[]> {
-  const services = await api.call('service.list', { stack }, { signal: outside.interrupt });
+async function stackServices(cli: CliEnv, api: ApiConnection, stack: string): Promise<ServiceView[]> {
+  const services = await api.call('service.list', { stack }, { signal: cli.interrupt });
   if (services.length > 0) return services;
-  throw await noStack(outside, api, stack);
+  throw await noStack(cli, api, stack);
 }
 
-async function noStack(outside: CliEnv, api: ApiConnection, stack: string): Promise<SwarmdError> {
-  const all = await api.call('service.list', { stack: null }, { signal: outside.interrupt });
+async function noStack(cli: CliEnv, api: ApiConnection, stack: string): Promise<SwarmdError> {
+  const all = await api.call('service.list', { stack: null }, { signal: cli.interrupt });
   const names = new Set(all.flatMap((service) => service.spec.labels[STACK_LABEL] ?? []));
   return new SwarmdError('NOT_FOUND', `nothing found in stack: ${stack}.${didYouMean(stack, names)}`);
 }
@@ -67,16 +67,16 @@ async function noStack(outside: CliEnv, api: ApiConnection, stack: string): Prom
 function registerPs(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('ps', 'list the tasks of a stack').argument('<stack>', 'name');
   withTaskFlags(command).run(run, (args, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
       const stack = args[0] ?? '';
-      await stackServices(outside, api, stack);
-      const signal = outside.interrupt;
+      await stackServices(cli, api, stack);
+      const signal = cli.interrupt;
       const [tasks, nodes] = await Promise.all([
         api.call('task.list', { service: null, node: null, stack }, { signal }),
         api.call('node.list', {}, { signal }),
       ]);
-      printTasks(outside, tasks, nodes, self.opts());
+      printTasks(cli, tasks, nodes, self.opts());
       return 0;
     });
   });
@@ -85,12 +85,10 @@ function registerPs(parent: SwarmdCommand, run: Run): void {
 function registerServices(parent: SwarmdCommand, run: Run): void {
   const command = parent.sub('services', 'list the services of a stack').argument('<stack>', 'name');
   withListFlags(command).run(run, (args, self) => {
-    const { outside } = run;
-    return withApi(self, outside, async (api) => {
-      const services = await stackServices(outside, api, args[0] ?? '');
-      printServices(outside, await withAutoscaling(api, services, outside.interrupt), self.opts(), [
-        'service',
-      ]);
+    const { cli } = run;
+    return withApi(self, cli, async (api) => {
+      const services = await stackServices(cli, api, args[0] ?? '');
+      printServices(cli, await withAutoscaling(api, services, cli.interrupt), self.opts(), ['service']);
       return 0;
     });
   });
@@ -103,12 +101,12 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .argument('<stack...>', 'names')
     .flag('-d, --detach', 'do not wait until the tasks are gone (default)', true);
   withConnectionFlags(command).run(run, (stacks, self) => {
-    const { outside } = run;
+    const { cli } = run;
     const { detach } = self.opts<{ detach: boolean }>();
-    return withApi(self, outside, async (api) => {
+    return withApi(self, cli, async (api) => {
       let exitCode = 0;
       for (const stack of stacks) {
-        if (!(await removeStack(outside, api, stack, detach))) exitCode = 1;
+        if (!(await removeStack(cli, api, stack, detach))) exitCode = 1;
       }
       return exitCode;
     });
@@ -117,12 +115,12 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
 
 /** Removes services, then secrets, configs and networks of a stack; false when there was none, or something stays. */
 export async function removeStack(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   stack: string,
   detach: boolean,
 ): Promise<boolean> {
-  const signal = outside.interrupt;
+  const signal = cli.interrupt;
   const [services, secrets, configs, networks] = await Promise.all([
     api.call('service.list', { stack }, { signal }),
     api.call('secret.list', { stack }, { signal }),
@@ -130,11 +128,11 @@ export async function removeStack(
     api.call('network.list', { stack }, { signal }),
   ]);
   if (services.length + secrets.length + configs.length + networks.length === 0) {
-    printError(outside, `Error: ${(await noStack(outside, api, stack)).message}`);
+    printError(cli, `Error: ${(await noStack(cli, api, stack)).message}`);
     return false;
   }
   for (const service of services) {
-    printLine(outside, `Removing service ${service.spec.name}`);
+    printLine(cli, `Removing service ${service.spec.name}`);
     await api.call('service.remove', { ref: service.id }, { signal });
   }
   const objects = [
@@ -145,15 +143,15 @@ export async function removeStack(
   let isWhole = true;
   for (const [kind, ref, name] of objects) {
     try {
-      await untilFree(outside, api, stack, () => api.call(`${kind}.remove`, { ref }, { signal }));
-      printLine(outside, `Removing ${kind} ${name}`);
+      await untilFree(cli, api, stack, () => api.call(`${kind}.remove`, { ref }, { signal }));
+      printLine(cli, `Removing ${kind} ${name}`);
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
-      printError(outside, `Error: ${error.message}`);
+      printError(cli, `Error: ${error.message}`);
       isWhole = false;
     }
   }
-  if (!detach) await untilGone(outside, api, stack);
+  if (!detach) await untilGone(cli, api, stack);
   return isWhole;
 }
 
@@ -164,12 +162,12 @@ const RETRY_MS = 250;
 
 /** Does `work`, which is refused as long as tasks that still stop hold on to what they use. */
 async function untilFree(
-  outside: CliEnv,
+  cli: CliEnv,
   api: ApiConnection,
   stack: string,
   work: () => Promise<unknown>,
 ): Promise<void> {
-  let deadline = outside.clock.monotonicMs() + RELEASE_MS;
+  let deadline = cli.clock.monotonicMs() + RELEASE_MS;
   for (;;) {
     try {
       await work();
@@ -177,20 +175,20 @@ async function untilFree(
     } catch (error) {
       const isInUse = error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION';
       if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return;
-      const now = outside.clock.monotonicMs();
+      const now = cli.clock.monotonicMs();
       if (!isInUse || now > deadline) throw error;
       // What is in use without them is so by others.
-      if (await isGone(outside, api, stack)) deadline = Math.min(deadline, now + LAST_RELEASE_MS);
-      await sleep(outside.clock, RETRY_MS, outside.interrupt);
+      if (await isGone(cli, api, stack)) deadline = Math.min(deadline, now + LAST_RELEASE_MS);
+      await sleep(cli.clock, RETRY_MS, cli.interrupt);
     }
   }
 }
 
-async function isGone(outside: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {
+async function isGone(cli: CliEnv, api: ApiConnection, stack: string): Promise<boolean> {
   const params = { service: null, node: null, stack };
-  return (await api.call('task.list', params, { signal: outside.interrupt })).length === 0;
+  return (await api.call('task.list', params, { signal: cli.interrupt })).length === 0;
 }
 
-async function untilGone(outside: CliEnv, api: ApiConnection, stack: string): Promise<void> {
-  while (!(await isGone(outside, api, stack))) await sleep(outside.clock, RETRY_MS, outside.interrupt);
+async function untilGone(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
+  while (!(await isGone(cli, api, stack))) await sleep(cli.clock, RETRY_MS, cli.interrupt);
 }

@@ -519,7 +519,7 @@ it('a service that finds its number of tasks shows bounds, figures, its last cha
   const reason = 'cpu 99% (target 70%)';
   cli.api.put({
     ...cli.api.service('web'),
-    autoscaleStatus: { at: cli.outside().clock.nowMs() - 3_600_000 * 3, from: 2, to: 3, reason },
+    autoscaleStatus: { at: cli.cliEnv().clock.nowMs() - 3_600_000 * 3, from: 2, to: 3, reason },
   });
   const figures = { needed: 2, measured: 3, nanoCpus: 1e9, memoryBytes: 2 ** 25 };
   cli.api.autoscaling = { [cli.api.service('web').id]: { ...figures, held: 'it waits' } };
@@ -550,7 +550,7 @@ describe('a job with a schedule', () => {
       (await cli.run('service', 'create', ...flags, '--time-zone', 'Asia/Tokyo', 'x')).exitCode,
       0,
     );
-    const nowMs = cli.outside().clock.nowMs();
+    const nowMs = cli.cliEnv().clock.nowMs();
     const night = {
       ...cli.api.service('night'),
       scheduleStatus: {
@@ -590,7 +590,7 @@ describe('a job with a schedule', () => {
       '@daily',
       'x',
     );
-    const nowMs = cli.outside().clock.nowMs();
+    const nowMs = cli.cliEnv().clock.nowMs();
     cli.api.put({
       ...cli.api.service('night'),
       scheduleStatus: { nextAt: nowMs - 2 * HOUR_MS, plannedAt: nowMs - 3 * HOUR_MS },
