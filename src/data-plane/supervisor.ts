@@ -6,6 +6,7 @@
  * started before there is something to serve.
  */
 import { readlinkSync } from 'node:fs';
+import { backoffMs } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -76,7 +77,7 @@ export class DataPlane {
   #status = NO_STATUS;
   #problem = '';
   #restarts = 0;
-  #delayMs = 0;
+  #failures = 0;
   #notBeforeMs = 0;
   #timer: Timer | null = null;
   #phase: 'new' | 'running' | 'closed' = 'new';
@@ -277,7 +278,7 @@ export class DataPlane {
     // The kernel's rules must keep sparing the ports of other programs.
     const { dnsAddress, foreignPorts } = this.#status;
     this.#status = { ...NO_STATUS, dnsAddress, foreignPorts };
-    if (this.#deps.clock.monotonicMs() - sinceMs >= STABLE_MS) this.#delayMs = 0;
+    if (this.#deps.clock.monotonicMs() - sinceMs >= STABLE_MS) this.#failures = 0;
     this.#postpone(link.failure);
     await killPlane(this.#options.dataDir, link.hello.pid);
   }
@@ -294,8 +295,9 @@ export class DataPlane {
       });
     }
     this.#problem = problem;
-    this.#notBeforeMs = this.#deps.clock.monotonicMs() + this.#delayMs;
-    this.#delayMs = Math.min(Math.max(2 * this.#delayMs, RESTART_DELAY_FIRST_MS), RESTART_DELAY_MAX_MS);
+    const earlier = this.#failures++;
+    const delayMs = earlier === 0 ? 0 : backoffMs(earlier, RESTART_DELAY_FIRST_MS, RESTART_DELAY_MAX_MS);
+    this.#notBeforeMs = this.#deps.clock.monotonicMs() + delayMs;
   }
 
   #labels(): PlaneLabels {

@@ -5,12 +5,12 @@
  * capped exponential back-off with jitter, so that peers that come back are not stormed; a connection to
  * another node than the one expected is never handed out.
  */
+import { Backoff, CONNECT_BACKOFF_MAX_MS } from '../base/backoff.ts';
 import type { Clock } from '../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { parseAddress } from './address.ts';
-import { Backoff, backoffMaxMs } from './backoff.ts';
 import { connect } from './client.ts';
 import { createRpcCounters, type RpcCounters } from './counters.ts';
 import type { RpcLimits } from './limits.ts';
@@ -196,7 +196,7 @@ export class ConnectionPool {
         peer.connection = null;
         if (!signal.aborted) log.info('a connection to a peer was lost', { address: peer.address, reason });
         // A connection that lasts is a success; one that is cut at once must not make a busy loop.
-        if (clock.monotonicMs() - startedMs >= backoffMaxMs) backoff.succeeded();
+        if (clock.monotonicMs() - startedMs >= CONNECT_BACKOFF_MAX_MS) backoff.succeeded();
       } catch (error) {
         if (!signal.aborted && backoff.failures === 0)
           log.warn('a peer cannot be reached', { address: peer.address, error });

@@ -36,7 +36,7 @@ const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
 export const importRules: readonly ImportRule[] = [
   { files: ['base/**'], mayImport: [], pure: true },
   // The ports themselves, and the queues and channels whose purpose is to make somebody wait.
-  { files: ['base/{clock,random,log,bounded-queue,channel,fan-in}.ts'], mayImport: [] },
+  { files: ['base/{backoff,clock,random,log,bounded-queue,channel,fan-in}.ts'], mayImport: [] },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['pki/**'], mayImport: ['base/**'] },

@@ -13,7 +13,7 @@ import type { Logger } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import type { RaftMember } from '../../raft/types.ts';
 import { formatAddress, parseAddress } from '../../rpc/address.ts';
-import { Backoff } from '../../rpc/backoff.ts';
+import { Backoff } from '../../base/backoff.ts';
 import { ConnectionPool } from '../../rpc/connection-pool.ts';
 import { isPortClosed } from '../../rpc/port-probe.ts';
 import type { ClientCredentials, RpcConnection } from '../../rpc/types.ts';

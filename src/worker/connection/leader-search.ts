@@ -5,10 +5,11 @@
  * Invariants: no address delays another; an address is retried within {@link RECONNECT_CAP_MS}; a manager with several
  * addresses has one request at a time, since its second session would end the first; only the winner's connection stays open.
  */
+import { backoffMs, withJitter } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { type Random, randomBelow } from '../../base/random.ts';
+import type { Random } from '../../base/random.ts';
 import { RECONNECT_CAP_MS } from '../../model/session/reconnect.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
 
@@ -45,8 +46,7 @@ const QUIET_MS = 3_000;
 
 /** The wait after so many failures in a row, in milliseconds. */
 export function retryDelayMs(failures: number, random: Random): number {
-  const ceiling = Math.min(RECONNECT_CAP_MS, RECONNECT_BASE_MS * 2 ** Math.min(10, failures));
-  return ceiling / 2 + randomBelow(random, ceiling / 2 + 1);
+  return withJitter(backoffMs(failures + 1, RECONNECT_BASE_MS, RECONNECT_CAP_MS), random);
 }
 
 export class LeaderSearch<Opened> {

@@ -184,11 +184,6 @@ export function isRetriable(code: ErrorCode): boolean {
   return retriableCodes.includes(code);
 }
 
-/** Wait before try number `attempt` + 1 (1 is the first failure), milliseconds. */
-export function backoffMs(attempt: number, capMs: number): number {
-  return Math.min(capMs, RETRY_BASE_MS * 2 ** Math.min(20, Math.max(0, attempt - 1)));
-}
-
 /** The node's warning about tasks that their runtime does not let go of; empty when there are none. */
 export function stuckWarning(tasks: readonly LocalTask[]): string {
   const [first, ...more] = tasks.filter(({ stuck }) => stuck !== null);

@@ -5,8 +5,15 @@
  * Invariants: only a task whose command certainly never ran is rebuilt, at most {@link REBUILDS_MAX} times; a task that
  * waits for its start is rebuilt only when it is due; an init container that runs is not interrupted.
  */
+import { backoffMs } from '../../base/backoff.ts';
 import type { ErrorCode } from '../../base/errors.ts';
-import { backoffMs, type LocalTask, type Observation, type Operation, RETRY_CAP_MS } from './local-task.ts';
+import {
+  type LocalTask,
+  type Observation,
+  type Operation,
+  RETRY_BASE_MS,
+  RETRY_CAP_MS,
+} from './local-task.ts';
 
 /** Rebuilds of one task before it fails. */
 export const REBUILDS_MAX = 5;
@@ -37,7 +44,7 @@ export function withEvidence(local: LocalTask, seen: Observation | null): LocalT
 export function beginRebuild(local: LocalTask, nowMs: number): LocalTask | null {
   const { rebuilds } = local;
   if (rebuilds >= REBUILDS_MAX) return null;
-  const retryAt = rebuilds === 0 ? null : nowMs + backoffMs(rebuilds, RETRY_CAP_MS);
+  const retryAt = rebuilds === 0 ? null : nowMs + backoffMs(rebuilds, RETRY_BASE_MS, RETRY_CAP_MS);
   return { ...local, neverRan: true, rebuild: 'remove', rebuilds: rebuilds + 1, prepared: false, retryAt };
 }
 

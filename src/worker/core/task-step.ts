@@ -6,10 +6,10 @@
  * is never started again.
  */
 import { assertNever } from '../../base/assert.ts';
+import { backoffMs } from '../../base/backoff.ts';
 import type { TaskStatus } from '../../model/objects.ts';
 import { compareTaskStates, isTerminalState, type TaskState } from '../../model/task-state.ts';
 import {
-  backoffMs,
   isBefore,
   isRetriable,
   type LocalTask,
@@ -18,6 +18,7 @@ import {
   type OperationFailure,
   OUTAGE_CAP_MS,
   PREPARE_ATTEMPTS_MAX,
+  RETRY_BASE_MS,
   RETRY_CAP_MS,
 } from './local-task.ts';
 import { isSettled } from './pod.ts';
@@ -278,7 +279,9 @@ export function afterFailure(
   if (local.aborting || failure.code === 'CANCELLED') return { local: idle, news: false };
   const attempts = local.attempts + (failure.waits ? 0 : 1);
   const outages = failure.waits ? local.outages + 1 : 0;
-  const wait = failure.waits ? backoffMs(outages, OUTAGE_CAP_MS) : backoffMs(attempts, RETRY_CAP_MS);
+  const wait = failure.waits
+    ? backoffMs(outages, RETRY_BASE_MS, OUTAGE_CAP_MS)
+    : backoffMs(attempts, RETRY_BASE_MS, RETRY_CAP_MS);
   const retrying: LocalTask = { ...idle, attempts, outages, retryAt: nowMs + wait };
   if (operation === 'inspect' || operation === 'listen') return { local: retrying, news: false };
   if (operation === 'stop' || operation === 'remove')

@@ -5,6 +5,7 @@
  * bounded by the caller's signal and by the time given.
  */
 import { readFile } from 'node:fs/promises';
+import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import type { Task } from '../../model/objects.ts';
 import type { RuntimeTaskState } from '../types.ts';
@@ -81,11 +82,11 @@ export class TaskSockets {
     missing: (found: ReadonlyMap<number, number>) => number[],
   ): Promise<number[]> {
     const deadlineMs = this.#clock.monotonicMs() + limitMs;
-    for (let waitMs = LOOK_FIRST_MS; ; waitMs = Math.min(2 * waitMs, LOOK_MAX_MS)) {
+    for (let attempt = 1; ; attempt++) {
       const found = phase === 'running' && pid > 0 ? await this.#read(pid) : null;
       const left = found === null ? [] : missing(found);
       if (left.length === 0 || this.#clock.monotonicMs() >= deadlineMs) return left;
-      await sleep(this.#clock, waitMs, signal);
+      await sleep(this.#clock, backoffMs(attempt, LOOK_FIRST_MS, LOOK_MAX_MS), signal);
     }
   }
 }

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
-import fc from 'fast-check';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { backoffMaxMs, backoffMinMs, backoffMs } from '../../../src/rpc/backoff.ts';
 import { ConnectionPool } from '../../../src/rpc/connection-pool.ts';
 import { createRpcCounters } from '../../../src/rpc/counters.ts';
 import type { ServerCredentials } from '../../../src/rpc/types.ts';
@@ -121,15 +119,5 @@ describe('the connection pool', () => {
     assert.match(await again.closed, /the node is stopping/);
     await assert.rejects(pool.get(address), { code: 'UNAVAILABLE', message: /is stopping/ });
     await assert.rejects(again.call('x', null, { signal: soon() }), { code: 'UNAVAILABLE' });
-  });
-
-  it('backs off exponentially, capped, with jitter', () => {
-    fc.assert(
-      fc.property(fc.integer({ min: 1, max: 1000 }), fc.integer(), (failures, seed) => {
-        const waitMs = backoffMs(failures, seededRandom(seed));
-        const full = Math.min(backoffMaxMs, backoffMinMs * 2 ** (failures - 1));
-        assert.ok(waitMs >= Math.floor(full / 2) && waitMs <= full);
-      }),
-    );
   });
 });

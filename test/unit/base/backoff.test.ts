@@ -1,10 +1,23 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
+import { Backoff, backoffMs, CONNECT_BACKOFF_MAX_MS, withJitter } from '../../../src/base/backoff.ts';
 import { ManualClock } from '../../../src/base/clock.ts';
 import { seededRandom } from '../../../src/base/random.ts';
-import { Backoff, backoffMaxMs } from '../../../src/rpc/backoff.ts';
 
-it('waits grow with each failure, and end early when the peer is heard of', async () => {
+it('the delay doubles from the minimum up to the maximum, however many failures there are', () => {
+  const delays = [0, 1, 2, 3, 4, 5, 6, 5_000].map((failures) => backoffMs(failures, 100, 1_000));
+  assert.deepEqual(delays, [100, 100, 200, 400, 800, 1_000, 1_000, 1_000]);
+});
+
+it('jitter covers exactly the upper half of the delay', () => {
+  const random = seededRandom(1);
+  const drawn = (delayMs: number): Set<number> =>
+    new Set(Array.from({ length: 200 }, () => withJitter(delayMs, random)));
+  assert.deepEqual(drawn(6), new Set([3, 4, 5, 6]));
+  assert.deepEqual(drawn(5), new Set([2, 3, 4, 5]));
+});
+
+it('waits grow with each failure, and end early when the peer is known to be up', async () => {
   const clock = new ManualClock();
   const backoff = new Backoff({ clock, random: seededRandom(1) });
   const never = new AbortController().signal;
@@ -15,7 +28,7 @@ it('waits grow with each failure, and end early when the peer is heard of', asyn
   };
   for (let failure = 1; failure <= 6; failure++) {
     const waiting = wait();
-    clock.advance(backoffMaxMs);
+    clock.advance(CONNECT_BACKOFF_MAX_MS);
     await waiting;
   }
   assert.equal(backoff.failures, 6);
@@ -25,13 +38,13 @@ it('waits grow with each failure, and end early when the peer is heard of', asyn
   await waiting;
   assert.equal(backoff.failures, 0);
 
-  // Heard of while an attempt is under way that fails all the same: the next one follows at once, once.
+  // A call during an attempt that then fails skips exactly one wait.
   backoff.hurry();
   await wait();
   const last = wait();
   await new Promise((resolve) => setImmediate(resolve));
   assert.equal(ended, 8);
-  clock.advance(backoffMaxMs);
+  clock.advance(CONNECT_BACKOFF_MAX_MS);
   await last;
 });
 
