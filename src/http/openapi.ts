@@ -1,12 +1,8 @@
 /** The description of swarmd's own API, made from the table that its parameters are checked by. */
 import { errorCodes } from '../base/errors.ts';
-import {
-  methodShapes,
-  type MethodShape,
-  type ParameterShape,
-  specSchemas,
-} from '../model/validation/api-schema.ts';
-import type { JsonSchema } from '../model/validation/field-reader.ts';
+import { methodShapes, type MethodShape, paramsSchema, specSchemas } from '../model/validation/api-schema.ts';
+import type { ApiMethod } from '../model/api.ts';
+import { type JsonSchema, jsonSchemaOf } from '../model/validation/schema.ts';
 import { taskIoSchemas } from '../model/validation/task-io-schema.ts';
 import { CHANNEL_METHOD, CHANNEL_PROTOCOL } from './socket-channel.ts';
 import { API_PREFIX, LOGS_METHOD, statusOfCode } from './wire.ts';
@@ -32,8 +28,11 @@ const objectWith = (spec: string): JsonSchema => ({
 export function openApi(version: string): JsonSchema {
   const paths = Object.entries(methodShapes).map(([name, shape]) => [
     `${API_PREFIX}/${name}`,
-    { post: operation(name, shape) },
+    { post: operation(name as ApiMethod, shape) },
   ]);
+  const schemas = Object.entries({ ...specSchemas, ChannelRequest: taskIoSchemas.channel }).map(
+    ([name, schema]) => [name, jsonSchemaOf(schema)],
+  );
   return {
     openapi: '3.1.0',
     info: {
@@ -47,7 +46,7 @@ export function openApi(version: string): JsonSchema {
       [`${API_PREFIX}/${LOGS_METHOD}`]: { post: logs },
       [`${API_PREFIX}/${CHANNEL_METHOD}`]: { post: channel },
     },
-    components: { schemas: { ...specSchemas, ChannelRequest: taskIoSchemas.channel, Error: errorSchema } },
+    components: { schemas: { ...Object.fromEntries(schemas), Error: errorSchema } },
   };
 }
 
@@ -61,7 +60,7 @@ const errorSchema: JsonSchema = {
   required: ['code', 'message'],
 };
 
-const errorAnswers: JsonSchema = Object.fromEntries(
+const errorResponses: JsonSchema = Object.fromEntries(
   [...new Set(Object.values(statusOfCode))]
     .toSorted((a, b) => a - b)
     .map((status) => [
@@ -76,43 +75,24 @@ const errorAnswers: JsonSchema = Object.fromEntries(
     ]),
 );
 
-function operation(name: string, { about, parameters, answers }: MethodShape): JsonSchema {
+function operation(name: ApiMethod, { summary, returns }: MethodShape): JsonSchema {
   return {
     operationId: name,
-    summary: about,
-    requestBody: body(parameters),
+    summary,
+    requestBody: body(jsonSchemaOf(paramsSchema(name))),
     responses: {
-      200: { description: 'Done.', content: { 'application/json': { schema: answerSchema(answers) } } },
-      ...errorAnswers,
+      200: { description: 'Done.', content: { 'application/json': { schema: resultSchema(returns) } } },
+      ...errorResponses,
     },
   };
 }
 
-function answerSchema(answers: MethodShape['answers']): JsonSchema {
-  if (answers === undefined) return {};
-  return typeof answers === 'string' ? objectWith(answers) : { type: 'array', items: objectWith(answers[0]) };
+function resultSchema(returns: MethodShape['returns']): JsonSchema {
+  if (returns === undefined) return {};
+  return typeof returns === 'string' ? objectWith(returns) : { type: 'array', items: objectWith(returns[0]) };
 }
 
-function body(parameters: Readonly<Record<string, ParameterShape>>): JsonSchema {
-  const properties = Object.entries(parameters).map(([name, { about, types, absent, schema }]) => [
-    name,
-    schema === undefined
-      ? {
-          description: about,
-          type: types,
-          ...(absent === undefined || absent === 'omitted' ? {} : { default: absent }),
-        }
-      : { description: about, $ref: `#/components/schemas/${schema}` },
-  ]);
-  const required = Object.entries(parameters).flatMap(([name, { absent }]) =>
-    absent === undefined ? [name] : [],
-  );
-  const schema = {
-    type: 'object',
-    properties: Object.fromEntries(properties),
-    ...(required.length === 0 ? {} : { required }),
-    additionalProperties: false,
-  };
+function body(schema: JsonSchema): JsonSchema {
   return { content: { 'application/json': { schema } }, required: true };
 }
 
@@ -120,8 +100,11 @@ const logs: JsonSchema = {
   operationId: LOGS_METHOD,
   summary:
     'Lines of the tasks of a service, or of one task: a JSON object for some lines of a task each, `{"error": ...}` where it breaks off.',
-  requestBody: { content: { 'application/json': { schema: taskIoSchemas.serviceLogs } }, required: true },
-  responses: { 200: { description: 'A stream.', content: { 'application/x-ndjson': {} } }, ...errorAnswers },
+  requestBody: body(jsonSchemaOf(taskIoSchemas.serviceLogs)),
+  responses: {
+    200: { description: 'A stream.', content: { 'application/x-ndjson': {} } },
+    ...errorResponses,
+  },
 };
 
 /** OpenAPI has no words for what follows a change of protocol. */

@@ -8,8 +8,7 @@
 import type { Duplex } from 'node:stream';
 import { escapeValue } from '../base/control-characters.ts';
 import { errorMessage, isErrorCode, SwarmdError } from '../base/errors.ts';
-import { isChannelFrame } from '../model/validation/task-io-schema.ts';
-import type { ChannelFrame, TaskChannel } from '../model/task-io.ts';
+import { type ChannelFrame, isChannelFrame, type TaskChannel } from '../model/task-io.ts';
 
 /** Where channels are opened, below the prefix of the API. */
 export const CHANNEL_METHOD = 'task.channel';

@@ -144,3 +144,35 @@ export interface LinkRequest {
   /** The manager has none, whatever the worker believes. */
   readonly isNew: boolean;
 }
+
+/** Maximum number of columns or rows of a terminal. */
+export const TERMINAL_SIZE_MAX = 10_000;
+
+function isTerminalSize(value: unknown): boolean {
+  const { columns, rows, ...unknown } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  const inRange = (n: unknown): boolean =>
+    typeof n === 'number' && Number.isInteger(n) && n >= 1 && n <= TERMINAL_SIZE_MAX;
+  return inRange(columns) && inRange(rows) && Object.values(unknown).every((member) => member === undefined);
+}
+
+const frameChecks: {
+  readonly [K in ChannelFrame['kind']]: (frame: Readonly<Record<string, unknown>>) => boolean;
+} = {
+  data: ({ bytes, stream }) => bytes instanceof Uint8Array && (stream === undefined || stream === 'stderr'),
+  resize: ({ size }) => isTerminalSize(size),
+  signal: ({ name }) => typeof name === 'string',
+  detach: () => true,
+  file: ({ name, isFolder }) => typeof name === 'string' && typeof isFolder === 'boolean',
+  exit: ({ code }) => typeof code === 'number',
+};
+
+/** Whether `value` is a valid channel frame. Written by hand because the API client uses it and must not load zod. */
+export function isChannelFrame(value: unknown): value is ChannelFrame {
+  const frame = (value ?? {}) as Readonly<Record<string, unknown>>;
+  const { kind } = frame;
+  return (
+    typeof kind === 'string' &&
+    Object.hasOwn(frameChecks, kind) &&
+    frameChecks[kind as ChannelFrame['kind']](frame)
+  );
+}

@@ -155,6 +155,7 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
   '@lydell/node-pty': ['worker/runtime/process/terminal.ts'],
   'tar-fs': ['cli/**'],
   'tar-stream': ['worker/runtime/**'],
+  zod: ['model/validation/**', 'manager/dispatcher/requests.ts', 'worker/connection/session-message.ts'],
   re2js: ['model/placement/pattern.ts'],
   'js-yaml': ['compose/**'],
   msgpackr: ['model/**', 'rpc/**', 'raft/**', 'manager/**'],
@@ -164,6 +165,8 @@ export const packageAdapters: Readonly<Record<string, readonly string[]>> = {
 export const pureBuiltins: Readonly<Record<string, readonly string[] | null>> = {
   'node:buffer': ['Buffer'],
   'node:crypto': ['createHash', 'createHmac', 'hash', 'timingSafeEqual'],
+  // Only to load a pure package on first use, as model/placement/pattern.ts does.
+  'node:module': ['createRequire'],
   'node:net': ['isIP', 'isIPv4', 'isIPv6', 'BlockList'],
   'node:path/posix': null,
 };

@@ -5,6 +5,7 @@
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams, DeployedService } from '../../model/api.ts';
+import { deployedServiceSchema } from '../../model/validation/rpc-schema.ts';
 import type { Action } from '../state/actions.ts';
 import { commitLatest, rejectionError } from './commit.ts';
 import { credentialActions } from './credentials.ts';
@@ -52,14 +53,7 @@ function change(context: NodeApiContext, { spec, specVersion, registryAuth }: De
 }
 
 function parseWish(value: unknown, index: number): DeployedService {
-  const refuse = (problem: string): SwarmdError =>
-    new SwarmdError('INVALID_ARGUMENT', `services[${index}] ${problem}`);
-  if (typeof value !== 'object' || value === null) throw refuse('is no object');
-  const { spec, specVersion, registryAuth } = value as Partial<Record<keyof DeployedService, unknown>>;
-  if (typeof spec !== 'object' || spec === null) throw refuse('has no spec');
-  if (specVersion !== null && typeof specVersion !== 'number')
-    throw refuse('has no specVersion; give null for a service that is to be made');
-  if (registryAuth !== undefined && typeof registryAuth !== 'string')
-    throw refuse('has a registryAuth that is no string');
+  const problem = deployedServiceSchema.safeParse(value).error?.issues[0]?.message;
+  if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', `services[${index}] ${problem}`);
   return value as DeployedService;
 }

@@ -1,11 +1,12 @@
 /**
- * PURE: what workers send, read field by field: nothing else of it reaches the log or a planner.
+ * Schemas of what workers send. Only the fields listed here reach the Raft log or a planner.
  *
- * Invariants: texts and lists are bounded; what is missing gets its default where that is safe (an older or newer
- * worker), and the request is refused where it is not.
+ * Strings and lists are truncated. A missing or invalid field gets a default where that is safe, because the worker may
+ * be older or newer; otherwise the request is rejected.
  */
+import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
-import { parseFeatureLevel } from '../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type {
   ContainerStatus,
@@ -14,183 +15,167 @@ import type {
   PortMapping,
   TaskStatus,
 } from '../../model/objects.ts';
-import type { RuntimeKind } from '../../model/spec.ts';
-import { isTaskState, taskStateOwner } from '../../model/task-state.ts';
+import { type TaskState, taskStateOwner } from '../../model/task-state.ts';
 import type { SessionRequest } from '../../model/session/messages.ts';
+import { isObject, openObject } from '../../model/validation/schema.ts';
 import type { Action } from '../state/actions.ts';
 
-/** Characters kept of a status message or error; the task's own logs have the rest. */
+/** Characters kept of a status message or error; the task's logs have the rest. */
 const STATUS_TEXT_MAX = 1_024;
-/** Digits of a root's digest. */
+/** Length of a root certificate's digest. */
 const ROOT_DIGEST_DIGITS = 50;
-/** Characters kept of any text of a description. */
+/** Characters kept of any other string. */
 const TEXT_MAX = 255;
-/** Entries kept of any list or record of a description or status. */
+/** Entries kept of any list or record. */
 const ENTRIES_MAX = 256;
 
 type TaskReport = Extract<Action, { kind: 'report-task' }>;
-type Fields = Readonly<Record<string, unknown>>;
 
-function fieldsOf(value: unknown): Fields {
-  return typeof value === 'object' && value !== null ? (value as Fields) : {};
+const truncated = (max: number): z.ZodString => z.string().overwrite((value) => value.slice(0, max));
+const text = truncated(TEXT_MAX).catch('');
+const longText = truncated(STATUS_TEXT_MAX).catch('');
+const amount = z.number().positive().catch(0);
+const requiredAmount = z.custom((value) => typeof value === 'number').pipe(amount);
+
+/** An optional field that counts as absent if it is invalid. */
+function ifValid<T>(schema: z.ZodType<T>): z.ZodType<T | undefined> {
+  return schema.optional().catch(undefined);
 }
 
-function textOf(value: unknown, max = TEXT_MAX): string {
-  return typeof value === 'string' ? value.slice(0, max) : '';
+/** Treats anything but an object as `{}`. */
+function orEmpty<T>(schema: z.ZodType<T>): z.ZodType<T> {
+  return z.preprocess((value) => (isObject(value) ? value : {}), schema);
 }
 
-function amountOf(value: unknown): number {
-  return typeof value === 'number' && Number.isFinite(value) && value > 0 ? value : 0;
+/** A truncated list without its invalid items. */
+function validItems<T>(item: z.ZodType<T>): z.ZodType<T[]> {
+  return z
+    .preprocess(
+      (value) => (Array.isArray(value) ? value.slice(0, ENTRIES_MAX) : value),
+      z.array(ifValid(item)),
+    )
+    .transform((items) => items.filter((one) => one !== undefined));
 }
 
-function listOf(value: unknown): readonly unknown[] {
-  return Array.isArray(value) ? value.slice(0, ENTRIES_MAX) : [];
+function list<T>(item: z.ZodType<T>): z.ZodType<T[]> {
+  return z.preprocess((value) => (Array.isArray(value) ? value.slice(0, ENTRIES_MAX) : []), z.array(item));
 }
 
-function recordOf<T>(value: unknown, read: (one: unknown) => T): Record<string, T> {
-  const entries = Object.entries(fieldsOf(value)).slice(0, ENTRIES_MAX);
-  return Object.fromEntries(entries.map(([key, one]) => [textOf(key), read(one)]));
+function record<T>(item: z.ZodType<T>): z.ZodType<Record<string, T>> {
+  return z
+    .preprocess(
+      (value) => (typeof value === 'object' ? Object.entries(value ?? {}).slice(0, ENTRIES_MAX) : []),
+      z.array(z.tuple([text, item])),
+    )
+    .transform((entries) => Object.fromEntries(entries));
 }
 
-/** The session a request names; '' when it names none. */
-export function sessionIdOf(params: unknown): string {
-  return textOf(fieldsOf(params)['sessionId']);
+/** Removes the members that {@link ifValid} left undefined, so that they are not stored. */
+function compact<T extends object>(value: T): T {
+  if (!Object.values(value).includes(undefined)) return value;
+  return Object.fromEntries(Object.entries(value).filter(([, member]) => member !== undefined)) as T;
 }
 
-/** The withdrawal a heartbeat confirms; 0: none. */
-export function withdrawalOf(params: unknown): number {
-  return amountOf(fieldsOf(params)['withdrawal']);
-}
+const capability = ifValid(z.literal(true));
 
-/** Reads a session request; INVALID_ARGUMENT without a host name, resources, runtimes or platform. */
-export function parseSessionRequest(params: unknown): SessionRequest {
-  const request = fieldsOf(params);
-  const description = fieldsOf(request['description']);
-  const resources = fieldsOf(description['resources']);
-  const isWhole =
-    typeof description['hostname'] === 'string' &&
-    typeof resources['nanoCpus'] === 'number' &&
-    typeof resources['memoryBytes'] === 'number' &&
-    Array.isArray(description['runtimes']) &&
-    typeof fieldsOf(description['platform'])['os'] === 'string';
-  if (!isWhole)
-    throw new SwarmdError('INVALID_ARGUMENT', 'the session request has no valid node description');
-  return {
-    description: parseDescription(description, resources),
-    address: textOf(request['address']),
-    rpcAddress: textOf(request['rpcAddress']),
-    previousSession: textOf(request['previousSession']),
-    takesPeers: request['takesPeers'] === true,
-  };
-}
-
-function parseDescription(description: Fields, resources: Fields): NodeDescription {
-  const platform = fieldsOf(description['platform']);
-  const { wireguardKey } = description;
-  const featureLevel = parseFeatureLevel(description['featureLevel']);
-  const isRuntime = (kind: unknown): kind is RuntimeKind => kind === 'docker' || kind === 'process';
-  return {
-    hostname: textOf(description['hostname']),
-    platform: { os: textOf(platform['os']), architecture: textOf(platform['architecture']) },
-    resources: {
-      nanoCpus: amountOf(resources['nanoCpus']),
-      memoryBytes: amountOf(resources['memoryBytes']),
-      generic: recordOf(resources['generic'], amountOf),
-      ...(resources['genericNames'] === undefined
-        ? {}
-        : {
-            genericNames: recordOf(resources['genericNames'], (names) =>
-              listOf(names).map((name) => textOf(name)),
-            ),
-          }),
-    },
-    runtimes: listOf(description['runtimes']).filter(isRuntime),
-    engineVersion: textOf(description['engineVersion']),
-    engineLabels: recordOf(description['engineLabels'], (value) => textOf(value)),
-    plugins: listOf(description['plugins']).map((plugin) => {
-      const { type, name } = fieldsOf(plugin);
-      return { type: textOf(type), name: textOf(name) };
+const description = openObject<NodeDescription>({
+  hostname: truncated(TEXT_MAX),
+  platform: z.object({ os: truncated(TEXT_MAX), architecture: text }),
+  resources: openObject<NodeDescription['resources']>({
+    nanoCpus: requiredAmount,
+    memoryBytes: requiredAmount,
+    generic: record(amount),
+    genericNames: record(list(text)).optional(),
+  }).overwrite(compact),
+  runtimes: validItems(z.enum(['docker', 'process'])),
+  engineVersion: text,
+  engineLabels: record(text),
+  plugins: list(orEmpty(z.object({ type: text, name: text }))),
+  volumes: orEmpty(
+    openObject<NodeVolumes>({ engineId: text, local: list(text), other: list(text) }),
+  ).optional(),
+  swarmdVersion: text,
+  featureLevel: ifValid(z.int().min(BASE_FEATURE_LEVEL)),
+  networkRung: z.enum(['overlay', 'host-ports']).catch('host-ports'),
+  wireguardKey: ifValid(truncated(TEXT_MAX)),
+  runsPods: capability,
+  runsEarlySidecars: capability,
+  dialsConcurrently: capability,
+  isEnginePending: capability,
+  serviceRung: ifValid(
+    z.object({
+      virtualIps: z.enum(['direct', 'translated', 'none']),
+      mesh: z.enum(['direct', 'translated', 'proxy']),
+      missing: list(longText),
     }),
-    ...(description['volumes'] === undefined
-      ? {}
-      : { volumes: parseVolumes(fieldsOf(description['volumes'])) }),
-    swarmdVersion: textOf(description['swarmdVersion']),
-    ...(featureLevel === undefined ? {} : { featureLevel }),
-    networkRung: description['networkRung'] === 'overlay' ? 'overlay' : 'host-ports',
-    ...(typeof wireguardKey === 'string' ? { wireguardKey: textOf(wireguardKey) } : {}),
-    ...(description['runsPods'] === true ? { runsPods: true } : {}),
-    ...(description['runsEarlySidecars'] === true ? { runsEarlySidecars: true } : {}),
-    ...(description['dialsConcurrently'] === true ? { dialsConcurrently: true } : {}),
-    ...(description['isEnginePending'] === true ? { isEnginePending: true } : {}),
-    ...parseServiceRung(fieldsOf(description['serviceRung'])),
-    ...(description['certificateAuthority'] === undefined
-      ? {}
-      : { certificateAuthority: textOf(description['certificateAuthority'], ROOT_DIGEST_DIGITS) }),
-    ...(description['goneContainers'] === undefined
-      ? {}
-      : { goneContainers: listOf(description['goneContainers']).map((id) => textOf(id)) }),
-    warnings: listOf(description['warnings']).map((warning) => textOf(warning, STATUS_TEXT_MAX)),
-  };
+  ),
+  certificateAuthority: truncated(ROOT_DIGEST_DIGITS).catch('').optional(),
+  goneContainers: list(text).optional(),
+  warnings: list(longText),
+}).overwrite(compact);
+
+const sessionRequest = openObject<SessionRequest>({
+  description,
+  address: text,
+  rpcAddress: text,
+  previousSession: text,
+  takesPeers: z.boolean().catch(false),
+});
+
+const port = z.int().min(1).max(65_535);
+const workerStates = (Object.keys(taskStateOwner) as TaskState[]).filter(
+  (state) => taskStateOwner[state] === 'worker',
+);
+
+const containerStatus = openObject<ContainerStatus>({
+  containerId: text,
+  pid: amount,
+  exitCode: ifValid(z.int()),
+});
+
+const status = openObject<TaskStatus>({
+  state: z.enum(workerStates),
+  at: z.number(),
+  message: truncated(STATUS_TEXT_MAX),
+  error: truncated(STATUS_TEXT_MAX),
+  container: orEmpty(containerStatus.overwrite(compact))
+    .nullable()
+    .transform((container) => container ?? undefined)
+    .optional(),
+  ports: ifValid(
+    validItems(
+      openObject<PortMapping>({ protocol: z.enum(['tcp', 'udp', 'sctp']), targetPort: port, hostPort: port }),
+    ),
+  ),
+  healthy: ifValid(z.boolean()),
+}).overwrite(compact);
+
+const statusUpdate = z.compile(z.object({ taskId: truncated(TEXT_MAX), status }));
+
+/** The session ID of a request; '' if it has none. */
+export function sessionIdOf(params: unknown): string {
+  return isObject(params) ? text.parse(params['sessionId'] ?? '') : '';
 }
 
-function parseVolumes({ engineId, local, other }: Fields): NodeVolumes {
-  const names = (list: unknown): string[] => listOf(list).map((name) => textOf(name));
-  return { engineId: textOf(engineId), local: names(local), other: names(other) };
+/** The withdrawal that a heartbeat acknowledges; 0 if none. */
+export function withdrawalOf(params: unknown): number {
+  return isObject(params) && params['withdrawal'] ? amount.parse(params['withdrawal']) : 0;
 }
 
-function parseServiceRung({ virtualIps, mesh, missing }: Fields): Pick<NodeDescription, 'serviceRung'> {
-  const isKnown =
-    (virtualIps === 'direct' || virtualIps === 'translated' || virtualIps === 'none') &&
-    (mesh === 'direct' || mesh === 'translated' || mesh === 'proxy');
-  if (!isKnown) return {};
-  return {
-    serviceRung: { virtualIps, mesh, missing: listOf(missing).map((text) => textOf(text, STATUS_TEXT_MAX)) },
-  };
+/** Parses a session request. Throws INVALID_ARGUMENT if the host name, resources, runtimes or platform are missing. */
+export function parseSessionRequest(params: unknown): SessionRequest {
+  const request = sessionRequest.safeParse(params);
+  if (request.success) return request.data;
+  throw new SwarmdError('INVALID_ARGUMENT', 'the session request has no valid node description');
 }
 
-/** The actions of a status report. A malformed one is refused as a whole: none of it reaches the log. */
+/** Converts a status report to actions. One malformed update rejects the whole report. */
 export function parseReports(nodeId: NodeId, params: unknown): TaskReport[] {
-  const { updates } = fieldsOf(params);
+  const updates = isObject(params) ? params['updates'] : undefined;
   if (!Array.isArray(updates)) throw new SwarmdError('INVALID_ARGUMENT', 'a status report has no updates');
   return updates.map((update: unknown): TaskReport => {
-    const { taskId, status } = fieldsOf(update);
-    const parsed = parseStatus(fieldsOf(status));
-    if (typeof taskId !== 'string' || parsed === null)
-      throw new SwarmdError('INVALID_ARGUMENT', 'a status report is malformed');
-    return { kind: 'report-task', id: taskId.slice(0, TEXT_MAX) as TaskId, nodeId, status: parsed };
-  });
-}
-
-function parseStatus(status: Fields): TaskStatus | null {
-  const { state, at, message, error, container, ports, healthy } = status;
-  if (!isTaskState(state) || taskStateOwner[state] !== 'worker') return null;
-  if (typeof at !== 'number' || !Number.isFinite(at)) return null;
-  if (typeof message !== 'string' || typeof error !== 'string') return null;
-  return {
-    state,
-    at,
-    message: textOf(message, STATUS_TEXT_MAX),
-    error: textOf(error, STATUS_TEXT_MAX),
-    ...(container === undefined || container === null ? {} : { container: containerOf(fieldsOf(container)) }),
-    ...(Array.isArray(ports) ? { ports: portsOf(ports) } : {}),
-    ...(typeof healthy === 'boolean' ? { healthy } : {}),
-  };
-}
-
-function containerOf({ containerId, pid, exitCode }: Fields): ContainerStatus {
-  return {
-    containerId: textOf(containerId),
-    pid: amountOf(pid),
-    ...(typeof exitCode === 'number' && Number.isInteger(exitCode) ? { exitCode } : {}),
-  };
-}
-
-function portsOf(ports: readonly unknown[]): PortMapping[] {
-  const isPort = (port: unknown): port is number =>
-    typeof port === 'number' && Number.isInteger(port) && port > 0 && port <= 65_535;
-  return listOf(ports).flatMap((entry): PortMapping[] => {
-    const { protocol, targetPort, hostPort } = fieldsOf(entry);
-    if (protocol !== 'tcp' && protocol !== 'udp' && protocol !== 'sctp') return [];
-    return isPort(targetPort) && isPort(hostPort) ? [{ protocol, targetPort, hostPort }] : [];
+    const { data } = statusUpdate.safeParse(update);
+    if (data === undefined) throw new SwarmdError('INVALID_ARGUMENT', 'a status report is malformed');
+    return { kind: 'report-task', id: data.taskId as TaskId, nodeId, status: data.status };
   });
 }

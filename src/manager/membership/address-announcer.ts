@@ -10,6 +10,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { announcementSchema } from '../../model/validation/rpc-schema.ts';
 import type { RaftMember, RaftStatus } from '../../raft/types.ts';
 import { parseAddress } from '../../rpc/address.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
@@ -153,8 +154,8 @@ export interface Announcement {
 
 /** Reads an announcement. INVALID_ARGUMENT for what is no address. */
 export function parseAnnouncement(nodeId: unknown, params: unknown): Announcement {
-  const { address } = (params ?? {}) as { readonly address?: unknown };
-  if (typeof nodeId !== 'string' || typeof address !== 'string' || !parseAddress(address).ok)
+  const address = announcementSchema.safeParse(params).data?.address;
+  if (typeof nodeId !== 'string' || address === undefined || !parseAddress(address).ok)
     throw new SwarmdError('INVALID_ARGUMENT', 'the announcement names no node or no host:port');
   return { nodeId, address };
 }

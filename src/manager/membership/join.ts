@@ -1,10 +1,11 @@
 /** How the leader admits a new node: token in, certificate out. */
 import { createHash } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
-import { BASE_FEATURE_LEVEL, parseFeatureLevel } from '../../base/feature-level.ts';
+import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { newId, type NodeId } from '../../model/ids.ts';
 import type { ClusterNode, NodeDescription } from '../../model/objects.ts';
 import type { JoinResponse, JoinRequest } from '../../model/session/messages.ts';
+import { joinRequestSchema } from '../../model/validation/rpc-schema.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
 import { describeJoinTokenRefusal, parseJoinToken, roleOfSecret, rootDigest } from '../../pki/join-token.ts';
 import { type ApiContext, commit } from '../api/commit.ts';
@@ -30,42 +31,12 @@ export function unknownDescription(hostname: string, featureLevel = BASE_FEATURE
   };
 }
 
-/** What an address of a node may look like: an IP address or a host name. */
-const ADDRESS = /^[0-9A-Za-z_.:%-]{0,255}$/;
-
-const availabilities = ['active', 'pause', 'drain'] as const;
-
-/** Reads what a stranger sent; INVALID_ARGUMENT names the field that is wrong. */
+/** Validates a join request. Throws INVALID_ARGUMENT, naming the first invalid field. */
 export function parseJoinRequest(params: unknown): JoinRequest {
-  const {
-    token,
-    csrPem,
-    address,
-    port,
-    hostname,
-    availability = 'active',
-    featureLevel: reported = BASE_FEATURE_LEVEL,
-  } = (params ?? {}) as Readonly<Record<string, unknown>>;
-  const wrong = (field: string): SwarmdError =>
-    new SwarmdError('INVALID_ARGUMENT', `the join request has no valid ${field}`);
-  if (typeof token !== 'string') throw wrong('token');
-  if (typeof csrPem !== 'string') throw wrong('csrPem');
-  if (typeof address !== 'string' || !ADDRESS.test(address)) throw wrong('address');
-  if (typeof port !== 'number' || !Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port');
-  if (typeof hostname !== 'string') throw wrong('hostname');
-  const known = availabilities.find((one) => one === availability);
-  if (known === undefined) throw wrong('availability');
-  const featureLevel = parseFeatureLevel(reported);
-  if (featureLevel === undefined) throw wrong('featureLevel');
-  return {
-    token,
-    csrPem,
-    address,
-    port,
-    hostname: hostname.slice(0, 255),
-    availability: known,
-    featureLevel,
-  };
+  const request = joinRequestSchema.safeParse(params);
+  if (request.success) return request.data;
+  const field = String(request.error.issues[0]?.path[0] ?? 'token');
+  throw new SwarmdError('INVALID_ARGUMENT', `the join request has no valid ${field}`);
 }
 
 /**

@@ -7,6 +7,7 @@
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
+import { nodeFatesRequestSchema } from '../../model/validation/rpc-schema.ts';
 import type { RpcConnection, RpcContext } from '../../rpc/types.ts';
 import { hostOf, requirePeer } from '../dispatcher/responses.ts';
 import type { StateView } from '../state/view.ts';
@@ -95,12 +96,9 @@ async function instanceAt(connection: RpcConnection, signal: AbortSignal): Promi
 
 /** Answers {@link FATES_METHOD}. */
 export function nodeFates(view: StateView, params: unknown): NodeFate[] {
-  const { nodeIds, rpcAddress } = (params ?? {}) as {
-    readonly nodeIds?: unknown;
-    readonly rpcAddress?: unknown;
-  };
-  if (!Array.isArray(nodeIds) || typeof rpcAddress !== 'string')
-    throw new SwarmdError('INVALID_ARGUMENT', 'the request needs nodeIds and rpcAddress');
+  const request = nodeFatesRequestSchema.safeParse(params);
+  if (!request.success) throw new SwarmdError('INVALID_ARGUMENT', 'the request needs nodeIds and rpcAddress');
+  const { nodeIds, rpcAddress } = request.data;
   const [cluster] = view.all('cluster');
   return nodeIds.map((id: unknown): NodeFate => {
     const node = view.get('node', String(id));

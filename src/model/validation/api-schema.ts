@@ -1,338 +1,313 @@
 /**
- * Every method of swarmd's own API: what it does, its parameters, what it answers. One table, from which parameters are
- * checked and the API's description is made; the compiler holds it to the types in api.ts.
+ * Every method of swarmd's own API, with its summary, parameters and result. This one table validates calls and generates
+ * the OpenAPI document; the compiler checks it against the types in api.ts.
+ *
+ * Parameters are checked one level deep. Each method validates its own specs and list items.
  */
+import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
-import type { ApiMethod, ApiMethods, ApiParams } from '../api.ts';
-import { type JsonSchema, schemaOf } from './field-reader.ts';
-import { readServiceSpec } from './service-schema.ts';
-import { readClusterSpec, readConfigSpec, readNetworkSpec, readNodeSpec, readSecretSpec } from './objects.ts';
+import type { ApiMethod, ApiParams } from '../api.ts';
+import {
+  clusterSpecSchema,
+  configSpecSchema,
+  networkSpecSchema,
+  nodeSpecSchema,
+  secretSpecSchema,
+} from './objects.ts';
+import { isObject } from './schema.ts';
+import { serviceSpecSchema } from './service-schema.ts';
 
-type ParameterType = 'string' | 'number' | 'boolean' | 'null' | 'object' | 'array';
-
-export interface ParameterShape {
-  readonly about: string;
-  /** A value of another type is refused. */
-  readonly types: readonly ParameterType[];
-  /** What it is when it is not given (`omitted`: it stays out); absent: it must be given. */
-  readonly absent?: null | false | 'omitted';
-  /** Name of the schema of an object. */
-  readonly schema?: SpecName;
-}
-
-/** Specs by name, with what they may hold. */
+/** Spec schemas by their name in the OpenAPI document. */
 export const specSchemas = {
-  ClusterSpec: schemaOf(readClusterSpec),
-  ConfigSpec: schemaOf(readConfigSpec),
-  NetworkSpec: schemaOf(readNetworkSpec),
-  NodeSpec: schemaOf(readNodeSpec),
-  SecretSpec: schemaOf(readSecretSpec),
-  ServiceSpec: schemaOf(readServiceSpec),
-} satisfies Readonly<Record<string, JsonSchema>>;
+  ClusterSpec: clusterSpecSchema,
+  ConfigSpec: configSpecSchema,
+  NetworkSpec: networkSpecSchema,
+  NodeSpec: nodeSpecSchema,
+  SecretSpec: secretSpecSchema,
+  ServiceSpec: serviceSpecSchema,
+};
 
-export type SpecName = keyof typeof specSchemas;
+type SpecName = keyof typeof specSchemas;
 
-export interface MethodShape<M extends ApiMethod = ApiMethod> {
-  readonly about: string;
-  readonly parameters: { readonly [P in keyof ApiMethods[M]['params']]-?: ParameterShape };
-  /** Kind of the object in the answer, or of those in its list; absent: what `about` says. */
-  readonly answers?: SpecName | readonly [SpecName];
+/** What a check of one level establishes about a `T`. An absent parameter may be filled in as null. */
+type Shallow<T> = T extends readonly unknown[]
+  ? unknown[]
+  : T extends object
+    ? object
+    : T extends string
+      ? string
+      : T extends undefined
+        ? undefined | null
+        : T;
+
+/** One row of {@link methodShapes}. */
+export interface MethodShape<Params = unknown> {
+  readonly summary: string;
+  readonly parameters: { readonly [P in keyof Params]-?: z.ZodType<Shallow<Params[P]>> };
+  /** The spec of the returned object, or of the objects in the returned list; absent for other results. */
+  readonly returns?: SpecName | readonly [SpecName];
 }
 
-const ref: ParameterShape = { about: 'Id, start of an id, or name.', types: ['string'] };
-const version: ParameterShape = {
-  about: 'The `meta.version` that the change is based on; another one refuses it.',
-  types: ['number'],
-};
-const once: ParameterShape = {
-  about:
-    'A key of your choice, one a change: 16 to 64 characters of 0-9, A-Z, a-z, _ and -. The call made again with it within an hour applies at most once.',
-  types: ['string', 'null'],
-  absent: null,
-};
-const registryAuth: ParameterShape = {
-  about: 'What nodes pull the image with, as engines take it in X-Registry-Auth.',
-  types: ['string'],
-  absent: 'omitted',
-};
-const force: ParameterShape = { about: 'Also where that is dangerous.', types: ['boolean'], absent: false };
-const stack: ParameterShape = { about: 'Only those of the stack.', types: ['string', 'null'], absent: null };
-const service: ParameterShape = {
-  about: 'A service; null: none, or any.',
-  types: ['string', 'null'],
-  absent: null,
-};
-const anyNode: ParameterShape = { about: 'A node; null: any.', types: ['string', 'null'], absent: null };
-const node: ParameterShape = { about: 'A node.', types: ['string'] };
-const container: ParameterShape = { about: "Name or id on the node's engine.", types: ['string'] };
-const labels: ParameterShape = { about: 'All labels from now on.', types: ['object'] };
-const data: ParameterShape = {
-  about: 'The payload as it is, base64; another one is refused.',
-  types: ['string', 'null'],
-  absent: null,
-};
-const nodes: ParameterShape = { about: 'Nodes.', types: ['array'] };
+const string = (about: string): z.ZodString => z.string().describe(about);
+const array = (about: string): z.ZodType<unknown[]> => z.array(z.unknown()).describe(about);
+const flag = (about: string): z.ZodType<boolean> => z.boolean().default(false).describe(about);
+const stringOrNull = (about: string): z.ZodType<string | null> =>
+  z.string().nullable().default(null).describe(about);
+const anyObject = z.custom<object>(isObject);
+const spec = (name: SpecName): z.ZodType<object> =>
+  anyObject.meta({ description: 'The desired state.', $ref: `#/components/schemas/${name}` });
 
-const ownChoice = (about: string): ParameterShape => ({
-  about: `${about}; null: as the daemon was started with.`,
-  types: ['string', 'null'],
-  absent: null,
-});
-const place = {
-  listen: ownChoice('host:port where other nodes connect'),
-  advertise: ownChoice('host:port, host or interface by which they reach it'),
-  dataPath: ownChoice('Address for traffic between tasks'),
-  availability: ownChoice('`active`, `pause` or `drain`'),
-};
+const ref = string('ID, ID prefix or name.');
+const version = z
+  .number()
+  .describe('The `meta.version` that the change is based on; it fails if the object has changed since.');
+const once = stringOrNull(
+  'Idempotency key, unique to this change: 16 to 64 characters of 0-9, A-Z, a-z, _ and -. Retries with the same key within an hour apply at most once.',
+);
+const registryAuth = string(
+  'Credentials for pulling the image, in the format of X-Registry-Auth.',
+).optional();
+const force = flag('Proceed even if it is unsafe.');
+const stack = stringOrNull('Only objects of this stack.');
+const service = stringOrNull('A service; null for none, or for all.');
+const node = string('A node.');
+const container = string("Container name or ID on the node's engine.");
+const labels = anyObject.meta({ description: 'Replaces all labels.', type: 'object' });
+const data = stringOrNull('The current payload in base64; a different payload is rejected.');
 
-function spec(schema: SpecName): ParameterShape {
-  return { about: 'What is wanted.', types: ['object'], schema };
-}
+const override = (about: string): z.ZodType<string | null> =>
+  stringOrNull(`${about}; null keeps the daemon's setting.`);
+const nodeSettings = {
+  listen: override('The host:port to listen on for other nodes'),
+  advertise: override('The host:port, host or interface at which other nodes reach this one'),
+  dataPath: override('Address for traffic between tasks'),
+  availability: override('`active`, `pause` or `drain`'),
+};
 
 /** The methods by name. */
-export const methodShapes: { readonly [M in ApiMethod]: MethodShape<M> } = {
-  info: { about: 'What the asked daemon is and sees. Answered by managers and workers.', parameters: {} },
+export const methodShapes: { readonly [M in ApiMethod]: MethodShape<ApiParams<M>> } = {
+  info: { summary: 'Returns the status of this daemon, manager or worker.', parameters: {} },
   'node.init': {
-    about:
-      'Makes a cluster with the asked daemon, which is in none, as its first manager. Answers as `info`.',
+    summary: 'Creates a cluster with this daemon as its first manager. Returns the same as `info`.',
     parameters: {
-      ...place,
-      force: {
-        about: 'Go on alone with the cluster that the daemon is in: the other managers are lost for good.',
-        types: ['boolean'],
-        absent: false,
-      },
-      spec: { ...spec('ClusterSpec'), types: ['object', 'null'], absent: null },
+      ...nodeSettings,
+      force: flag('Continue the current cluster alone, because its other managers are permanently lost.'),
+      spec: spec('ClusterSpec').nullable().default(null),
     },
   },
   'node.join': {
-    about: 'Lets the asked daemon, which is in no cluster, enter one. Answers as `info`.',
+    summary: 'Joins this daemon to a cluster. Returns the same as `info`.',
     parameters: {
-      ...place,
-      token: { about: 'A join token: it says whether as manager or worker.', types: ['string'] },
-      remotes: { about: 'Addresses of managers, asked in this order.', types: ['array'] },
+      ...nodeSettings,
+      token: string('A join token, which determines the role.'),
+      remotes: array('Manager addresses, tried in order.'),
     },
   },
   'node.unlock': {
-    about: 'Gives a locked manager that was started again the key to its keys. Answers as `info`.',
-    parameters: { key: { about: 'The key, `SWMKEY-1-…`.', types: ['string'] } },
+    summary: 'Unlocks a locked manager after a restart. Returns the same as `info`.',
+    parameters: { key: string('The unlock key, `SWMKEY-1-…`.') },
   },
   'node.leave': {
-    about: 'Lets the asked daemon leave its cluster and stop.',
-    parameters: {
-      force,
-      stay: { about: 'Go on running, in no cluster.', types: ['boolean'], absent: 'omitted' },
-    },
+    summary: 'Leaves the cluster and stops this daemon.',
+    parameters: { force, stay: z.boolean().describe('Keep running outside any cluster.').optional() },
   },
   'node.doctor': {
-    about: 'Host checks of the asked daemon, and what it reaches of its cluster. Answered by every daemon.',
+    summary: "Checks this daemon's host and its connectivity to the cluster.",
     parameters: {},
   },
   'cluster.doctor': {
-    about: 'Has nodes check their hosts and probe one another, and returns the measurements.',
-    parameters: {
-      nodes: { about: 'Nodes to examine besides the leader; empty: all, up to a limit.', types: ['array'] },
-    },
+    summary: 'Has nodes check their hosts and probe one another, and returns the measurements.',
+    parameters: { nodes: array('Nodes to examine besides the leader; empty for all, up to a limit.') },
   },
-  'cluster.snapshot': { about: 'A copy of the whole state, secrets included.', parameters: {} },
-  'cluster.inspect': { about: 'The cluster and its settings.', parameters: {}, answers: 'ClusterSpec' },
+  'cluster.snapshot': { summary: 'Returns the whole state, including secrets.', parameters: {} },
+  'cluster.inspect': { summary: 'Returns the cluster.', parameters: {}, returns: 'ClusterSpec' },
   'cluster.update': {
-    about: 'Changes the settings of the cluster; its address pool stays.',
+    summary: 'Updates the cluster settings, except for the address pool.',
     parameters: { version, spec: spec('ClusterSpec'), once },
-    answers: 'ClusterSpec',
+    returns: 'ClusterSpec',
   },
   'cluster.tokens': {
-    about: 'The join tokens, after making a new one where asked.',
-    parameters: {
-      rotate: { about: '`worker`, `manager` or null.', types: ['string', 'null'], absent: null },
-    },
+    summary: 'Returns the join tokens, optionally rotating one first.',
+    parameters: { rotate: stringOrNull('`worker`, `manager` or null.') },
   },
   'cluster.unlock-key': {
-    about:
-      'What locked managers are unlocked with, after making another one where asked; null: they are not locked.',
-    parameters: { rotate: { about: 'Make another one.', types: ['boolean'], absent: false } },
+    summary: 'Returns the unlock key, or null if autolock is off.',
+    parameters: { rotate: flag('Rotate the key first.') },
   },
   'cluster.rotate-root': {
-    about: "Replaces the cluster's root certificate, by a new one or the given one.",
+    summary: "Replaces the cluster's root certificate with a generated or given one.",
     parameters: {
-      certificatePem: { about: 'The new root.', types: ['string'], absent: 'omitted' },
-      keyPem: { about: 'Its private key.', types: ['string'], absent: 'omitted' },
+      certificatePem: string('The new root certificate.').optional(),
+      keyPem: string('Its private key.').optional(),
       once,
     },
-    answers: 'ClusterSpec',
+    returns: 'ClusterSpec',
   },
   'cluster.certificate': {
-    about: 'A certificate for the API over TCP, with its key.',
+    summary: 'Issues a certificate and key for the API over TCP.',
     parameters: {
-      name: { about: 'Whom it is for.', types: ['string'] },
-      hosts: {
-        about: 'Names and addresses of a daemon; null: for a client.',
-        types: ['array', 'null'],
-        absent: null,
-      },
+      name: string('The subject name.'),
+      hosts: array('Names and addresses of a daemon; null for a client.').nullable().default(null),
     },
   },
-  'node.list': { about: 'Every node.', parameters: {}, answers: ['NodeSpec'] },
-  'node.inspect': { about: 'One node.', parameters: { ref }, answers: 'NodeSpec' },
+  'node.list': { summary: 'Lists nodes.', parameters: {}, returns: ['NodeSpec'] },
+  'node.inspect': { summary: 'Returns a node.', parameters: { ref }, returns: 'NodeSpec' },
   'node.update': {
-    about: 'Changes labels, role or availability of a node.',
+    summary: 'Updates the labels, role or availability of a node.',
     parameters: { ref, version, spec: spec('NodeSpec'), once },
-    answers: 'NodeSpec',
+    returns: 'NodeSpec',
   },
-  'node.remove': { about: 'Takes a node out of the cluster.', parameters: { ref, force, once } },
+  'node.remove': { summary: 'Removes a node from the cluster.', parameters: { ref, force, once } },
   'node.forecast': {
-    about: 'What losing and draining nodes would do. Nothing is changed.',
-    parameters: { lose: nodes, drain: nodes },
+    summary: 'Predicts the effect of losing or draining nodes, without changing anything.',
+    parameters: { lose: array('Nodes that fail.'), drain: array('Nodes that are drained.') },
   },
   'service.create': {
-    about: 'Makes a service.',
+    summary: 'Creates a service.',
     parameters: { spec: spec('ServiceSpec'), registryAuth, once },
-    answers: 'ServiceSpec',
+    returns: 'ServiceSpec',
   },
-  'service.list': { about: 'Services.', parameters: { stack }, answers: ['ServiceSpec'] },
-  'service.inspect': { about: 'One service.', parameters: { ref }, answers: 'ServiceSpec' },
+  'service.list': { summary: 'Lists services.', parameters: { stack }, returns: ['ServiceSpec'] },
+  'service.inspect': { summary: 'Returns a service.', parameters: { ref }, returns: 'ServiceSpec' },
   'service.update': {
-    about: 'Changes a service; its tasks are replaced as its update settings say.',
+    summary: 'Updates a service and replaces its tasks according to its update settings.',
     parameters: { ref, version, spec: spec('ServiceSpec'), registryAuth, once },
-    answers: 'ServiceSpec',
+    returns: 'ServiceSpec',
   },
   'service.rollback': {
-    about: 'Brings back the spec that the service had before.',
+    summary: "Restores a service's previous spec.",
     parameters: { ref, version, once },
-    answers: 'ServiceSpec',
+    returns: 'ServiceSpec',
   },
   'service.run': {
-    about: 'Begins a run of a job now, whatever its schedule says.',
-    parameters: {
-      ref,
-      replace: {
-        about: 'Also while the last run goes on, which is ended.',
-        types: ['boolean'],
-        absent: false,
-      },
-      once,
-    },
-    answers: 'ServiceSpec',
+    summary: 'Starts a run of a job now, regardless of its schedule.',
+    parameters: { ref, replace: flag('Stop a run that is still in progress.'), once },
+    returns: 'ServiceSpec',
   },
-  'service.remove': { about: 'Removes a service and its tasks.', parameters: { ref, once } },
+  'service.remove': { summary: 'Removes a service and its tasks.', parameters: { ref, once } },
   'service.deploy': {
-    about: 'Removes, creates and updates services in one change: all of it is made, or nothing.',
+    summary: 'Removes, creates and updates services atomically.',
     parameters: {
-      services: {
-        about:
-          'Objects with a `spec`, the `specVersion` that the service of this name is known to have (null: it is to be made) and perhaps `registryAuth`.',
-        types: ['array'],
-      },
-      remove: { about: 'Services to remove.', types: ['array'] },
+      services: array(
+        'Objects with a `spec`, the expected `specVersion` of the service of that name (null to create it) and an optional `registryAuth`.',
+      ),
+      remove: array('Services to remove.'),
       once,
     },
   },
   'service.autoscaling': {
-    about: 'What services need that scale themselves, by id, as the leader found it last.',
+    summary: "Returns the autoscaler's latest results by service ID.",
     parameters: {},
   },
   'service.explain': {
-    about: 'Why the tasks of a service are where they are, and how each node stands to one more.',
+    summary: "Explains the placement of a service's tasks, and whether each node could take another.",
     parameters: { ref },
   },
   'service.forecast': {
-    about: 'What creating a service, or updating one, would do. Nothing is changed.',
+    summary: 'Predicts the effect of creating or updating a service, without changing anything.',
     parameters: { service, spec: spec('ServiceSpec') },
   },
-  'task.list': { about: 'Tasks.', parameters: { service, node: anyNode, stack } },
-  'task.inspect': { about: 'One task.', parameters: { ref } },
-  'task.explain': { about: 'Why a task is where it is, or nowhere.', parameters: { ref } },
-  'task.stats': { about: 'What running tasks use.', parameters: { service } },
-  'network.create': {
-    about: 'Makes a network.',
-    parameters: { spec: spec('NetworkSpec'), once },
-    answers: 'NetworkSpec',
+  'task.list': {
+    summary: 'Lists tasks.',
+    parameters: { service, node: stringOrNull('A node; null for all.'), stack },
   },
-  'network.list': { about: 'Networks.', parameters: { stack }, answers: ['NetworkSpec'] },
-  'network.inspect': { about: 'One network.', parameters: { ref }, answers: 'NetworkSpec' },
-  'network.remove': { about: 'Removes a network that nothing uses.', parameters: { ref, once } },
+  'task.inspect': { summary: 'Returns a task.', parameters: { ref } },
+  'task.explain': { summary: 'Explains why a task is on its node, or on none.', parameters: { ref } },
+  'task.stats': { summary: 'Returns the resource usage of running tasks.', parameters: { service } },
+  'network.create': {
+    summary: 'Creates a network.',
+    parameters: { spec: spec('NetworkSpec'), once },
+    returns: 'NetworkSpec',
+  },
+  'network.list': { summary: 'Lists networks.', parameters: { stack }, returns: ['NetworkSpec'] },
+  'network.inspect': { summary: 'Returns a network.', parameters: { ref }, returns: 'NetworkSpec' },
+  'network.remove': { summary: 'Removes an unused network.', parameters: { ref, once } },
   'network.connect': {
-    about: 'Puts a container that is no task on an attachable network.',
+    summary: 'Connects a standalone container to an attachable network.',
     parameters: {
       ref,
       node,
       container,
-      address: { about: 'IPv4 address; null: any.', types: ['string', 'null'], absent: null },
-      names: {
-        about: 'DNS names on the network, beginning with the name of the container.',
-        types: ['array'],
-        absent: 'omitted',
-      },
-      nameservers: {
-        about: 'The name servers that the container was given.',
-        types: ['array'],
-        absent: 'omitted',
-      },
+      address: stringOrNull('IPv4 address; null for any.'),
+      names: array('DNS names on the network, starting with the container name.').optional(),
+      nameservers: array("The container's configured name servers.").optional(),
     },
   },
   'network.disconnect': {
-    about: 'Takes a container that is no task off a network.',
+    summary: 'Disconnects a standalone container from a network.',
     parameters: { ref, node, container },
   },
   'secret.create': {
-    about: 'Makes a secret.',
+    summary: 'Creates a secret.',
     parameters: { spec: spec('SecretSpec'), once },
-    answers: 'SecretSpec',
+    returns: 'SecretSpec',
   },
-  'secret.list': { about: 'Secrets, without payloads.', parameters: { stack }, answers: ['SecretSpec'] },
-  'secret.inspect': { about: 'One secret, without payload.', parameters: { ref }, answers: 'SecretSpec' },
+  'secret.list': {
+    summary: 'Lists secrets without payloads.',
+    parameters: { stack },
+    returns: ['SecretSpec'],
+  },
+  'secret.inspect': {
+    summary: 'Returns a secret without payload.',
+    parameters: { ref },
+    returns: 'SecretSpec',
+  },
   'secret.update': {
-    about: 'Changes the labels of a secret.',
+    summary: 'Updates the labels of a secret.',
     parameters: { ref, version, labels, data, once },
-    answers: 'SecretSpec',
+    returns: 'SecretSpec',
   },
-  'secret.remove': { about: 'Removes a secret that nothing uses.', parameters: { ref, once } },
+  'secret.remove': { summary: 'Removes an unused secret.', parameters: { ref, once } },
   'config.create': {
-    about: 'Makes a config.',
+    summary: 'Creates a config.',
     parameters: { spec: spec('ConfigSpec'), once },
-    answers: 'ConfigSpec',
+    returns: 'ConfigSpec',
   },
   'config.list': {
-    about: 'Configs.',
-    parameters: {
-      stack,
-      data: { about: 'False: without their payloads.', types: ['boolean'], absent: 'omitted' },
-    },
-    answers: ['ConfigSpec'],
+    summary: 'Lists configs.',
+    parameters: { stack, data: z.boolean().describe('False omits the payloads.').optional() },
+    returns: ['ConfigSpec'],
   },
-  'config.inspect': { about: 'One config.', parameters: { ref }, answers: 'ConfigSpec' },
+  'config.inspect': { summary: 'Returns a config.', parameters: { ref }, returns: 'ConfigSpec' },
   'config.update': {
-    about: 'Changes the labels of a config.',
+    summary: 'Updates the labels of a config.',
     parameters: { ref, version, labels, data, once },
-    answers: 'ConfigSpec',
+    returns: 'ConfigSpec',
   },
-  'config.remove': { about: 'Removes a config that nothing uses.', parameters: { ref, once } },
+  'config.remove': { summary: 'Removes an unused config.', parameters: { ref, once } },
 };
 
-/** The parameters of a call from outside. INVALID_ARGUMENT for one that is unknown, missing or of another type. */
+const paramsSchemas = new Map<ApiMethod, z.ZodObject>();
+
+/** The schema of a method's parameters, built on first use. */
+export function paramsSchema(name: ApiMethod): z.ZodObject {
+  const schema = paramsSchemas.get(name) ?? z.strictObject(methodShapes[name].parameters as z.ZodRawShape);
+  paramsSchemas.set(name, schema);
+  return schema;
+}
+
+/**
+ * Validates the parameters of a call; `null` counts as absent. Throws INVALID_ARGUMENT. Clients and other managers
+ * recognize an older version by the words "has no parameter".
+ */
 export function parseParams<M extends ApiMethod>(name: M, params: unknown): ApiParams<M> {
-  if (typeof params !== 'object' || params === null || Array.isArray(params)) {
-    throw new SwarmdError('INVALID_ARGUMENT', `the parameters of ${name} are not an object`);
-  }
-  const shapes: Readonly<Record<string, ParameterShape>> = methodShapes[name].parameters;
-  const names = Object.keys(shapes);
-  const unknown = Object.keys(params).find((key) => !Object.hasOwn(shapes, key));
-  if (unknown !== undefined) {
-    const known = names.length === 0 ? 'it takes none' : `it takes ${names.join(', ')}`;
-    throw new SwarmdError('INVALID_ARGUMENT', `${name} has no parameter ${unknown}; ${known}`);
-  }
-  const members = Object.entries(shapes).flatMap(([parameter, { types, absent }]) => {
-    const value = (params as Readonly<Record<string, unknown>>)[parameter] ?? absent;
-    if (value === 'omitted' && absent === 'omitted') return [];
-    if (value === undefined) {
-      throw new SwarmdError('INVALID_ARGUMENT', `${name} needs the parameter ${parameter}`);
-    }
-    const type = value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value;
-    if (types.some((known) => known === type)) return [[parameter, value] as const];
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `parameter ${parameter} of ${name} is of type ${type}; give ${types.join(' or ')}`,
+  const invalid = (message: string): SwarmdError => new SwarmdError('INVALID_ARGUMENT', message);
+  if (!isObject(params)) throw invalid(`the parameters of ${name} are not an object`);
+  const schema = paramsSchema(name);
+  const unknown = Object.keys(params).find((key) => !Object.hasOwn(schema.shape, key));
+  if (unknown !== undefined)
+    throw invalid(
+      `${name} has no parameter ${unknown}; it takes ${Object.keys(schema.shape).join(', ') || 'none'}`,
     );
-  });
-  return Object.fromEntries(members) as ApiParams<M>;
+  const given = Object.fromEntries(Object.entries(params).filter(([, value]) => (value ?? null) !== null));
+  const result = schema.safeParse(given);
+  if (result.success) return result.data as ApiParams<M>;
+  const [issue] = result.error.issues;
+  const parameter = String(issue?.path[0]);
+  const value = given[parameter];
+  if (value === undefined) throw invalid(`${name} needs the parameter ${parameter}`);
+  const type = Array.isArray(value) ? 'array' : typeof value;
+  const expected = issue?.code === 'invalid_type' ? issue.expected : 'object';
+  const orNull = z.safeParse(schema.shape[parameter], null).success ? ' or null' : '';
+  throw invalid(`parameter ${parameter} of ${name} is of type ${type}; give ${expected}${orNull}`);
 }

@@ -1,6 +1,6 @@
 /** Rules of services that find their number of tasks by what these use. */
 import { limitOf, type ScaledResource, scaledResources, targetAmount } from '../autoscale.ts';
-import type { Problems } from './field-reader.ts';
+import type { Problems } from './schema.ts';
 import type { AutoscaleConfig, ResourceRequirements, ServiceSpec, UseTarget } from '../spec.ts';
 
 /**

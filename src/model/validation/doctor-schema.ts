@@ -1,4 +1,5 @@
 /** Validates what nodes return to `swarmd doctor`. Fields that a newer version adds are ignored. */
+import * as z from 'zod';
 import { SwarmdError } from '../../base/errors.ts';
 import type {
   Check,
@@ -8,45 +9,20 @@ import type {
   OverlayProbe,
   VxlanMeasurement,
 } from '../doctor.ts';
-import {
-  boolean,
-  integer,
-  listOf,
-  object,
-  oneOf,
-  type Problems,
-  type Reader,
-  recordOf,
-  required,
-  resultOf,
-  text,
-} from './field-reader.ts';
+import { integer, list, openObject, parse, record, text } from './schema.ts';
 
-/** An object with at least the given fields. */
-function openObject<T extends object>(readers: { readonly [K in keyof T]-?: Reader<T[K]> }): Reader<T> {
-  const entries = Object.entries<Reader<unknown>>(readers);
-  const read = object<Record<string, unknown>>(
-    Object.fromEntries(entries.map(([name, one]) => [name, required(one)])),
-  );
-  return (value, path, problems) => {
-    const known = Object.entries(value ?? {}).filter(([name]) => Object.hasOwn(readers, name));
-    return read(Object.fromEntries(known), path, problems) as T;
-  };
-}
-
-function throwing<T>(read: Reader<T>): (value: unknown) => T {
+function throwing<T>(schema: z.ZodType<T>): (value: unknown) => T {
   return (value) => {
-    const problems: Problems = [];
-    const result = resultOf(read(value, '', problems), problems);
+    const result = parse(schema, value);
     if (result.ok) return result.value;
     throw new SwarmdError('CORRUPT', `invalid response: ${result.reason}`);
   };
 }
 
-const firewalls = recordOf(
+const firewalls = record(
   openObject<Firewall>({
-    tool: oneOf(['ufw', 'firewalld', 'iptables', 'iptables-legacy', 'nftables']),
-    chain: listOf(text),
+    tool: z.enum(['ufw', 'firewalld', 'iptables', 'iptables-legacy', 'nftables']),
+    chain: list(text),
   }),
 );
 
@@ -54,33 +30,33 @@ const firewalls = recordOf(
 export const readExamination: (value: unknown) => NodeExamination = throwing(
   openObject<NodeExamination>({
     hostname: text,
-    checks: listOf(
+    checks: list(
       openObject<Check>({
         id: text,
-        status: oneOf(['ok', 'skipped', 'warning', 'fault']),
+        status: z.enum(['ok', 'skipped', 'warning', 'fault']),
         message: text,
         remedy: text,
       }),
     ),
-    firewalls: (value, path, problems) => (value === null ? null : firewalls(value, path, problems)),
+    firewalls: firewalls.nullable(),
     device: text,
-    connections: listOf(
+    connections: list(
       openObject<ConnectionProbe>({
         nodeId: text,
-        purpose: oneOf(['cluster', 'consensus']),
+        purpose: z.enum(['cluster', 'consensus']),
         host: text,
         port: integer(0, 65_535),
-        outcome: oneOf(['connected', 'unreachable', 'rejected']),
+        outcome: z.enum(['connected', 'unreachable', 'rejected']),
         error: text,
       }),
     ),
-    overlay: listOf(
-      openObject<OverlayProbe>({ nodeId: text, address: text, encrypted: boolean, replied: boolean }),
+    overlay: list(
+      openObject<OverlayProbe>({ nodeId: text, address: text, encrypted: z.boolean(), replied: z.boolean() }),
     ),
   }),
 );
 
 /** Throws CORRUPT. */
 export const readVxlanMeasurement: (value: unknown) => VxlanMeasurement = throwing(
-  openObject<VxlanMeasurement>({ mtu: integer(0), received: recordOf(integer(0)) }),
+  openObject<VxlanMeasurement>({ mtu: integer(0), received: record(integer(0)) }),
 );

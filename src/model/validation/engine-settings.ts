@@ -3,7 +3,7 @@
  *
  * Invariant: each check only adds problems that name the field and what to write; none changes the spec.
  */
-import type { Problems } from './field-reader.ts';
+import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
 import type {
   ContainerSpec,

@@ -1,5 +1,5 @@
 /** Names users give to objects, and the texts that explain what is wrong with one. */
-import type { Problems } from './field-reader.ts';
+import type { Problems } from './schema.ts';
 import type { Labels } from '../spec.ts';
 
 /** Longest name of a service or network: one DNS label. */

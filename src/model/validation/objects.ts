@@ -3,6 +3,7 @@
  *
  * Invariant: a refusal names each field that is wrong and what to do; payloads never appear in one.
  */
+import * as z from 'zod';
 import { Buffer } from 'node:buffer';
 import type { Result } from '../../base/result.ts';
 import {
@@ -16,22 +17,7 @@ import {
   MTU_OPTION,
   SECRET_BYTES_MAX,
 } from '../defaults.ts';
-import {
-  boolean,
-  described,
-  integer,
-  listOf,
-  object,
-  oneOf,
-  optional,
-  recordOf,
-  required,
-  resultOf,
-  text,
-  withDefault,
-  type Problems,
-  type Reader,
-} from './field-reader.ts';
+import { integer, list, object, parse, type Problems, record, resultOf, text } from './schema.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains, prefixStart } from '../network/ip-address.ts';
 import { checkDnsName, checkFileObjectName, checkLabels } from './names.ts';
 import { predefinedNetwork } from '../network/predefined-networks.ts';
@@ -43,13 +29,15 @@ import { payloadTemplateProblem } from '../task-template.ts';
 const SUBNET_PREFIX_MIN = 8;
 const SUBNET_PREFIX_MAX = 29;
 
-const labels = recordOf(text);
+const labels = record(text);
 
-function parse<T>(read: Reader<T>, check: (spec: T, problems: Problems) => void, value: unknown): Result<T> {
-  const problems: Problems = [];
-  const spec = read(value, '', problems);
-  if (problems.length === 0) check(spec, problems);
-  return resultOf(spec, problems);
+function parseAndValidate<T>(
+  schema: z.ZodType<T>,
+  check: (spec: T, problems: Problems) => void,
+  value: unknown,
+): Result<T> {
+  const spec = parse(schema, value);
+  return spec.ok ? validate(check, spec.value) : spec;
 }
 
 function validate<T>(check: (spec: T, problems: Problems) => void, spec: T): Result<T> {
@@ -58,11 +46,11 @@ function validate<T>(check: (spec: T, problems: Problems) => void, spec: T): Res
   return resultOf(spec, problems);
 }
 
-export const readNodeSpec = object<NodeSpec>({
-  labels: withDefault(labels, {}),
-  role: withDefault(oneOf(['worker', 'manager']), 'worker'),
-  availability: withDefault(oneOf(['active', 'pause', 'drain']), 'active'),
-  dockerEcho: optional(text),
+export const nodeSpecSchema = object<NodeSpec>({
+  labels: labels.default({}),
+  role: z.enum(['worker', 'manager']).default('worker'),
+  availability: z.enum(['active', 'pause', 'drain']).default('active'),
+  dockerEcho: text.optional(),
 });
 
 function checkNodeSpec(spec: NodeSpec, problems: Problems): void {
@@ -71,7 +59,7 @@ function checkNodeSpec(spec: NodeSpec, problems: Problems): void {
 
 /** Reads a value from outside as a node spec. */
 export function parseNodeSpec(value: unknown): Result<NodeSpec> {
-  return parse(readNodeSpec, checkNodeSpec, value);
+  return parseAndValidate(nodeSpecSchema, checkNodeSpec, value);
 }
 
 /** Checks the rules of a node spec that already has its shape. */
@@ -79,21 +67,21 @@ export function validateNodeSpec(spec: NodeSpec): Result<NodeSpec> {
   return validate(checkNodeSpec, spec);
 }
 
-export const readNetworkSpec = object<NetworkSpec>({
-  name: required(text),
-  labels: withDefault(labels, {}),
-  driver: withDefault(oneOf(['overlay', 'host', 'bridge', 'macvlan', 'ipvlan', 'null']), 'overlay'),
-  internal: withDefault(boolean, false),
-  attachable: withDefault(boolean, false),
-  ingress: withDefault(boolean, false),
-  driverOptions: withDefault(recordOf(text), {}),
-  subnet: optional(text),
-  gateway: optional(text),
-  ipRange: optional(text),
-  ipv6: optional(boolean),
-  subnet6: optional(text),
-  encrypted: optional(boolean),
-  dockerEcho: optional(text),
+export const networkSpecSchema = object<NetworkSpec>({
+  name: text,
+  labels: labels.default({}),
+  driver: z.enum(['overlay', 'host', 'bridge', 'macvlan', 'ipvlan', 'null']).default('overlay'),
+  internal: z.boolean().default(false),
+  attachable: z.boolean().default(false),
+  ingress: z.boolean().default(false),
+  driverOptions: record(text).default({}),
+  subnet: text.optional(),
+  gateway: text.optional(),
+  ipRange: text.optional(),
+  ipv6: z.boolean().optional(),
+  subnet6: text.optional(),
+  encrypted: z.boolean().optional(),
+  dockerEcho: text.optional(),
 });
 
 /** Why `text` is no subnet for a network, or null. */
@@ -181,7 +169,7 @@ function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
 
 /** Reads a value from outside as a network spec. */
 export function parseNetworkSpec(value: unknown): Result<NetworkSpec> {
-  return parse(readNetworkSpec, checkNetworkSpec, value);
+  return parseAndValidate(networkSpecSchema, checkNetworkSpec, value);
 }
 
 /** Checks the rules of a network spec that already has its shape. */
@@ -189,19 +177,19 @@ export function validateNetworkSpec(spec: NetworkSpec): Result<NetworkSpec> {
   return validate(checkNetworkSpec, spec);
 }
 
-export const readClusterSpec = object<ClusterSpec>({
-  labels: withDefault(labels, {}),
-  dockerEcho: optional(text),
-  taskHistoryLimit: withDefault(integer(0), defaultClusterSpec.taskHistoryLimit),
-  heartbeatMs: withDefault(integer(HEARTBEAT_MS_MIN, HEARTBEAT_MS_MAX), defaultClusterSpec.heartbeatMs),
-  orphanAfterMs: withDefault(integer(0), defaultClusterSpec.orphanAfterMs),
-  defaultAddressPool: withDefault(listOf(text), defaultClusterSpec.defaultAddressPool),
-  subnetSize: withDefault(integer(SUBNET_PREFIX_MIN, SUBNET_PREFIX_MAX), defaultClusterSpec.subnetSize),
-  placementStrategy: optional(placementStrategy),
-  logDriver: optional(logDriver),
-  defaultProcessUser: optional(text),
-  certificateLifeMs: optional(integer(CERTIFICATE_LIFETIME_MS_MIN, CERTIFICATE_LIFETIME_MS_MAX)),
-  autolock: optional(boolean),
+export const clusterSpecSchema = object<ClusterSpec>({
+  labels: labels.default({}),
+  dockerEcho: text.optional(),
+  taskHistoryLimit: integer(0).default(defaultClusterSpec.taskHistoryLimit),
+  heartbeatMs: integer(HEARTBEAT_MS_MIN, HEARTBEAT_MS_MAX).default(defaultClusterSpec.heartbeatMs),
+  orphanAfterMs: integer(0).default(defaultClusterSpec.orphanAfterMs),
+  defaultAddressPool: list(text).default(defaultClusterSpec.defaultAddressPool),
+  subnetSize: integer(SUBNET_PREFIX_MIN, SUBNET_PREFIX_MAX).default(defaultClusterSpec.subnetSize),
+  placementStrategy: placementStrategy.optional(),
+  logDriver: logDriver.optional(),
+  defaultProcessUser: text.optional(),
+  certificateLifeMs: integer(CERTIFICATE_LIFETIME_MS_MIN, CERTIFICATE_LIFETIME_MS_MAX).optional(),
+  autolock: z.boolean().optional(),
 });
 
 function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
@@ -228,27 +216,22 @@ function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
 
 /** Reads a value from outside as a cluster spec. */
 export function parseClusterSpec(value: unknown): Result<ClusterSpec> {
-  return parse(readClusterSpec, checkClusterSpec, value);
+  return parseAndValidate(clusterSpecSchema, checkClusterSpec, value);
 }
 
-/** A text that a problem never quotes. */
-const payloadText: Reader<string> = described(
-  (value: unknown, path: string, problems: Problems) => {
-    if (typeof value === 'string') return value;
-    problems.push(`${path}: expected base64 text`);
-    return '';
-  },
-  () => ({ type: 'string', contentEncoding: 'base64' }),
-);
+/** Its error message never quotes the value, which may be a secret. */
+const payloadText = z
+  .string({ error: ({ input }) => (input === undefined ? 'is missing' : 'expected a base64 string') })
+  .meta({ contentEncoding: 'base64' });
 
 const payloadFields = {
-  name: required(text),
-  labels: withDefault(labels, {}),
-  data: required(payloadText),
-  templating: optional(oneOf(['golang'])),
+  name: text,
+  labels: labels.default({}),
+  data: payloadText,
+  templating: z.enum(['golang']).optional(),
 };
-export const readSecretSpec = object<SecretSpec>(payloadFields);
-export const readConfigSpec = object<ConfigSpec>(payloadFields);
+export const secretSpecSchema = object<SecretSpec>(payloadFields);
+export const configSpecSchema = object<ConfigSpec>(payloadFields);
 
 /** Decoded length of base64 text in bytes, or null when it is none. */
 function base64Bytes(data: string): number | null {
@@ -282,7 +265,7 @@ function checkConfigSpec(spec: ConfigSpec, problems: Problems): void {
 
 /** Reads a value from outside as a secret spec. */
 export function parseSecretSpec(value: unknown): Result<SecretSpec> {
-  return parse(readSecretSpec, checkSecretSpec, value);
+  return parseAndValidate(secretSpecSchema, checkSecretSpec, value);
 }
 
 /** Checks the rules of a secret spec that already has its shape. */
@@ -292,7 +275,7 @@ export function validateSecretSpec(spec: SecretSpec): Result<SecretSpec> {
 
 /** Reads a value from outside as a config spec. */
 export function parseConfigSpec(value: unknown): Result<ConfigSpec> {
-  return parse(readConfigSpec, checkConfigSpec, value);
+  return parseAndValidate(configSpecSchema, checkConfigSpec, value);
 }
 
 /** Checks the rules of a config spec that already has its shape. */

@@ -1,5 +1,5 @@
 /** Rules of probes across their fields. */
-import type { Problems } from './field-reader.ts';
+import type { Problems } from './schema.ts';
 import type { Probe, Probes } from '../spec.ts';
 
 /** Time between two runs of a probe, milliseconds: less would keep the node busy with asking. */

@@ -1,5 +1,5 @@
 /** PURE: what a process of the node can never have, refused when its service is made. */
-import type { Problems } from './field-reader.ts';
+import type { Problems } from './schema.ts';
 import type { ContainerSpec, TaskSpec } from '../spec.ts';
 
 const USE_DOCKER = 'use runtime docker for that';

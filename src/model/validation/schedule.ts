@@ -1,7 +1,7 @@
 /** Rules of schedules. */
 import { nearestName } from '../../base/nearest-name.ts';
 import { isTimeZone, parseCron } from '../cron.ts';
-import type { Problems } from './field-reader.ts';
+import type { Problems } from './schema.ts';
 import type { ScheduleConfig } from '../spec.ts';
 
 /** Shortest time that a run may be late, milliseconds: the next leader must be able to begin it. */

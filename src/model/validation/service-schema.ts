@@ -4,6 +4,7 @@
  * Invariant: the readers check one field at a time; what fields mean together is in service.ts and
  * task.ts.
  */
+import * as z from 'zod';
 import {
   defaultAutoscaleConfig,
   defaultContainerSpec,
@@ -16,25 +17,7 @@ import {
   defaultTaskSpec,
   defaultUpdateConfig,
 } from '../defaults.ts';
-import {
-  boolean,
-  described,
-  integer,
-  listOf,
-  number,
-  object,
-  oneOf,
-  optional,
-  recordOf,
-  required,
-  schemaOf,
-  someText,
-  text,
-  withDefault,
-  type Field,
-  type Problems,
-  type Reader,
-} from './field-reader.ts';
+import { integer, list, nonEmptyText, number, object, record, text, variants } from './schema.ts';
 import type { ConfigId, NetworkId, SecretId } from '../ids.ts';
 import type {
   AffinityTerm,
@@ -80,391 +63,340 @@ export const SHRINK_AFTER_MS_MAX = 3_600_000;
 
 const PORT_MAX = 65_535;
 
-const texts = listOf(text);
-const labels = recordOf(text);
+const texts = list(text);
+const labels = record(text);
 const durationMs = number(0);
 
 const mount = object<Mount>({
-  type: required(oneOf(['bind', 'volume', 'tmpfs', 'image'])),
-  source: optional(text),
-  target: required(someText),
-  readOnly: withDefault(boolean, false),
-  bindPropagation: optional(oneOf(['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'])),
-  bind: optional(
-    object<NonNullable<Mount['bind']>>({
-      createMountpoint: optional(boolean),
-      nonRecursive: optional(boolean),
-      readOnlyNonRecursive: optional(boolean),
-      readOnlyForceRecursive: optional(boolean),
-    }),
-  ),
-  consistency: optional(text),
-  volume: optional(
-    object<NonNullable<Mount['volume']>>({
-      noCopy: optional(boolean),
-      labels: optional(labels),
-      driver: optional(text),
-      driverOptions: optional(labels),
-      subpath: optional(text),
-    }),
-  ),
-  tmpfs: optional(
-    object<NonNullable<Mount['tmpfs']>>({
-      sizeBytes: optional(integer(0)),
-      mode: optional(integer(0, 0o7777)),
-    }),
-  ),
+  type: z.enum(['bind', 'volume', 'tmpfs', 'image']),
+  source: text.optional(),
+  target: nonEmptyText,
+  readOnly: z.boolean().default(false),
+  bindPropagation: z.enum(['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave']).optional(),
+  bind: object<NonNullable<Mount['bind']>>({
+    createMountpoint: z.boolean().optional(),
+    nonRecursive: z.boolean().optional(),
+    readOnlyNonRecursive: z.boolean().optional(),
+    readOnlyForceRecursive: z.boolean().optional(),
+  }).optional(),
+  consistency: text.optional(),
+  volume: object<NonNullable<Mount['volume']>>({
+    noCopy: z.boolean().optional(),
+    labels: labels.optional(),
+    driver: text.optional(),
+    driverOptions: labels.optional(),
+    subpath: text.optional(),
+  }).optional(),
+  tmpfs: object<NonNullable<Mount['tmpfs']>>({
+    sizeBytes: integer(0).optional(),
+    mode: integer(0, 0o7777).optional(),
+  }).optional(),
 });
 
 const healthCheck = object<HealthCheck>({
-  test: withDefault(texts, []),
-  intervalMs: optional(durationMs),
-  timeoutMs: optional(durationMs),
-  startPeriodMs: optional(durationMs),
-  startIntervalMs: optional(durationMs),
-  retries: optional(integer(0)),
+  test: texts.default([]),
+  intervalMs: durationMs.optional(),
+  timeoutMs: durationMs.optional(),
+  startPeriodMs: durationMs.optional(),
+  startIntervalMs: durationMs.optional(),
+  retries: integer(0).optional(),
 });
 
-function fileReference<Id extends SecretId | ConfigId>(): Reader<FileReference<Id>> {
+function fileReference<Id extends SecretId | ConfigId>(): z.ZodType<FileReference<Id>> {
   return object<FileReference<Id>>({
     // Empty: found by its name when the spec is stored.
-    id: withDefault(text, '') as unknown as Field<Exclude<Id, undefined>>,
-    name: required(someText),
-    file: required(
-      object<FileReference<Id>['file']>({
-        name: required(someText),
-        uid: withDefault(text, '0'),
-        gid: withDefault(text, '0'),
-        mode: withDefault(integer(0, 0o7777), 0o444),
-      }),
-    ),
+    id: text.default('') as z.ZodType<string> as z.ZodType<FileReference<Id>['id']>,
+    name: nonEmptyText,
+    file: object<FileReference<Id>['file']>({
+      name: nonEmptyText,
+      uid: text.default('0'),
+      gid: text.default('0'),
+      mode: integer(0, 0o7777).default(0o444),
+    }),
   });
 }
 
 const dns = object<NonNullable<ContainerSpec['dns']>>({
-  nameservers: withDefault(texts, []),
-  search: withDefault(texts, []),
-  options: withDefault(texts, []),
+  nameservers: texts.default([]),
+  search: texts.default([]),
+  options: texts.default([]),
 });
 
 const ulimit = object<NonNullable<ContainerSpec['ulimits']>[number]>({
-  name: required(someText),
-  soft: required(integer(-1)),
-  hard: required(integer(-1)),
+  name: nonEmptyText,
+  soft: integer(-1),
+  hard: integer(-1),
 });
 
-type ActionOf<K extends ProbeAction['kind']> = Extract<ProbeAction, { kind: K }>;
-
-const probeActions: { readonly [K in ProbeAction['kind']]: Reader<ActionOf<K>> } = {
-  http: object<ActionOf<'http'>>({
-    kind: required(oneOf(['http'])),
-    port: required(integer(1, PORT_MAX)),
-    path: optional(someText),
-    scheme: optional(oneOf(['http', 'https'])),
-    headers: optional(labels),
-    statusMin: optional(integer(100, 599)),
-    statusMax: optional(integer(100, 599)),
-  }),
-  tcp: object<ActionOf<'tcp'>>({ kind: required(oneOf(['tcp'])), port: required(integer(1, PORT_MAX)) }),
-  exec: object<ActionOf<'exec'>>({ kind: required(oneOf(['exec'])), command: required(texts) }),
-};
-
-const probeKind = oneOf(['http', 'tcp', 'exec']);
-
-const probeAction: Reader<ProbeAction> = described(
-  (value: unknown, path: string, problems: Problems) => {
-    const known = problems.length;
-    const kind = probeKind((value as { kind?: unknown } | null)?.kind, `${path}.kind`, problems);
-    return problems.length > known
-      ? { kind: 'exec', command: [] }
-      : probeActions[kind](value, path, problems);
+const probeAction = variants<ProbeAction>({
+  http: {
+    port: integer(1, PORT_MAX),
+    path: nonEmptyText.optional(),
+    scheme: z.enum(['http', 'https']).optional(),
+    headers: labels.optional(),
+    statusMin: integer(100, 599).optional(),
+    statusMax: integer(100, 599).optional(),
   },
-  () => ({ anyOf: Object.values(probeActions).map(schemaOf) }),
-);
+  tcp: { port: integer(1, PORT_MAX) },
+  exec: { command: texts },
+});
 
 const probe = object<Probe>({
-  action: required(probeAction),
-  initialDelayMs: optional(durationMs),
-  intervalMs: optional(durationMs),
-  timeoutMs: optional(durationMs),
-  failureThreshold: optional(integer(1)),
-  successThreshold: optional(integer(1)),
+  action: probeAction,
+  initialDelayMs: durationMs.optional(),
+  intervalMs: durationMs.optional(),
+  timeoutMs: durationMs.optional(),
+  failureThreshold: integer(1).optional(),
+  successThreshold: integer(1).optional(),
 });
 
 const privileges = object<Privileges>({
-  noNewPrivileges: optional(boolean),
-  seccomp: optional(
-    object<NonNullable<Privileges['seccomp']>>({
-      mode: required(oneOf(['default', 'unconfined', 'custom'])),
-      profile: optional(text),
-    }),
-  ),
-  appArmor: optional(oneOf(['default', 'disabled'])),
-  seLinux: optional(
-    object<NonNullable<Privileges['seLinux']>>({
-      disable: optional(boolean),
-      user: optional(text),
-      role: optional(text),
-      type: optional(text),
-      level: optional(text),
-    }),
-  ),
-  credentialSpec: optional(
-    object<NonNullable<Privileges['credentialSpec']>>({
-      config: optional(text),
-      file: optional(text),
-      registry: optional(text),
-    }),
-  ),
+  noNewPrivileges: z.boolean().optional(),
+  seccomp: object<NonNullable<Privileges['seccomp']>>({
+    mode: z.enum(['default', 'unconfined', 'custom']),
+    profile: text.optional(),
+  }).optional(),
+  appArmor: z.enum(['default', 'disabled']).optional(),
+  seLinux: object<NonNullable<Privileges['seLinux']>>({
+    disable: z.boolean().optional(),
+    user: text.optional(),
+    role: text.optional(),
+    type: text.optional(),
+    level: text.optional(),
+  }).optional(),
+  credentialSpec: object<NonNullable<Privileges['credentialSpec']>>({
+    config: text.optional(),
+    file: text.optional(),
+    registry: text.optional(),
+  }).optional(),
 });
 
 const device = object<DeviceMapping>({
-  source: required(someText),
-  target: required(someText),
-  permissions: withDefault(text, 'rwm'),
+  source: nonEmptyText,
+  target: nonEmptyText,
+  permissions: text.default('rwm'),
 });
 
 const deviceRequest = object<DeviceRequest>({
-  driver: withDefault(text, ''),
-  count: withDefault(integer(-1), 0),
-  deviceIds: withDefault(texts, []),
-  capabilities: withDefault(listOf(texts), []),
-  options: withDefault(labels, {}),
+  driver: text.default(''),
+  count: integer(-1).default(0),
+  deviceIds: texts.default([]),
+  capabilities: list(texts).default([]),
+  options: labels.default({}),
 });
 
 const artifact = object<Artifact>({
-  source: required(someText),
-  target: optional(text),
-  sha256: optional(text),
-  unpack: optional(boolean),
+  source: nonEmptyText,
+  target: text.optional(),
+  sha256: text.optional(),
+  unpack: z.boolean().optional(),
 });
 
 const container = object<ContainerSpec>({
-  image: withDefault(text, defaultContainerSpec.image),
-  command: optional(texts),
-  args: optional(texts),
-  env: withDefault(texts, defaultContainerSpec.env),
-  labels: withDefault(labels, defaultContainerSpec.labels),
-  hostname: optional(text),
-  user: optional(text),
-  groups: optional(texts),
-  dir: optional(text),
-  tty: optional(boolean),
-  openStdin: optional(boolean),
-  readOnly: optional(boolean),
-  init: optional(boolean),
-  stopSignal: optional(text),
-  stopGraceMs: withDefault(durationMs, defaultContainerSpec.stopGraceMs),
-  healthCheck: optional(healthCheck),
-  hosts: optional(texts),
-  dns: optional(dns),
-  mounts: withDefault(listOf(mount), defaultContainerSpec.mounts),
-  secrets: withDefault(listOf(fileReference<SecretId>()), defaultContainerSpec.secrets),
-  configs: withDefault(listOf(fileReference<ConfigId>()), defaultContainerSpec.configs),
-  capabilityAdd: optional(texts),
-  capabilityDrop: optional(texts),
-  sysctls: optional(labels),
-  ulimits: optional(listOf(ulimit)),
-  privileges: optional(privileges),
-  isolation: optional(oneOf(['default', 'process', 'hyperv'])),
-  oomScoreAdj: optional(integer(-1000, 1000)),
-  shmSizeBytes: optional(integer(0)),
-  devices: optional(listOf(device)),
-  deviceRequests: optional(listOf(deviceRequest)),
-  ipc: optional(oneOf(['none', 'private', 'shareable', 'host'])),
-  pid: optional(oneOf(['host'])),
-  probes: optional(
-    object<Probes>({ startup: optional(probe), readiness: optional(probe), liveness: optional(probe) }),
-  ),
-  artifacts: optional(listOf(artifact)),
+  image: text.default(defaultContainerSpec.image),
+  command: texts.optional(),
+  args: texts.optional(),
+  env: texts.default(defaultContainerSpec.env),
+  labels: labels.default(defaultContainerSpec.labels),
+  hostname: text.optional(),
+  user: text.optional(),
+  groups: texts.optional(),
+  dir: text.optional(),
+  tty: z.boolean().optional(),
+  openStdin: z.boolean().optional(),
+  readOnly: z.boolean().optional(),
+  init: z.boolean().optional(),
+  stopSignal: text.optional(),
+  stopGraceMs: durationMs.default(defaultContainerSpec.stopGraceMs),
+  healthCheck: healthCheck.optional(),
+  hosts: texts.optional(),
+  dns: dns.optional(),
+  mounts: list(mount).default(defaultContainerSpec.mounts),
+  secrets: list(fileReference<SecretId>()).default(defaultContainerSpec.secrets),
+  configs: list(fileReference<ConfigId>()).default(defaultContainerSpec.configs),
+  capabilityAdd: texts.optional(),
+  capabilityDrop: texts.optional(),
+  sysctls: labels.optional(),
+  ulimits: list(ulimit).optional(),
+  privileges: privileges.optional(),
+  isolation: z.enum(['default', 'process', 'hyperv']).optional(),
+  oomScoreAdj: integer(-1000, 1000).optional(),
+  shmSizeBytes: integer(0).optional(),
+  devices: list(device).optional(),
+  deviceRequests: list(deviceRequest).optional(),
+  ipc: z.enum(['none', 'private', 'shareable', 'host']).optional(),
+  pid: z.enum(['host']).optional(),
+  probes: object<Probes>({
+    startup: probe.optional(),
+    readiness: probe.optional(),
+    liveness: probe.optional(),
+  }).optional(),
+  artifacts: list(artifact).optional(),
 });
 
 const resourceAmount = object<ResourceAmount>({
-  nanoCpus: optional(integer(0)),
-  memoryBytes: optional(integer(0)),
-  pids: optional(integer(-1)),
-  swapBytes: optional(integer(-1)),
-  swappiness: optional(integer(0, 100)),
-  generic: optional(recordOf(integer(1))),
+  nanoCpus: integer(0).optional(),
+  memoryBytes: integer(0).optional(),
+  pids: integer(-1).optional(),
+  swapBytes: integer(-1).optional(),
+  swappiness: integer(0, 100).optional(),
+  generic: record(integer(1)).optional(),
 });
 
 const resources = object<ResourceRequirements>({
-  limits: optional(resourceAmount),
-  reservations: optional(resourceAmount),
+  limits: resourceAmount.optional(),
+  reservations: resourceAmount.optional(),
 });
 
 const restart = object<RestartPolicy>({
-  condition: withDefault(oneOf(['none', 'on-failure', 'any']), defaultRestartPolicy.condition),
-  delayMs: withDefault(durationMs, defaultRestartPolicy.delayMs),
-  maxAttempts: withDefault(integer(0), defaultRestartPolicy.maxAttempts),
-  windowMs: withDefault(durationMs, defaultRestartPolicy.windowMs),
+  condition: z.enum(['none', 'on-failure', 'any']).default(defaultRestartPolicy.condition),
+  delayMs: durationMs.default(defaultRestartPolicy.delayMs),
+  maxAttempts: integer(0).default(defaultRestartPolicy.maxAttempts),
+  windowMs: durationMs.default(defaultRestartPolicy.windowMs),
 });
 
 const affinity = object<AffinityTerm>({
-  kind: required(oneOf(['affinity', 'anti-affinity'])),
-  service: optional(someText),
-  label: optional(someText),
-  topology: optional(someText),
-  required: withDefault(boolean, true),
+  kind: z.enum(['affinity', 'anti-affinity']),
+  service: nonEmptyText.optional(),
+  label: nonEmptyText.optional(),
+  topology: nonEmptyText.optional(),
+  required: z.boolean().default(true),
 });
 
 /** Reads a log driver. */
-export const logDriver: Reader<NonNullable<TaskSpec['logDriver']>> = object({
-  name: required(text),
-  options: withDefault(labels, {}),
+export const logDriver = object<NonNullable<TaskSpec['logDriver']>>({
+  name: text,
+  options: labels.default({}),
 });
 
 /** Reads a placement strategy. */
-export const placementStrategy: Reader<PlacementStrategy> = oneOf(['spread', 'binpack', 'least-used']);
+export const placementStrategy: z.ZodType<PlacementStrategy> = z.enum(['spread', 'binpack', 'least-used']);
 
 const placement = object<Placement>({
-  constraints: withDefault(texts, defaultPlacement.constraints),
-  preferences: withDefault(
-    listOf(object<Placement['preferences'][number]>({ spread: required(someText) })),
+  constraints: texts.default(defaultPlacement.constraints),
+  preferences: list(object<Placement['preferences'][number]>({ spread: nonEmptyText })).default(
     defaultPlacement.preferences,
   ),
-  maxReplicasPerNode: withDefault(integer(0), defaultPlacement.maxReplicasPerNode),
-  platforms: withDefault(
-    listOf(
-      object<Placement['platforms'][number]>({
-        os: withDefault(text, ''),
-        architecture: withDefault(text, ''),
-      }),
-    ),
-    defaultPlacement.platforms,
-  ),
-  affinities: optional(listOf(affinity)),
-  strategy: optional(placementStrategy),
-  volumeAffinity: optional(oneOf(['preferred', 'required'])),
-  preferredConstraints: optional(texts),
+  maxReplicasPerNode: integer(0).default(defaultPlacement.maxReplicasPerNode),
+  platforms: list(
+    object<Placement['platforms'][number]>({
+      os: text.default(''),
+      architecture: text.default(''),
+    }),
+  ).default(defaultPlacement.platforms),
+  affinities: list(affinity).optional(),
+  strategy: placementStrategy.optional(),
+  volumeAffinity: z.enum(['preferred', 'required']).optional(),
+  preferredConstraints: texts.optional(),
 });
 
 const attachment = object<NetworkAttachmentConfig>({
-  target: required(someText as Reader<string> as Reader<NetworkId>),
-  aliases: withDefault(texts, []),
-  driverOptions: optional(labels),
-  ipv4Address: optional(text),
-  ipv6Address: optional(text),
+  target: nonEmptyText as z.ZodType<string> as z.ZodType<NetworkId>,
+  aliases: texts.default([]),
+  driverOptions: labels.optional(),
+  ipv4Address: text.optional(),
+  ipv6Address: text.optional(),
 });
 
 const podContainer = object<PodContainer>({
-  name: required(text),
-  container: required(container),
-  limits: optional(resourceAmount),
-  sidecar: optional(boolean),
+  name: text,
+  container: container,
+  limits: resourceAmount.optional(),
+  sidecar: z.boolean().optional(),
 });
 
 const task = object<TaskSpec>({
-  runtime: withDefault(oneOf(['docker', 'process']), defaultTaskSpec.runtime),
-  container: withDefault(container, defaultTaskSpec.container),
-  initContainers: optional(listOf(podContainer)),
-  sidecars: optional(listOf(podContainer)),
-  resources: withDefault(resources, defaultTaskSpec.resources),
-  restart: withDefault(restart, defaultTaskSpec.restart),
-  placement: withDefault(placement, defaultTaskSpec.placement),
-  networks: withDefault(listOf(attachment), defaultTaskSpec.networks),
-  logDriver: optional(logDriver),
-  forceUpdate: withDefault(integer(0), defaultTaskSpec.forceUpdate),
-  whenCutOff: optional(oneOf(['keep', 'stop'])),
-  apiAccess: optional(boolean),
+  runtime: z.enum(['docker', 'process']).default(defaultTaskSpec.runtime),
+  container: container.default(defaultTaskSpec.container),
+  initContainers: list(podContainer).optional(),
+  sidecars: list(podContainer).optional(),
+  resources: resources.default(defaultTaskSpec.resources),
+  restart: restart.default(defaultTaskSpec.restart),
+  placement: placement.default(defaultTaskSpec.placement),
+  networks: list(attachment).default(defaultTaskSpec.networks),
+  logDriver: logDriver.optional(),
+  forceUpdate: integer(0).default(defaultTaskSpec.forceUpdate),
+  whenCutOff: z.enum(['keep', 'stop']).optional(),
+  apiAccess: z.boolean().optional(),
 });
 
 const updateConfig = object<UpdateConfig>({
-  parallelism: withDefault(integer(0), defaultUpdateConfig.parallelism),
-  delayMs: withDefault(durationMs, defaultUpdateConfig.delayMs),
-  failureAction: withDefault(oneOf(['pause', 'continue', 'rollback']), defaultUpdateConfig.failureAction),
-  monitorMs: withDefault(durationMs, defaultUpdateConfig.monitorMs),
-  maxFailureRatio: withDefault(number(0, 1), defaultUpdateConfig.maxFailureRatio),
-  order: withDefault(oneOf(['stop-first', 'start-first']), defaultUpdateConfig.order),
+  parallelism: integer(0).default(defaultUpdateConfig.parallelism),
+  delayMs: durationMs.default(defaultUpdateConfig.delayMs),
+  failureAction: z.enum(['pause', 'continue', 'rollback']).default(defaultUpdateConfig.failureAction),
+  monitorMs: durationMs.default(defaultUpdateConfig.monitorMs),
+  maxFailureRatio: number(0, 1).default(defaultUpdateConfig.maxFailureRatio),
+  order: z.enum(['stop-first', 'start-first']).default(defaultUpdateConfig.order),
 });
 
 const rebalance = object<RebalanceConfig>({
-  maxMoves: withDefault(integer(1, REPLICAS_MAX), defaultRebalanceConfig.maxMoves),
-  margin: withDefault(integer(2, REPLICAS_MAX), defaultRebalanceConfig.margin),
-  cooldownMs: withDefault(durationMs, defaultRebalanceConfig.cooldownMs),
+  maxMoves: integer(1, REPLICAS_MAX).default(defaultRebalanceConfig.maxMoves),
+  margin: integer(2, REPLICAS_MAX).default(defaultRebalanceConfig.margin),
+  cooldownMs: durationMs.default(defaultRebalanceConfig.cooldownMs),
 });
 
 const schedule = object<ScheduleConfig>({
-  cron: required(someText),
-  timeZone: withDefault(text, defaultScheduleConfig.timeZone),
-  whenRunning: withDefault(oneOf(['forbid', 'replace']), defaultScheduleConfig.whenRunning),
-  startDeadlineMs: optional(durationMs),
-  suspended: withDefault(boolean, defaultScheduleConfig.suspended),
+  cron: nonEmptyText,
+  timeZone: text.default(defaultScheduleConfig.timeZone),
+  whenRunning: z.enum(['forbid', 'replace']).default(defaultScheduleConfig.whenRunning),
+  startDeadlineMs: durationMs.optional(),
+  suspended: z.boolean().default(defaultScheduleConfig.suspended),
 });
 
 const useTarget = object<UseTarget>({
-  percent: optional(integer(1, TARGET_PERCENT_MAX)),
-  amount: optional(integer(1)),
+  percent: integer(1, TARGET_PERCENT_MAX).optional(),
+  amount: integer(1).optional(),
 });
 
 const autoscale = object<AutoscaleConfig>({
-  min: withDefault(integer(1, REPLICAS_MAX), defaultAutoscaleConfig.min),
-  max: required(integer(1, REPLICAS_MAX)),
-  cpu: optional(useTarget),
-  memory: optional(useTarget),
-  growMax: optional(integer(1, REPLICAS_MAX)),
-  shrinkMax: optional(integer(1, REPLICAS_MAX)),
-  shrinkAfterMs: withDefault(
-    number(SHRINK_AFTER_MS_MIN, SHRINK_AFTER_MS_MAX),
+  min: integer(1, REPLICAS_MAX).default(defaultAutoscaleConfig.min),
+  max: integer(1, REPLICAS_MAX),
+  cpu: useTarget.optional(),
+  memory: useTarget.optional(),
+  growMax: integer(1, REPLICAS_MAX).optional(),
+  shrinkMax: integer(1, REPLICAS_MAX).optional(),
+  shrinkAfterMs: number(SHRINK_AFTER_MS_MIN, SHRINK_AFTER_MS_MAX).default(
     defaultAutoscaleConfig.shrinkAfterMs,
   ),
 });
 
 const port = object<PortConfig>({
-  name: optional(text),
-  protocol: withDefault(oneOf(['tcp', 'udp', 'sctp']), 'tcp'),
-  targetPort: required(integer(1, PORT_MAX)),
-  publishedPort: withDefault(integer(0, PORT_MAX), 0),
-  publishMode: withDefault(oneOf(['ingress', 'host']), 'ingress'),
-  hostIps: optional(listOf(text)),
-  proxyProtocol: optional(oneOf(['v1', 'v2'])),
+  name: text.optional(),
+  protocol: z.enum(['tcp', 'udp', 'sctp']).default('tcp'),
+  targetPort: integer(1, PORT_MAX),
+  publishedPort: integer(0, PORT_MAX).default(0),
+  publishMode: z.enum(['ingress', 'host']).default('ingress'),
+  hostIps: list(text).optional(),
+  proxyProtocol: z.enum(['v1', 'v2']).optional(),
 });
 
 const endpoint = object<EndpointSpec>({
-  mode: withDefault(oneOf(['vip', 'dnsrr']), defaultEndpointSpec.mode),
-  ports: withDefault(listOf(port), defaultEndpointSpec.ports),
-  sessionAffinity: optional(oneOf(['none', 'client-ip'])),
+  mode: z.enum(['vip', 'dnsrr']).default(defaultEndpointSpec.mode),
+  ports: list(port).default(defaultEndpointSpec.ports),
+  sessionAffinity: z.enum(['none', 'client-ip']).optional(),
 });
 
-type ModeOf<K extends ServiceMode['kind']> = Extract<ServiceMode, { kind: K }>;
-
-const modeReaders: { readonly [K in ServiceMode['kind']]: Reader<ModeOf<K>> } = {
-  replicated: object<ModeOf<'replicated'>>({
-    kind: required(oneOf(['replicated'])),
-    replicas: withDefault(integer(0, REPLICAS_MAX), 1),
-  }),
-  global: object<ModeOf<'global'>>({ kind: required(oneOf(['global'])) }),
-  'replicated-job': object<ModeOf<'replicated-job'>>({
-    kind: required(oneOf(['replicated-job'])),
-    maxConcurrent: withDefault(integer(0, REPLICAS_MAX), 1),
-    totalCompletions: withDefault(integer(0, REPLICAS_MAX), 1),
-  }),
-  'global-job': object<ModeOf<'global-job'>>({ kind: required(oneOf(['global-job'])) }),
-};
-
-const modeKind = oneOf(['replicated', 'global', 'replicated-job', 'global-job']);
-
-const mode: Reader<ServiceMode> = described(
-  (value: unknown, path: string, problems: Problems) => {
-    const known = problems.length;
-    const hasKind = typeof value === 'object' && value !== null && 'kind' in value;
-    const kind = hasKind ? modeKind(value.kind, `${path}.kind`, problems) : 'replicated';
-    return problems.length > known ? defaultServiceSpec.mode : modeReaders[kind](value, path, problems);
+const mode = variants<ServiceMode>({
+  replicated: { replicas: integer(0, REPLICAS_MAX).default(1) },
+  global: {},
+  'replicated-job': {
+    maxConcurrent: integer(0, REPLICAS_MAX).default(1),
+    totalCompletions: integer(0, REPLICAS_MAX).default(1),
   },
-  () => ({ anyOf: Object.values(modeReaders).map(schemaOf) }),
-);
+  'global-job': {},
+});
 
 /** Reads a service spec, filling defaults. */
-export const readServiceSpec: Reader<ServiceSpec> = object<ServiceSpec>({
-  name: required(text),
-  labels: withDefault(labels, defaultServiceSpec.labels),
-  task: required(task),
-  mode: withDefault(mode, defaultServiceSpec.mode),
-  update: withDefault(updateConfig, defaultServiceSpec.update),
-  rollback: withDefault(updateConfig, defaultServiceSpec.rollback),
-  endpoint: withDefault(endpoint, defaultServiceSpec.endpoint),
-  rebalance: optional(rebalance),
-  schedule: optional(schedule),
-  autoscale: optional(autoscale),
-  dockerEcho: optional(text),
+export const serviceSpecSchema: z.ZodType<ServiceSpec> = object<ServiceSpec>({
+  name: text,
+  labels: labels.default(defaultServiceSpec.labels),
+  task: task,
+  mode: mode.default(defaultServiceSpec.mode),
+  update: updateConfig.default(defaultServiceSpec.update),
+  rollback: updateConfig.default(defaultServiceSpec.rollback),
+  endpoint: endpoint.default(defaultServiceSpec.endpoint),
+  rebalance: rebalance.optional(),
+  schedule: schedule.optional(),
+  autoscale: autoscale.optional(),
+  dockerEcho: text.optional(),
 });

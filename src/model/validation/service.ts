@@ -5,10 +5,10 @@
  */
 import type { Result } from '../../base/result.ts';
 import { defaultUpdateConfig } from '../defaults.ts';
-import { resultOf, type Problems } from './field-reader.ts';
+import { parse, resultOf, type Problems } from './schema.ts';
 import { checkDnsName, checkLabels } from './names.ts';
 import { canonicalHostIp } from '../network/port-addresses.ts';
-import { readServiceSpec } from './service-schema.ts';
+import { serviceSpecSchema } from './service-schema.ts';
 import type { EndpointSpec, Placement, ServiceSpec, UpdateConfig } from '../spec.ts';
 import { checkAutoscale } from './autoscale.ts';
 import { checkSchedule } from './schedule.ts';
@@ -16,10 +16,8 @@ import { checkTaskSpec } from './task.ts';
 
 /** Reads a value from outside as a service spec. Network targets and file ids may still be names. */
 export function parseServiceSpec(value: unknown): Result<ServiceSpec> {
-  const problems: Problems = [];
-  const spec = readServiceSpec(value, '', problems);
-  // Stand-ins of unreadable fields would only add misleading problems.
-  return problems.length > 0 ? resultOf(spec, problems) : validateServiceSpec(spec);
+  const spec = parse(serviceSpecSchema, value);
+  return spec.ok ? validateServiceSpec(spec.value) : spec;
 }
 
 /** Checks the rules that hold across the fields of a service spec. */

@@ -5,7 +5,7 @@
  */
 import { parseConstraint, spreadKeyProblem } from '../placement/constraint.ts';
 import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../defaults.ts';
-import type { Problems } from './field-reader.ts';
+import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
 import { parseIpAddress } from '../network/ip-address.ts';
 import { checkDnsName, checkLabels } from './names.ts';

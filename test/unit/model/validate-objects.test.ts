@@ -22,7 +22,7 @@ test('nodes: defaults, and refusals', () => {
   refused(parseNodeSpec({ availability: 'drained' }), /availability: expected active, pause, drain/);
   refused(parseNodeSpec({ role: 'boss' }), /role: expected worker, manager/);
   refused(parseNodeSpec({ labels: { '': 'x' } }), /a label needs a key/);
-  refused(parseNodeSpec({ labels: { a: 1 } }), /labels\.a: expected a text/);
+  refused(parseNodeSpec({ labels: { a: 1 } }), /labels\.a: expected a string/);
 });
 
 test('networks: defaults, and refusals', () => {

@@ -313,10 +313,10 @@ describe('API: service updates', () => {
       [{ spec: aServiceSpec('gone'), specVersion: 1 }, /somebody else changed service gone/],
       [fresh, /service .*fresh.* exists/],
       [{ spec: aServiceSpec('Bad name!'), specVersion: null }, /name/],
-      [{ spec: aServiceSpec('x') }, /services\[1\] has no specVersion; give null/],
+      [{ spec: aServiceSpec('x') }, /services\[1\] has no specVersion; use null/],
       [{ specVersion: null }, /services\[1\] has no spec/],
-      [null, /services\[1\] is no object/],
-      [{ spec: aServiceSpec('x'), specVersion: null, registryAuth: 1 }, /registryAuth that is no string/],
+      [null, /services\[1\] is not an object/],
+      [{ spec: aServiceSpec('x'), specVersion: null, registryAuth: 1 }, /registryAuth that is not a string/],
     ];
     for (const [second, message] of cases) {
       await assert.rejects(raw(api, 'service.deploy', { services: [fresh, second], remove: [] }), {

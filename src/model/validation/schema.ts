@@ -1,0 +1,183 @@
+/**
+ * Building blocks for the zod schemas of API and RPC input, and the formatting of their errors.
+ *
+ * - {@link parse} never throws. It reports each problem as `path: what is wrong`; compose/field-names.ts parses the paths.
+ * - A member that is `undefined` counts as absent. Parsed objects have their keys in the order of the schema.
+ * - Loading zod is slow, so short CLI commands, the API client and the data plane must not import this file.
+ */
+import * as z from 'zod';
+import { ok, refuse, type Result } from '../../base/result.ts';
+
+/** Validation errors, each as `path: what is wrong and how to fix it`. */
+export type Problems = string[];
+
+/** A JSON Schema in the dialect of OpenAPI 3.1. */
+export type JsonSchema = { readonly [key: string]: unknown };
+
+/** One schema for every field of `T`. The compiler rejects a missing, extra or mistyped field. */
+type Shape<T> = { readonly [K in keyof T]-?: z.ZodType<T[K]> };
+
+const PROBLEMS_SHOWN_MAX = 5;
+/** Deeper than any schema nests; limits recursion on untrusted input. */
+const DEPTH_MAX = 16;
+
+/** Returns `value` if there are no problems, otherwise one error that lists the first few. */
+export function resultOf<T>(value: T, problems: Problems): Result<T> {
+  return problems.length === 0 ? ok(value) : refuse(summarize(problems));
+}
+
+function summarize(problems: Problems): string {
+  const shown = problems.slice(0, PROBLEMS_SHOWN_MAX).join('; ');
+  const rest = problems.length - PROBLEMS_SHOWN_MAX;
+  return rest > 0 ? `${shown}; and ${rest} more` : shown;
+}
+
+/** Validates `value` and returns a copy with defaults filled in. */
+export function parse<T>(schema: z.ZodType<T>, value: unknown): Result<T> {
+  try {
+    const result = schema.safeParse(withoutUndefined(value, DEPTH_MAX), { error: messageOf });
+    return result.success ? ok(result.data) : refuse(summarize(problemsOf(result.error.issues)));
+  } catch (error) {
+    // zod spreads its issues into a call, which overflows the stack at about 100,000.
+    if (error instanceof RangeError) return refuse('too many invalid values');
+    throw error;
+  }
+}
+
+/** Whether `value` is an object other than an array. */
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function withoutUndefined(value: unknown, depth: number): unknown {
+  if (typeof value !== 'object' || value === null || depth === 0) return value;
+  if (Array.isArray(value)) return value.map((item) => withoutUndefined(item, depth - 1));
+  const members = Object.entries(value).filter(([, member]) => member !== undefined);
+  return Object.fromEntries(members.map(([key, member]) => [key, withoutUndefined(member, depth - 1)]));
+}
+
+/** Unknown fields come first, so that truncation keeps them: a manager recognizes an older leader by them. */
+function problemsOf(issues: readonly z.core.$ZodIssue[]): Problems {
+  const unknown = issues.flatMap((issue) =>
+    issue.code === 'unrecognized_keys' ? issue.keys.map((key) => problemAt([...issue.path, key], issue)) : [],
+  );
+  const others = issues.filter(({ code }) => code !== 'unrecognized_keys');
+  // One value can fail several checks that share a message.
+  return [...new Set([...unknown, ...others.map((issue) => problemAt(issue.path, issue))])];
+}
+
+function problemAt(path: readonly PropertyKey[], { message }: z.core.$ZodIssue): string {
+  const steps = path.map((key) => (typeof key === 'number' ? `[${key}]` : `.${String(key)}`));
+  return path.length === 0 ? message : `${steps.join('').replace(/^\./, '')}: ${message}`;
+}
+
+const typeNames: Readonly<Record<string, string>> = {
+  string: 'a string',
+  number: 'a number',
+  boolean: 'true or false',
+  array: 'a list',
+};
+
+/** The message of an issue whose schema defines none. */
+function messageOf(issue: z.core.$ZodRawIssue): string | undefined {
+  if (issue.code === 'invalid_type') return mismatch(typeNames[issue.expected] ?? 'an object', issue.input);
+  if (issue.code === 'invalid_value') return mismatch(issue.values.join(', '), issue.input);
+  if (issue.code === 'unrecognized_keys')
+    return `unknown field; the fields are ${Object.keys((issue.inst as z.ZodObject).shape).join(', ')}`;
+  if (issue.code === 'invalid_union' && isObject(issue.input) && Array.isArray(issue['options']))
+    return mismatch(issue['options'].join(', '), issue.input['kind']);
+  return undefined;
+}
+
+function mismatch(expected: string, value: unknown): string {
+  return value === undefined ? 'is missing' : `expected ${expected}, not ${describe(value)}`;
+}
+
+function describe(value: unknown): string {
+  if (value === null) return 'null';
+  if (typeof value === 'object') return Array.isArray(value) ? 'a list' : 'an object';
+  return `${typeof value} ${typeof value === 'string' ? JSON.stringify(value) : String(value)}`;
+}
+
+/** A string without NUL characters. */
+export const text = z.string().refine((value) => !value.includes('\0'), 'must not contain NUL characters');
+
+/** A {@link text} of at least one character. */
+export const nonEmptyText = text.refine((value) => value !== '', 'must not be empty').meta({ minLength: 1 });
+
+function inRange(noun: string, min: number, max: number): { error(issue: { input?: unknown }): string } {
+  const range = max === Number.MAX_SAFE_INTEGER ? `of ${min} or more` : `from ${min} to ${max}`;
+  return { error: ({ input }) => mismatch(`${noun} ${range}`, input) };
+}
+
+/** An integer from `min` to `max`, inclusive. */
+export function integer(min: number, max = Number.MAX_SAFE_INTEGER): z.ZodNumber {
+  return z
+    .int(inRange('a whole number', min, max))
+    .min(min)
+    .max(max);
+}
+
+/** A number from `min` to `max`, inclusive. */
+export function number(min: number, max = Number.MAX_SAFE_INTEGER): z.ZodNumber {
+  return z
+    .number(inRange('a number', min, max))
+    .min(min)
+    .max(max);
+}
+
+/** A read-only array. Unlike `z.array().readonly()`, it does not freeze the value. */
+export function list<T>(item: z.ZodType<T>): z.ZodType<readonly T[]> {
+  return z.array(item);
+}
+
+/** An object with arbitrary keys. It goes through a Map because `z.record` silently drops the key `__proto__`. */
+export function record<T>(item: z.ZodType<T>): z.ZodType<Readonly<Record<string, T>>> {
+  return z
+    .preprocess(
+      (value) => (isObject(value) ? new Map(Object.entries(value)) : value),
+      z.map(z.string(), item),
+    )
+    .transform((entries) => Object.fromEntries(entries))
+    .meta({ type: 'object', additionalProperties: jsonSchemaOf(item) });
+}
+
+/** An object with exactly the fields of `T`. Unknown fields are rejected, because they are usually typos. */
+export function object<T>(shape: Shape<T>): z.ZodType<T> {
+  return z.strictObject(shape as z.ZodRawShape) as z.ZodType<unknown> as z.ZodType<T>;
+}
+
+/** An object with the fields of `T`. Unknown fields, which a newer version may send, are dropped. */
+export function openObject<T>(shape: Shape<T>): z.ZodType<T> {
+  return z.object(shape as z.ZodRawShape) as z.ZodType<unknown> as z.ZodType<T>;
+}
+
+/** A union discriminated by `kind`, given the other fields of every variant. Unknown fields are rejected. */
+export function variants<T extends { readonly kind: string }>(
+  shapes: { readonly [K in T['kind']]: Shape<Omit<Extract<T, { readonly kind: K }>, 'kind'>> },
+): z.ZodType<T> {
+  const options = Object.entries<object>(shapes).map(([kind, shape]) =>
+    z.strictObject({ kind: z.literal(kind), ...shape }),
+  );
+  return z.discriminatedUnion(
+    'kind',
+    options as [(typeof options)[number]],
+  ) as z.ZodType<unknown> as z.ZodType<T>;
+}
+
+/** The JSON Schema of the input that `schema` accepts. */
+export function jsonSchemaOf(schema: z.ZodType): JsonSchema {
+  const json = z.toJSONSchema(schema, {
+    io: 'input',
+    unrepresentable: 'any',
+    override({ zodSchema, jsonSchema }) {
+      const { def } = zodSchema._zod;
+      // zod omits the default of anything that contains a transform, as `record` does.
+      if (def.type === 'default') jsonSchema.default = def.defaultValue;
+      if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum;
+      if (jsonSchema.oneOf !== undefined) jsonSchema.anyOf = jsonSchema.oneOf;
+      delete jsonSchema.oneOf;
+    },
+  });
+  return Object.fromEntries(Object.entries(json).filter(([key]) => key !== '$schema'));
+}
