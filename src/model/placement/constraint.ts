@@ -243,7 +243,7 @@ function prepareTest(
     case '=~':
     case '!~': {
       const pattern = compilePattern(value);
-      if (!pattern.ok) return { kind: 'bad-value', why: `'${value}' is no pattern: ${pattern.reason}` };
+      if (!pattern.ok) return { kind: 'bad-value', why: `invalid pattern '${value}': ${pattern.reason}` };
       return (text) => pattern.value(text ?? '') === (operator === '=~');
     }
     case 'exists':

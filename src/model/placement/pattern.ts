@@ -1,277 +1,82 @@
 /**
- * PURE: regular expressions whose time is bounded by pattern times text, for patterns that users write into specs.
- *
- * JavaScript's own engine can take exponential time, which would stop the leader. Here all ways to match are followed
- * at once, one character after the other. Supported: literals, `.`, classes, `\d \w \s` and their opposites, groups,
- * `|`, `* + ?`, `{n,m}`, `^` and `$`. Not: references back, look-around. Case does not count.
+ * Regular expressions of placement constraints, matched by RE2 in linear time: JavaScript's backtracking engine can take
+ * exponential time, which would stall the leader. Matching is unanchored and ignores the case of ASCII letters.
  */
+import { createRequire } from 'node:module';
+import type * as Re2 from 're2js';
 import { ok, refuse, type Result } from '../../base/result.ts';
 
-/** Steps of one compiled pattern; `{n,m}` multiplies what it repeats. */
-const STEPS_MAX = 1_000;
-/** Characters of a pattern, which also bounds how deep groups nest. */
 const PATTERN_CHARACTERS_MAX = 256;
+/** Limits the cost of a match; `{n,m}` multiplies the instructions that it repeats. */
+const INSTRUCTIONS_MAX = 2_000;
 
-type CharacterTest = (code: number) => boolean;
-
-type Part =
-  | { readonly kind: 'character'; readonly test: CharacterTest }
-  | { readonly kind: 'start' }
-  | { readonly kind: 'end' }
-  | { readonly kind: 'sequence'; readonly parts: readonly Part[] }
-  | { readonly kind: 'choice'; readonly options: readonly Part[] }
-  | { readonly kind: 'repeat'; readonly part: Part; readonly min: number; readonly max: number };
-
-type Step =
-  | { readonly kind: 'character'; readonly test: CharacterTest }
-  | { readonly kind: 'start' }
-  | { readonly kind: 'end' }
-  | { readonly kind: 'split'; to: number; or: number }
-  | { readonly kind: 'match' };
-
-/** A compiled pattern: whether it matches anywhere in the text. */
+/** A compiled pattern: returns whether it matches anywhere in `text`. */
 export type Pattern = (text: string) => boolean;
 
-/** What a pattern cannot be; thrown inside this file only. */
-class PatternProblem extends Error {}
-
-/** Compiles a pattern; the refusal says what is wrong with it. */
-export function compilePattern(text: string): Result<Pattern> {
-  if (text.length > PATTERN_CHARACTERS_MAX)
-    return refuse(`a pattern has ${PATTERN_CHARACTERS_MAX} characters at most`);
+/** Compiles a pattern, or returns what is wrong with it. */
+export function compilePattern(source: string): Result<Pattern> {
+  if (source.length > PATTERN_CHARACTERS_MAX)
+    return refuse(`must be at most ${PATTERN_CHARACTERS_MAX} characters`);
+  // Loaded on first use, because every CLI command imports this file.
+  const { RE2JS, RE2JSSyntaxException } = createRequire(import.meta.url)('re2js') as typeof Re2;
   try {
-    const steps: Step[] = [];
-    emit(new PatternReader(folded(text), text).read(), steps);
-    push(steps, { kind: 'match' });
-    return ok((subject) => matches(steps, folded(subject)));
+    const compiled = RE2JS.compile(normalize(source), RE2JS.DOTALL);
+    if (compiled.programSize() > INSTRUCTIONS_MAX) return refuse('too many repetitions');
+    return ok((text) => compiled.test(lowerAscii(text)));
   } catch (error) {
-    if (error instanceof PatternProblem) return refuse(error.message);
+    if (error instanceof RE2JSSyntaxException) return refuse(error.getDescription());
     throw error;
   }
 }
 
-/** In lower case as far as ASCII goes, which keeps every character at its place. */
-function folded(text: string): string {
+const QUOTED = /\\Q.*?(?:\\E|$)/;
+const ESCAPE = /\\(?:[pPx]\{[^}]*\}|[pP].|x..|[0-7]{1,3}|.)/;
+const CLASS = /\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]/;
+const GROUP_OR_BAR = /\((?:\?P?<\w+>|\?<?[=!]|\?[\w-]*[:)])?|\|/;
+const REPEAT = /(?:[*+?]|\{\d{1,4}(?:,\d{0,4})?\})\??/;
+const TOKEN = new RegExp(
+  `(${GROUP_OR_BAR.source})|(${QUOTED.source}|${ESCAPE.source}|${CLASS.source}|.)(${REPEAT.source})?`,
+  'gs',
+);
+/** Atoms that name characters without spelling them, so that lowercasing the pattern would not reach them. */
+const NAMES_CHARACTERS = /^(?:\\[^pPx0-7]|[^\\])*?(?:\[:\^?\w+:\]|\\[pPx0-7])/s;
+
+/**
+ * Rewrites a pattern so that RE2 reads it as swarmd 0.1.0 did, because stored specs hold such patterns:
+ * - Only ASCII letters are case-folded, and the ends of a range are folded first (`[A-z]` is `[a-z]`).
+ * - A `{` with nothing to repeat is a literal, and counts may have leading zeros.
+ * - An empty group is dropped, however often it is repeated.
+ * - Non-ASCII characters may be escaped, and an escape never starts a range (`[\.-z]` has three characters).
+ */
+function normalize(source: string): string {
+  const atoms: string[] = [];
+  for (const [, syntax, atom = '', repeat = ''] of source.matchAll(TOKEN)) {
+    if (syntax !== undefined) atoms.push(syntax === '(' ? '(?:' : syntax);
+    else if (atom === ')' && atoms.at(-1) === '(?:') atoms.pop();
+    else atoms.push(normalizeAtom(atom) + repeat.replace(/\b0+(?=\d)/g, ''));
+  }
+  return atoms.join('');
+}
+
+function normalizeAtom(atom: string): string {
+  if (atom.startsWith('\\Q')) return `\\Q${lowerAscii(atom.slice(2).replace(/\\E$/, ''))}\\E`;
+  if (NAMES_CHARACTERS.test(atom)) return `(?i:${atom})`;
+  if (atom.startsWith('\\')) return atom.replace(/\\(?=[\u0080-\uffff])/, '');
+  if (atom.length === 1) return atom === '{' ? '\\{' : lowerAscii(atom);
+  const start = atom.startsWith('[^') ? '[^' : '[';
+  const members = atom
+    .slice(start.length, -1)
+    .replace(/\\.|(.)(?:-(.))?/gs, (escape, from?: string, to?: string) => {
+      if (from === undefined) return normalizeAtom(escape);
+      return to === undefined ? literal(from) : `${literal(from)}-${literal(to)}`;
+    });
+  return `${start}${members}]`;
+}
+
+function literal(character: string): string {
+  return lowerAscii(character).replace(/[-[\\\]^]/, '\\$&');
+}
+
+function lowerAscii(text: string): string {
   return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-}
-
-function push(steps: Step[], step: Step): number {
-  if (steps.length >= STEPS_MAX) throw new PatternProblem('the pattern repeats too much');
-  return steps.push(step) - 1;
-}
-
-function emit(part: Part, steps: Step[]): void {
-  switch (part.kind) {
-    case 'character':
-    case 'start':
-    case 'end':
-      push(steps, part);
-      return;
-    case 'sequence':
-      for (const one of part.parts) emit(one, steps);
-      return;
-    case 'choice':
-      emitChoice(part.options, steps);
-      return;
-    case 'repeat':
-      emitRepeat(part, steps);
-  }
-}
-
-function emitChoice(options: readonly Part[], steps: Step[]): void {
-  const ends: { to: number; or: number }[] = [];
-  for (const [index, option] of options.entries()) {
-    if (index === options.length - 1) {
-      emit(option, steps);
-      break;
-    }
-    const split = { kind: 'split' as const, to: steps.length + 1, or: 0 };
-    push(steps, split);
-    emit(option, steps);
-    const end = { kind: 'split' as const, to: 0, or: 0 };
-    push(steps, end);
-    ends.push(end);
-    split.or = steps.length;
-  }
-  for (const end of ends) end.to = end.or = steps.length;
-}
-
-function emitRepeat({ part, min, max }: Extract<Part, { kind: 'repeat' }>, steps: Step[]): void {
-  for (let i = 0; i < min; i++) {
-    const before = steps.length;
-    emit(part, steps);
-    // What takes no step is no different when repeated.
-    if (steps.length === before) break;
-  }
-  if (max === Number.POSITIVE_INFINITY) {
-    const split = { kind: 'split' as const, to: steps.length + 1, or: 0 };
-    const at = push(steps, split);
-    emit(part, steps);
-    push(steps, { kind: 'split', to: at, or: at });
-    split.or = steps.length;
-    return;
-  }
-  const splits: { or: number }[] = [];
-  for (let i = min; i < max; i++) {
-    const split = { kind: 'split' as const, to: steps.length + 1, or: 0 };
-    push(steps, split);
-    splits.push(split);
-    emit(part, steps);
-  }
-  for (const split of splits) split.or = steps.length;
-}
-
-function matches(steps: readonly Step[], text: string): boolean {
-  const seenAt = new Int32Array(steps.length).fill(-1);
-  let now: number[] = [];
-  for (let at = 0; at <= text.length; at++) {
-    const next: number[] = [];
-    // The match may begin at every character.
-    const open = [0, ...now];
-    while (open.length > 0) {
-      const index = open.pop() as number;
-      if (seenAt[index] === at) continue;
-      seenAt[index] = at;
-      const step = steps[index] as Step;
-      if (step.kind === 'match') return true;
-      if (step.kind === 'split') open.push(step.or, step.to);
-      else if (step.kind === 'character') {
-        if (at < text.length && step.test(text.charCodeAt(at))) next.push(index + 1);
-      } else if (step.kind === 'start' ? at === 0 : at === text.length) open.push(index + 1);
-    }
-    now = next;
-  }
-  return false;
-}
-
-const isDigit: CharacterTest = (code) => code >= 48 && code <= 57;
-const isWord: CharacterTest = (code) => isDigit(code) || (code >= 97 && code <= 122) || code === 95;
-const isSpace: CharacterTest = (code) => code === 32 || (code >= 9 && code <= 13);
-const not =
-  (test: CharacterTest): CharacterTest =>
-  (code) =>
-    !test(code);
-
-/** Reads the pattern in lower case; `written` keeps the case of escapes, where it means something. */
-class PatternReader {
-  readonly #text: string;
-  readonly #written: string;
-  #at = 0;
-
-  constructor(text: string, written: string) {
-    this.#text = text;
-    this.#written = written;
-  }
-
-  read(): Part {
-    const part = this.#choice();
-    if (this.#at < this.#text.length) throw new PatternProblem("there is a ')' without its '('");
-    return part;
-  }
-
-  #choice(): Part {
-    const options = [this.#sequence()];
-    while (this.#take('|')) options.push(this.#sequence());
-    return options.length === 1 ? (options[0] as Part) : { kind: 'choice', options };
-  }
-
-  #sequence(): Part {
-    const parts: Part[] = [];
-    while (this.#at < this.#text.length && this.#text[this.#at] !== '|' && this.#text[this.#at] !== ')') {
-      parts.push(this.#repeated(this.#one()));
-    }
-    return { kind: 'sequence', parts };
-  }
-
-  #repeated(part: Part): Part {
-    const counts = /^(?:([*+?])|\{(\d{1,4})(?:(,)(\d{0,4}))?\})/.exec(this.#text.slice(this.#at));
-    if (counts === null) return part;
-    this.#at += counts[0].length;
-    // How much of the text a match takes makes no difference here.
-    this.#take('?');
-    const [, sign, least, comma, most] = counts;
-    if (sign !== undefined)
-      return { kind: 'repeat', part, min: sign === '+' ? 1 : 0, max: sign === '?' ? 1 : Infinity };
-    const min = Number(least);
-    const max = comma === undefined ? min : most === '' || most === undefined ? Infinity : Number(most);
-    if (max < min) throw new PatternProblem(`${counts[0]} ends before it begins`);
-    return { kind: 'repeat', part, min, max };
-  }
-
-  #one(): Part {
-    const character = this.#text[this.#at++] as string;
-    switch (character) {
-      case '^':
-        return { kind: 'start' };
-      case '$':
-        return { kind: 'end' };
-      case '.':
-        return { kind: 'character', test: () => true };
-      case '(':
-        return this.#group();
-      case '[':
-        return { kind: 'character', test: this.#class() };
-      case '\\':
-        return { kind: 'character', test: this.#escape() };
-      case '*':
-      case '+':
-      case '?':
-        throw new PatternProblem(`there is nothing before '${character}' to repeat`);
-      default:
-        return { kind: 'character', test: isCode(character.charCodeAt(0)) };
-    }
-  }
-
-  #group(): Part {
-    if (this.#take('?') && !this.#take(':'))
-      throw new PatternProblem("of groups that begin with '(?' only '(?:' is supported");
-    const part = this.#choice();
-    if (!this.#take(')')) throw new PatternProblem("a '(' is not closed");
-    return part;
-  }
-
-  #escape(): CharacterTest {
-    const written = this.#written[this.#at++];
-    if (written === undefined) throw new PatternProblem("it ends with a single '\\'");
-    const known = { d: isDigit, w: isWord, s: isSpace, D: not(isDigit), W: not(isWord), S: not(isSpace) };
-    if (Object.hasOwn(known, written)) return known[written as keyof typeof known];
-    if (/[0-9A-Za-z]/.test(written)) throw new PatternProblem(`'\\${written}' is not supported`);
-    return isCode(written.charCodeAt(0));
-  }
-
-  #class(): CharacterTest {
-    const isNegated = this.#take('^');
-    const tests: CharacterTest[] = [];
-    for (let first = true; first || this.#text[this.#at] !== ']'; first = false) {
-      const character = this.#text[this.#at++];
-      if (character === undefined) throw new PatternProblem("a '[' is not closed");
-      if (character === '\\') {
-        tests.push(this.#escape());
-        continue;
-      }
-      const from = character.charCodeAt(0);
-      const last = this.#text[this.#at + 1];
-      if (this.#text[this.#at] !== '-' || last === undefined || last === ']') {
-        tests.push(isCode(from));
-        continue;
-      }
-      this.#at += 2;
-      const to = last.charCodeAt(0);
-      if (to < from) throw new PatternProblem(`the range ${character}-${last} ends before it begins`);
-      tests.push((code) => code >= from && code <= to);
-    }
-    this.#at++;
-    const isOne: CharacterTest = (code) => tests.some((test) => test(code));
-    return isNegated ? not(isOne) : isOne;
-  }
-
-  #take(character: string): boolean {
-    if (this.#text[this.#at] !== character) return false;
-    this.#at++;
-    return true;
-  }
-}
-
-function isCode(wanted: number): CharacterTest {
-  return (code) => code === wanted;
 }

@@ -42,7 +42,7 @@ test('patterns match as JavaScript does, without regard to case', () => {
     fc.property(pattern, text, (source, subject) => {
       const compiled = compilePattern(source);
       // A few of those made up are over the limits of what a pattern may be.
-      fc.pre(compiled.ok || !/characters at most|repeats too much/.test(compiled.reason));
+      fc.pre(compiled.ok || !/at most 256|too many repetitions|invalid repeat count/.test(compiled.reason));
       assert.equal(
         matches(source, subject),
         new RegExp(source, 'is').test(subject),
@@ -60,19 +60,43 @@ test('patterns that take others forever are answered by a number of steps that t
   }
 });
 
-test('what is no pattern is refused in words', () => {
+test('POSIX classes and the other escapes of RE2 match, in either case', () => {
+  assert.equal(matches('^[[:alpha:]]+$', 'Web'), true);
+  assert.equal(matches('^[[:alpha:]]+$', 'web1'), false);
+  for (const pattern of ['^[[:upper:]]+$', '^\\p{Lu}+$', '^\\x57eb$', '\\bweb\\b', '^\\QWEB\\E$', '(?i)WEB'])
+    assert.equal(matches(pattern, 'Web'), true, pattern);
+});
+
+test('patterns that plain RE2 rejects or reads differently match as in version 0.1.0', () => {
+  const cases = [
+    ['{3}x', '{3}x', 'x'],
+    ['^a{2}{3}$', 'aa{3}', 'aaaaaa'],
+    ['^a{02}$', 'aa', 'a{02}'],
+    ['^\\é$', 'é', 'É'],
+    ['^[A-z]$', 'Q', '_'],
+    ['^[\\.-z]$', '-', 'm'],
+    ['^a.b$', 'a\nb', 'a\nb\n'],
+  ] as const;
+  for (const [pattern, matching, other] of cases) {
+    assert.equal(matches(pattern, matching), true, `${pattern} on ${matching}`);
+    assert.equal(matches(pattern, other), false, `${pattern} on ${other}`);
+  }
+});
+
+test('an invalid pattern is rejected with a reason', () => {
   const refusals = {
-    '(a': "a '(' is not closed",
-    'a)': "there is a ')' without its '('",
-    '[a': "a '[' is not closed",
-    '*a': "there is nothing before '*' to repeat",
-    'a{3,1}': '{3,1} ends before it begins',
-    '[z-a]': 'the range z-a ends before it begins',
-    '(?=a)': "of groups that begin with '(?' only '(?:' is supported",
-    '(a)\\1': "'\\1' is not supported",
-    'a\\': "it ends with a single '\\'",
-    '((a{99}){99}){99}': 'the pattern repeats too much',
-    [`${'a'.repeat(257)}`]: 'a pattern has 256 characters at most',
+    '(a': 'missing closing )',
+    'a)': 'unexpected )',
+    '[a': 'missing closing ]',
+    '*a': 'missing argument to repetition operator',
+    'a{3,1}': 'invalid repeat count',
+    '[z-a]': 'invalid character class range',
+    '(?=a)': 'invalid or unsupported Perl syntax',
+    '(a)\\1': 'invalid escape sequence',
+    'a\\': 'trailing backslash at end of expression',
+    '((a{99}){99}){99}': 'invalid repeat count',
+    '.{999}.{999}.{999}': 'too many repetitions',
+    [`${'a'.repeat(257)}`]: 'must be at most 256 characters',
   };
   for (const [pattern, reason] of Object.entries(refusals)) {
     assert.deepEqual(compilePattern(pattern), { ok: false, reason });
