@@ -64,6 +64,8 @@ export interface CliEnv {
   readonly cwd: string;
   readonly home: string;
   readonly isRoot: boolean;
+  /** Set by `--format json`: errors are printed as JSON. */
+  readonly jsonErrors?: boolean;
   readonly clock: Clock;
   readonly version: string;
   /** Absolute path of the single executable; null in a checkout and in the npm package. */

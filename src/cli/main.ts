@@ -1,5 +1,5 @@
 /** The command line of swarmd. */
-import { CommanderError } from 'commander';
+import { type Command, CommanderError } from 'commander';
 import type { Run } from './command.ts';
 import type { CliEnv } from './context.ts';
 import { reportFailure } from './output/errors.ts';
@@ -13,18 +13,35 @@ function withWholeHelp(argv: readonly string[]): string[] {
   return first === 'help' && words.length > 1 ? [node, program, ...words, '--help'] : [...argv];
 }
 
+/** Whether the arguments select `--format json`. Decided before parsing, which stops at the first usage error. */
+function requestsJson(program: Command, args: readonly string[]): boolean {
+  let command = program;
+  let format: string | undefined;
+  for (const [index, arg] of args.entries()) {
+    if (arg === '--') break;
+    command = command.commands.find((sub) => sub.name() === arg || sub.aliases().includes(arg)) ?? command;
+    const option = command.options.find(({ long }) => long === '--format');
+    // In `exec web ls --format json` the flag is not ours. A group of commands gets it after an unknown command.
+    if (option === undefined && command.commands.length === 0) return false;
+    if (arg === '--format' || arg === option?.short) format = args[index + 1];
+    else if (arg.startsWith('--format=')) format = arg.slice('--format='.length);
+    else if (option?.short !== undefined && arg.startsWith(option.short)) format = arg.slice(2);
+  }
+  return format === 'json';
+}
+
 /**
  * Runs the command in `argv` (as in `process.argv`) and returns the exit code: 0 success, 1 error, 125 bad flag.
  * Never ends the process. `cli` replaces terminal, environment and daemon in tests.
  */
 export async function main(argv: readonly string[], cli?: CliEnv): Promise<number> {
   const real = cli === undefined ? systemEnv() : null;
-  const run: Run = {
-    cli: withEscapedOutput(cli ?? (real as NonNullable<typeof real>).cli),
-    exitCode: 0,
-  };
+  const env = { ...withEscapedOutput(cli ?? (real as NonNullable<typeof real>).cli), jsonErrors: false };
+  const run: Run = { cli: env, exitCode: 0 };
   try {
-    await makeProgram(run).parseAsync(withWholeHelp(argv));
+    const program = makeProgram(run);
+    env.jsonErrors = requestsJson(program, argv.slice(2));
+    await program.parseAsync(withWholeHelp(argv));
     return run.exitCode;
   } catch (error) {
     if (error instanceof CommanderError)

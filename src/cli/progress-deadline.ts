@@ -9,6 +9,8 @@ import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
 import { isTerminalState } from '../model/task-state.ts';
 import { isUpToDate } from '../model/task-currency.ts';
+import { findCondition } from '../model/conditions.ts';
+import { type Problem, taskProblem } from './output/progress.ts';
 
 /** Tasks of one slot that may fail while somebody waits. */
 export const SLOT_FAILURES_MAX = 5;
@@ -30,7 +32,7 @@ export class ProgressDeadline {
   }
 
   /** Why the service will not come up by waiting; null while it may. `done` counts its tasks that are as wanted. */
-  lostBecause(service: ServiceView, tasks: readonly Task[], done: number, nowMs: number): string | null {
+  lostBecause(service: ServiceView, tasks: readonly Task[], done: number, nowMs: number): Problem | null {
     const own = tasks.filter((task) => isOfNow(service, task) && task.desiredState !== 'remove');
     const failing = this.#countFailures(service, own);
     const { state } = service.updateStatus ?? {};
@@ -42,9 +44,15 @@ export class ProgressDeadline {
         (task) => task.finished === true && hasFailed(task) && !alive.has(slotOf(service, task)),
       );
       if (given !== undefined)
-        return `task ${given.id.slice(0, 12)} ${given.status.state} and is not started again: ${given.status.error}`;
+        return taskProblem(
+          given,
+          `task ${given.id.slice(0, 12)} ${given.status.state} and is not started again: ${given.status.error}`,
+        );
       if (failing !== undefined) {
-        return `${SLOT_FAILURES_MAX} tasks in a row ended, the last one (${failing.id.slice(0, 12)}) with: ${failing.status.error}`;
+        return taskProblem(
+          failing,
+          `${SLOT_FAILURES_MAX} tasks in a row ended, the last one (${failing.id.slice(0, 12)}) with: ${failing.status.error}`,
+        );
       }
     }
     return this.#stuckBecause(own, done, nowMs);
@@ -65,7 +73,7 @@ export class ProgressDeadline {
     return last;
   }
 
-  #stuckBecause(own: readonly Task[], done: number, nowMs: number): string | null {
+  #stuckBecause(own: readonly Task[], done: number, nowMs: number): Problem | null {
     const stuck = own.filter((task) => patienceMs(task) !== null);
     const goesOn = own.some((task) => isJobAtWork(task));
     if (stuck.length === 0 || goesOn || done !== this.#done) this.#stuckSince = null;
@@ -74,7 +82,7 @@ export class ProgressDeadline {
     this.#stuckSince ??= nowMs;
     const waited = nowMs - this.#stuckSince;
     const lost = stuck.find((task) => waited >= (patienceMs(task) ?? 0));
-    return lost === undefined ? null : lost.status.error || lost.status.message;
+    return lost === undefined ? null : taskProblem(lost, lost.status.error);
   }
 }
 
@@ -97,9 +105,8 @@ function isJobAtWork({ jobIteration, status: { state } }: Task): boolean {
 }
 
 /** How long a task may stay as it is; null: it gets on. */
-function patienceMs({ desiredState, status: { state, error, message } }: Task): number | null {
-  if (isTerminalState(state) || desiredState === 'shutdown') return null;
-  if (state === 'pending') return message.startsWith('no suitable node') ? UNSCHEDULABLE_MS : null;
-  if (error === '' || state === 'running') return null;
-  return state === 'starting' ? NOT_READY_MS : UNSCHEDULABLE_MS;
+function patienceMs(task: Task): number | null {
+  const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
+  if (blocked === undefined) return null;
+  return blocked.reason === 'NotReady' ? NOT_READY_MS : UNSCHEDULABLE_MS;
 }

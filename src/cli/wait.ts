@@ -7,7 +7,7 @@ import type { Task, UpdateStatus } from '../model/objects.ts';
 import type { ApiConnection, CliEnv } from './context.ts';
 import { humanDuration, printError, printLine, printRaw, styled } from './output/format.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
-import { progressView, type ProgressView } from './output/progress.ts';
+import { type Problem, progressView, type ProgressView } from './output/progress.ts';
 import { dueText } from './output/schedule.ts';
 
 /** Time between two looks. */
@@ -35,11 +35,8 @@ export interface WaitOptions {
 export type WaitOutcome =
   /** `isScheduled`: a job that has nothing to do before it is due. */
   | { readonly kind: 'converged'; readonly isScheduled?: true }
-  | { readonly kind: 'rolled-back'; readonly message: string }
-  | { readonly kind: 'paused'; readonly message: string }
-  | { readonly kind: 'timeout'; readonly message: string }
-  /** Its tasks fail again and again, or find no place. */
-  | { readonly kind: 'failing'; readonly message: string }
+  /** `failing`: its tasks keep failing or cannot be scheduled. */
+  | (Problem & { readonly kind: 'rolled-back' | 'paused' | 'rollback-paused' | 'timeout' | 'failing' })
   | { readonly kind: 'interrupted' };
 
 /** Exit code of an outcome. */
@@ -65,14 +62,14 @@ async function look(
   api: ApiConnection,
   ref: string,
   options: WaitOptions,
-  signal: AbortSignal,
+  { clock, interrupt: signal }: CliEnv,
 ): Promise<Watch> {
   const service = withNews(await api.call('service.inspect', { ref }, { signal }), options);
   const [tasks, nodes] = await Promise.all([
     api.call('task.list', { service: service.id, node: null, stack: null }, { signal }),
     api.call('node.list', {}, { signal }),
   ]);
-  return { service, tasks, view: progressView(service, tasks, nodes) };
+  return { service, tasks, view: progressView(service, tasks, nodes, clock.nowMs()) };
 }
 
 /** The service without the end of an update that the one who waits did not cause, or wants to see through. */
@@ -96,10 +93,10 @@ export async function waitForService(
   const startedAt = cli.clock.monotonicMs();
   const steadiness = new Steadiness();
   let patience: ProgressDeadline | null = null;
-  let undoneBecause = '';
+  let undoneBecause: Problem | null = null;
   try {
     for (;;) {
-      const { view, service, tasks } = await look(api, ref, options, cli.interrupt);
+      const { view, service, tasks } = await look(api, ref, options, cli);
       const now = cli.clock.monotonicMs();
       const { name, mode } = service.spec;
       const due = options.isRun === true ? null : dueText(service);
@@ -107,10 +104,10 @@ export async function waitForService(
         if (!options.quiet) printLine(cli, `service ${name} ${due}`);
         return { kind: 'converged', isScheduled: true };
       }
-      if (service.updateStatus?.state === 'rollback_started') undoneBecause = view.message;
+      if (service.updateStatus?.state === 'rollback_started') undoneBecause = view.interruption;
       const ended = endOf(view, undoneBecause);
       if (ended !== null) {
-        const what = ended.kind === 'paused' ? `service ${name} paused` : 'rolled back';
+        const what = ended.kind === 'rolled-back' ? 'rolled back' : `service ${name} paused`;
         screen.show(view, `${what}: ${ended.message}`);
         return ended;
       }
@@ -129,12 +126,16 @@ export async function waitForService(
       const lost = patience.lostBecause(service, tasks, view.done, now);
       if (lost !== null) {
         const what = isJob(service) ? 'does not succeed' : 'does not come up';
-        return { kind: 'failing', message: `service ${name} ${what}: ${lost}` };
+        return { ...lost, kind: 'failing', message: `service ${name} ${what}: ${lost.message}` };
       }
       if (options.timeoutMs !== null && now - startedAt > options.timeoutMs) {
-        const why = view.errors.at(-1) ?? `${view.done} of ${view.wanted} tasks run`;
+        const why = view.errors.at(-1) ?? { message: `${view.done} of ${view.wanted} tasks run` };
         const time = humanDuration(options.timeoutMs);
-        return { kind: 'timeout', message: `service ${name} did not settle in ${time}: ${why}` };
+        return {
+          ...why,
+          kind: 'timeout',
+          message: `service ${name} did not settle in ${time}: ${why.message}`,
+        };
       }
       await sleep(cli.clock, POLL_MS, cli.interrupt);
     }
@@ -171,13 +172,13 @@ function monitorMs(service: ServiceView): number {
 }
 
 /** `undoneBecause` is what the rollback said when it began; at its end it only says that it ended. */
-function endOf(view: ProgressView, undoneBecause: string): (WaitOutcome & { message: string }) | null {
+function endOf(view: ProgressView, undoneBecause: Problem | null): (WaitOutcome & Problem) | null {
   switch (view.state) {
     case 'paused':
     case 'rollback-paused':
-      return { kind: 'paused', message: view.message };
+      return { ...view.interruption, kind: view.state };
     case 'rolled-back':
-      return { kind: 'rolled-back', message: undoneBecause || view.message };
+      return { ...(undoneBecause ?? view.interruption), kind: 'rolled-back' };
     default:
       return null;
   }
@@ -239,7 +240,7 @@ class ProgressScreen {
       this.#last = line;
       printLine(this.#outside, escapeValue(line));
     }
-    for (const error of view.errors) {
+    for (const { message: error } of view.errors) {
       // The same failure is not news because it came through another port, or in another task.
       const key = error.replaceAll(/:\d+/g, '').replace(/^task \w+ /, '');
       if (this.#errors.has(key)) continue;
@@ -258,19 +259,19 @@ export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean
     printError(cli, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
     if (outcome.kind === 'failing' || outcome.kind === 'timeout')
       printError(cli, `The service stays as it is. To look: swarmd service ps ${name}`);
-    if (outcome.message.includes('update paused'))
+    if (outcome.kind === 'paused')
       printError(cli, `The next update goes on from here; to go back: swarmd service rollback ${name}`);
     // A task that ended by itself usually said why.
-    if (outcome.message.includes('non-zero exit'))
+    if (outcome.taskReason === 'NonZeroExit')
       printError(cli, `What its tasks printed: swarmd service logs ${name}`);
-    if (outcome.message.includes('no suitable node'))
+    if (outcome.taskReason === 'Unschedulable')
       printError(cli, `What keeps the nodes from it: swarmd service explain ${name}`);
   }
   return exitCode;
 }
 
 function outcomeText(outcome: WaitOutcome): string {
-  if (outcome.kind !== 'converged') return outcome.kind;
+  if (outcome.kind !== 'converged') return outcome.kind === 'rollback-paused' ? 'paused' : outcome.kind;
   return outcome.isScheduled === true ? 'scheduled' : 'running';
 }
 
@@ -287,7 +288,8 @@ export async function waitForServices(
       try {
         const outcome = await waitForService(cli, api, ref, { ...options, quiet: true });
         if (!options.quiet) printLine(cli, `${ref}: ${outcomeText(outcome)}`);
-        const isNameless = outcome.kind === 'rolled-back' || outcome.kind === 'paused';
+        const isNameless =
+          outcome.kind === 'rolled-back' || outcome.kind === 'paused' || outcome.kind === 'rollback-paused';
         const named = isNameless ? { ...outcome, message: `service ${ref}: ${outcome.message}` } : outcome;
         return { ref, outcome: named };
       } catch (error) {

@@ -54,6 +54,8 @@ export interface ServiceRow {
   /** '' for a service of no stack. */
   readonly stack: string;
   readonly tone: Severity;
+  /** Whether the service has tasks that no node accepts, and no more urgent problem. */
+  readonly isUnschedulable: boolean;
   /** `running`, `starting`, `suspended`. */
   readonly state: string;
   /** `2/3` */

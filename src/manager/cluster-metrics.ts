@@ -6,7 +6,7 @@ import type { MetricValues, Sample } from '../model/metrics.ts';
 import { taskStateRank } from '../model/task-state.ts';
 import { taskCountsOf } from './api/services.ts';
 import { isRunning } from './orchestrator/schedules.ts';
-import { pendingReasons, reasonsIn } from './scheduler/reasons.ts';
+import { filterReasons, filtersIn } from '../model/status-texts.ts';
 import type { StateView } from './state/view.ts';
 import { waitingTasks } from './state/waiting-tasks.ts';
 
@@ -78,10 +78,10 @@ function pendingTasks(view: StateView): Map<string, number> {
   const texts = countBy(waiting.pending.values(), [], ({ status }) => status.error);
   const counts = new Map([
     ['allocation', waiting.new.size],
-    ...pendingReasons.map((one) => [one, 0] as const),
+    ...filterReasons.map((one) => [one, 0] as const),
   ]);
   for (const [text, count] of texts) {
-    for (const reason of reasonsIn(text)) counts.set(reason, (counts.get(reason) ?? 0) + count);
+    for (const reason of filtersIn(text)) counts.set(reason, (counts.get(reason) ?? 0) + count);
   }
   return counts;
 }

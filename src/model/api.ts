@@ -5,7 +5,8 @@
  * Invariants: objects are addressed by id, id prefix or name (`ref`); a change carries the version it was based
  * on where the caller read one; errors are SwarmdErrors.
  */
-import type { Cluster, ClusterNode, Config, Network, Secret, Service, Task } from './objects.ts';
+import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
+import type { ScalingCondition, ServiceConditions, TaskView } from './conditions.ts';
 import type { ClusterExamination, NodeExamination } from './doctor.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from './forecast.ts';
 import type { ChannelPurpose, LogBatch, LogSelection, TaskChannel, TaskStats } from './task-io.ts';
@@ -39,11 +40,15 @@ export interface AutoscaleView {
   readonly memoryBytes?: number;
   /** What keeps the service from having the tasks it needs, in words; empty: nothing does. */
   readonly held: string;
+  /** Absent if there are none, and in responses of 0.1.0. */
+  readonly conditions?: readonly ScalingCondition[];
 }
 
 /** A service as listed: the object and counts of its tasks. */
 export interface ServiceView extends Service {
   readonly taskCounts: { readonly running: number; readonly desired: number; readonly completed: number };
+  /** Absent in responses of 0.1.0: read it with `serviceConditionsOf`. */
+  readonly conditions?: ServiceConditions;
 }
 
 export interface ClusterView {
@@ -290,9 +295,9 @@ export interface ApiMethods {
   /** `service` and `node` are refs; null: any. `desiredState` filters. */
   'task.list': {
     params: { service: string | null; node: string | null; stack: string | null };
-    result: Task[];
+    result: TaskView[];
   };
-  'task.inspect': { params: { ref: string }; result: Task };
+  'task.inspect': { params: { ref: string }; result: TaskView };
   'task.explain': { params: { ref: string }; result: TaskPlacementExplanation };
   /** Of the running tasks of a service, of one task, or of all (null). */
   'task.stats': { params: { service: string | null }; result: TaskStatsView };

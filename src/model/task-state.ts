@@ -48,9 +48,6 @@ export const taskStateOwner: Readonly<Record<TaskState, TaskStateOwner>> = {
   orphaned: 'manager',
 };
 
-/** How a task's error begins that managers rejected because its node changed: nothing of the task failed. */
-export const NODE_CHANGED = 'assigned node no longer';
-
 /** Negative when `a` is before `b`, 0 when equal, positive when after. */
 export function compareTaskStates(a: TaskState, b: TaskState): number {
   return taskStateRank[a] - taskStateRank[b];

@@ -11,7 +11,7 @@ import { ManualClock, systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { ConfigId, SecretId } from '../../src/model/ids.ts';
 import type { Task } from '../../src/model/objects.ts';
-import { warningsOf } from '../../src/model/task-warnings.ts';
+import { warningsOf } from '../../src/model/status-texts.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
 import { SecretDirectory } from '../../src/worker/runtime/docker/secrets.ts';
 import type { TaskSetup } from '../../src/worker/types.ts';
@@ -226,7 +226,7 @@ function engineTests(): void {
           mounts: [{ type: 'volume', source: 'opts', target: '/v', readOnly: false, volume }],
         });
         await runtime.create(task, plainSetup, signal());
-        return warningsOf({ message: `(${(await runtime.inspect(task.id, signal()))?.note})` });
+        return [...warningsOf({ message: `(${(await runtime.inspect(task.id, signal()))?.note})` })];
       };
       assert.deepEqual([await warningsWith('size=1m'), await warningsWith('size=1m')], [[], []]);
       assert.match((await warningsWith('size=2m')).join(), /^volume opts keeps its old options/);

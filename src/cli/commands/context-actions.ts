@@ -25,6 +25,7 @@ import {
   printLine,
   printList,
 } from '../output/format.ts';
+import { printFailure } from '../output/errors.ts';
 
 const NAME = /^[a-zA-Z0-9][\w.+-]{0,63}$/;
 
@@ -119,7 +120,7 @@ export async function inspect(
   const exitCode = await forEachRef(
     names.length === 0 ? [nameInEffect(cli, command)] : names,
     async (name) => void found.push(contextNamed(cli, command, name)),
-    (error) => printError(cli, `Error: ${error.message}`),
+    (error) => printFailure(cli, error),
   );
   printInspect(cli, found, command.opts<{ format?: string }>().format);
   return exitCode;
@@ -140,7 +141,7 @@ export function remove(cli: CliEnv, command: SwarmdCommand, names: readonly stri
     writeContexts(cli, { current: isCurrent ? DEFAULT_CONTEXT : store.current, contexts });
     printLine(cli, name);
   };
-  return forEachRef(names, removeOne, (error) => printError(cli, `Error: ${error.message}`));
+  return forEachRef(names, removeOne, (error) => printFailure(cli, error));
 }
 
 function contextNamed(cli: CliEnv, command: SwarmdCommand, name: string): NamedContext {

@@ -17,13 +17,13 @@ import { taskName } from '../output/rows.ts';
 import {
   labelsText,
   naturalCompare,
-  printError,
   printInspect,
   printLine,
   printList,
   shortId,
   type Column,
 } from '../output/format.ts';
+import { printFailure } from '../output/errors.ts';
 import { withListFlags } from './service/list.ts';
 
 const columns: readonly Column[] = [
@@ -163,7 +163,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
           const network = await inspectNetwork(cli, api, ref);
           found.push(verbose === true ? { ...network, services: await usersOf(cli, api, network) } : network);
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       );
       printInspect(cli, found, format);
       return exitCode;
@@ -232,7 +232,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
           }
           printLine(cli, ref);
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       ),
     ),
   );

@@ -15,12 +15,12 @@ import {
   humanDuration,
   labelsText,
   naturalCompare,
-  printError,
   printInspect,
   printLine,
   printList,
   type Column,
 } from '../output/format.ts';
+import { printFailure } from '../output/errors.ts';
 import { fileProblem } from './stack/compose-files.ts';
 import { withListFlags } from './service/list.ts';
 
@@ -152,7 +152,7 @@ function registerInspect(parent: SwarmdCommand, run: Run, kind: Kind): void {
               : await api.call('config.inspect', { ref }, options);
           found.push(kind === 'secret' ? withoutData(object as Secret) : object);
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       );
       if (pretty === true) for (const object of found) cli.terminal.stdout.write(prettyFile(object, kind));
       else printInspect(cli, found, format);
@@ -199,7 +199,7 @@ function registerRemove(parent: SwarmdCommand, run: Run, kind: Kind): void {
           else await api.call('config.remove', { ref }, options);
           printLine(cli, ref);
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       ),
     ),
   );

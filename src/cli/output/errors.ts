@@ -1,5 +1,5 @@
-/** How failures are shown: one `Error:` line, and a hint for those that people meet first. */
-import { SwarmdError, errorMessage, type ErrorCode } from '../../base/errors.ts';
+/** How failures are shown: an `Error:` line with a hint for common ones, or one JSON object with `--format json`. */
+import { SwarmdError, errorMessage, type ErrorCode, toSwarmdError } from '../../base/errors.ts';
 import { UsageError } from '../command.ts';
 import type { CliEnv } from '../context.ts';
 import { printError, printErrorLines } from './format.ts';
@@ -16,21 +16,41 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 /** Prints a failure and returns the exit code. */
 export function reportFailure(cli: CliEnv, error: unknown): number {
   if (error instanceof UsageError) {
-    printError(cli, `Error: ${error.message}`);
-    if (error.command !== '') printError(cli, `See '${error.command} --help'.`);
+    const hint = error.command === '' ? undefined : `See '${error.command} --help'.`;
+    if (cli.jsonErrors === true) printJson(cli, new SwarmdError('INVALID_ARGUMENT', error.message), hint);
+    else {
+      printError(cli, `Error: ${error.message}`);
+      if (hint !== undefined) printError(cli, hint);
+    }
     return error.exitCode;
   }
-  printErrorLines(cli, `Error: ${errorMessage(error)}`);
-  if (error instanceof SwarmdError) {
-    // Where the daemon is in no cluster, or locked, its own words say what to do.
-    const hint = error.details['isMember'] === false ? undefined : HINTS[error.code];
+  const isKnown = error instanceof SwarmdError;
+  // A daemon that is locked or in no cluster gives its own advice.
+  const hint = isKnown && error.details['isMember'] !== false ? HINTS[error.code] : undefined;
+  // Any other error is a bug, and a bug report needs the stack.
+  const needsStack = !isKnown || (error.code === 'INTERNAL' && cli.env['SWARMD_DEBUG'] !== undefined);
+  const stack = needsStack && error instanceof Error ? error.stack : undefined;
+  if (cli.jsonErrors === true) printJson(cli, toSwarmdError(error), hint, stack);
+  else {
+    printErrorLines(cli, `Error: ${errorMessage(error)}`);
     if (hint !== undefined) printError(cli, hint);
-    if (error.code === 'INTERNAL' && cli.env['SWARMD_DEBUG'] !== undefined)
-      printErrorLines(cli, error.stack ?? '');
-    // systemd does not restart a daemon that exits with 125.
-    return error.details['isDuplicate'] === true ? 125 : 1;
+    if (stack !== undefined) printErrorLines(cli, stack);
   }
-  // A plain Error is a defect: its stack is what a report needs.
-  printErrorLines(cli, error instanceof Error ? (error.stack ?? '') : '');
-  return 1;
+  // systemd does not restart a daemon that exits with 125.
+  return isKnown && error.details['isDuplicate'] === true ? 125 : 1;
+}
+
+/** Prints, in one line, the failure of one argument of a command that continues with the others. */
+export function printFailure(cli: CliEnv, error: SwarmdError): void {
+  if (cli.jsonErrors === true) printJson(cli, error);
+  else printError(cli, `Error: ${error.message}`);
+}
+
+function printJson(
+  cli: CliEnv,
+  { code, message, details }: SwarmdError,
+  hint?: string,
+  stack?: string,
+): void {
+  printError(cli, JSON.stringify({ code, message, details, hint, stack }));
 }

@@ -6,13 +6,24 @@
 import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { isUpToDate } from '../../model/task-currency.ts';
-import { publishedPortName } from '../../model/validation/names.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
-import { warningsOf } from '../../model/task-warnings.ts';
-import { waitingFor } from './rows.ts';
+import { findCondition, type TaskReason, waitingFor } from '../../model/conditions.ts';
+import { serviceConditionsOf } from '../../model/service-conditions.ts';
+import { taskWarnings } from './rows.ts';
 
 /** Slots shown one by one at most; beyond, only the overall line. */
 export const SLOT_LINES_MAX = 20;
+
+/** A problem as text, with the reason code of the task behind it, if any. */
+export interface Problem {
+  readonly message: string;
+  readonly taskReason?: TaskReason | undefined;
+}
+
+/** A problem with `task`. */
+export function taskProblem(task: Task, message: string): Problem {
+  return { message, taskReason: (findCondition(task, 'Failed') ?? findCondition(task, 'Blocked'))?.reason };
+}
 
 export interface ProgressView {
   readonly state: 'progressing' | 'converged' | 'paused' | 'rolled-back' | 'rollback-paused';
@@ -21,9 +32,9 @@ export interface ProgressView {
   /** `overall progress: …`, then a line a slot. */
   readonly lines: readonly string[];
   /** Errors worth telling once, newest last. */
-  readonly errors: readonly string[];
-  /** What an ended update says. */
-  readonly message: string;
+  readonly errors: readonly Problem[];
+  /** Why the update was paused or rolled back. */
+  readonly interruption: Problem;
 }
 
 const BAR_STATES = [
@@ -56,6 +67,7 @@ export function progressView(
   service: ServiceView,
   tasks: readonly Task[],
   nodes: readonly ClusterNode[],
+  nowMs: number,
 ): ProgressView {
   const { mode } = service.spec;
   if (mode.kind === 'replicated-job' || mode.kind === 'global-job') return jobView(service, tasks);
@@ -75,41 +87,14 @@ export function progressView(
   }
   const outcome = updateOutcome(service);
   const state = outcome ?? (settled && !isUpdating(service) ? 'converged' : 'progressing');
-  const blocked = blockedPorts(service, nodes);
-  lines.push(...blocked);
+  const conditions = serviceConditionsOf(service, tasks, nodes, nowMs);
+  const blocked = conditions.filter(({ type }) => type === 'PortUnavailable');
+  lines.push(...blocked.map(({ message }) => message));
   const errors = [...slots.flatMap((slot) => slotErrors(service, slot)), ...blocked];
-  return { state, done, wanted, lines, errors, message: updateMessage(service, tasks) };
-}
-
-/** What the update says, with the error of the task it names; a rollback that ended names none, and is told by its cause. */
-function updateMessage(service: ServiceView, tasks: readonly Task[]): string {
-  const { state, message = '' } = service.updateStatus ?? {};
-  const isCause = (task: Task): boolean =>
-    state === 'rollback_completed'
-      ? endOf(task) !== '' && !isUpToDate(service, task)
-      : message.includes(task.id);
-  const [cause] = tasks.filter(isCause).toSorted(newestFirst);
-  const end = cause === undefined ? '' : endOf(cause);
-  return end === '' ? message : `${message}: ${end}`;
-}
-
-/** How a task failed, or that it ended by itself; '' for one that did neither. */
-function endOf({ id, status: { state, error } }: Task): string {
-  return state === 'complete' ? `task ${id.slice(0, 12)} ended, with exit code 0` : error;
-}
-
-/** Nodes that cannot answer on a port of the service, in their own words. */
-function blockedPorts(service: ServiceView, nodes: readonly ClusterNode[]): string[] {
-  const published = service.endpoint.ports.map(
-    ({ protocol, publishedPort }) => `${publishedPortName(protocol, publishedPort, service.spec.name)} `,
-  );
-  return nodes.flatMap(({ description, status }) =>
-    status.state === 'down'
-      ? []
-      : (description.warnings ?? [])
-          .filter((warning) => published.some((port) => warning.startsWith(port)))
-          .map((warning) => `${description.hostname}: ${warning}`),
-  );
+  const interruption = conditions.find((condition) => condition.type === 'UpdateInterrupted') ?? {
+    message: '',
+  };
+  return { state, done, wanted, lines, errors, interruption };
 }
 
 function isUpdating(service: ServiceView): boolean {
@@ -195,24 +180,23 @@ function slotLine(slot: Slot, label: string): string {
       ? `${label}: waiting`
       : `${label}: ${failed.status.state} (${failed.status.error})`;
   }
-  const waiting = waitingFor(task) || warningsOf(task.status).join('; ');
+  const waiting = waitingFor(task) || taskWarnings(task).join('; ');
   return `${label}: ${task.status.state.padEnd(9)} ${bar(task.status.state)}${waiting === '' ? '' : ` ${waiting}`}`;
 }
 
-function slotErrors(service: ServiceView, slot: Slot): string[] {
-  const errors: string[] = [];
-  const failed = slot.lastFailed;
-  if (failed !== undefined && failed.specVersion === service.specVersion) {
-    errors.push(`task ${failed.id.slice(0, 12)} ${failed.status.state}: ${failed.status.error}`);
-  }
-  const waiting = slot.current;
-  if (waiting === undefined) return errors;
-  const { state, message, error } = waiting.status;
-  if (state === 'pending' && message.includes('no suitable node')) errors.push(message);
-  // It is tried again (an image that cannot be pulled now); until then this is why nothing happens.
-  if (!isTerminalState(state) && error !== '' && error !== message)
-    errors.push(`task ${waiting.id.slice(0, 12)} ${state}: ${error}`);
-  return [...errors, ...warningsOf(waiting.status).map((warning) => `warning: ${warning}`)];
+function slotErrors(service: ServiceView, { current, lastFailed }: Slot): Problem[] {
+  const errors = lastFailed?.specVersion === service.specVersion ? [errorOf(lastFailed)] : [];
+  if (current === undefined) return errors;
+  const { state, message, error } = current.status;
+  const blocked = findCondition(current, 'Blocked');
+  if (blocked?.reason === 'Unschedulable') errors.push(taskProblem(current, blocked.message));
+  // An error that is retried, such as a failed pull, explains why nothing happens meanwhile.
+  else if (!isTerminalState(state) && error !== '' && error !== message) errors.push(errorOf(current));
+  return [...errors, ...taskWarnings(current).map((warning) => ({ message: `warning: ${warning}` }))];
+}
+
+function errorOf(task: Task): Problem {
+  return taskProblem(task, `task ${task.id.slice(0, 12)} ${task.status.state}: ${task.status.error}`);
 }
 
 function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {
@@ -229,7 +213,7 @@ function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {
     done,
     wanted,
     lines: [`job progress: ${done} out of ${wanted} complete`, `active tasks: ${active}`],
-    errors: failed.map((task) => `task ${task.id.slice(0, 12)} ${task.status.state}: ${task.status.error}`),
-    message: '',
+    errors: failed.map(errorOf),
+    interruption: { message: '' },
   };
 }

@@ -4,7 +4,7 @@ import type { ClusterNode, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
-import { warningsOf } from '../../model/task-warnings.ts';
+import { conditionsOf, type TaskView, waitingFor } from '../../model/conditions.ts';
 import { autoscaleText, type ScaledView } from './autoscale.ts';
 import { humanDuration, familiarImage, naturalCompare, shortId, type Column, type Row } from './format.ts';
 import { lastRunText, nextRunText } from './schedule.ts';
@@ -145,16 +145,13 @@ export function taskRows(
   });
 }
 
-/** What a task waits for that does not run yet: a place, or its image. */
-export function waitingFor({ status: { state, message } }: Task): string {
-  if (state === 'pending') return message;
-  return state === 'preparing' && message.startsWith('preparing: ')
-    ? message.slice('preparing: '.length)
-    : '';
+/** The messages of a task's warnings. */
+export function taskWarnings(task: TaskView): string[] {
+  return conditionsOf(task).flatMap(({ type, message }) => (type === 'Warning' ? message : []));
 }
 
 function taskError(task: Task, full: boolean): string {
-  const waiting = waitingFor(task) || warningsOf(task.status).join('; ');
+  const waiting = waitingFor(task) || taskWarnings(task).join('; ');
   const error = (task.status.error === '' ? waiting : task.status.error).replace(/\s+/g, ' ');
   if (error === '') return '';
   const text = `"${error}"`;

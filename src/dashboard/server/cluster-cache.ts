@@ -16,6 +16,8 @@ const REST = 9;
 
 interface Copy {
   readonly index: number;
+  /** The {@link REWORD_MS} period in which the services were read. */
+  readonly period: number;
   readonly lists: ClusterLists;
   readonly restUntilMs: number;
 }
@@ -36,7 +38,7 @@ export class ClusterCache {
 
   /** A text that changes when the cluster did, or what is told of it by the clock. Cheap. */
   async moment(): Promise<string> {
-    return this.#momentAt(await this.#index());
+    return `${await this.#index()}.${this.#period()}`;
   }
 
   /** The lists, and the moment they are of. */
@@ -44,12 +46,12 @@ export class ClusterCache {
     this.#reading ??= this.#read().finally(() => {
       this.#reading = null;
     });
-    const { index, lists } = await this.#reading;
-    return { seen: this.#momentAt(index), lists };
+    const { index, period, lists } = await this.#reading;
+    return { seen: `${index}.${period}`, lists };
   }
 
-  #momentAt(index: number): string {
-    return `${index}.${Math.floor(this.#clock.nowMs() / REWORD_MS)}`;
+  #period(): number {
+    return Math.floor(this.#clock.nowMs() / REWORD_MS);
   }
 
   async #index(): Promise<number> {
@@ -62,15 +64,23 @@ export class ClusterCache {
     if (this.#copy !== null && begunMs < this.#copy.restUntilMs) return this.#copy;
     // Asked for first: the lists are at least as new.
     const index = await this.#index();
-    if (index === this.#copy?.index) return this.#copy;
+    const period = this.#period();
+    const known = index === this.#copy?.index ? this.#copy : null;
+    if (known?.period === period) return known;
     const options = { signal: this.#signal };
     const [nodes, services, tasks] = await Promise.all([
-      this.#api.call('node.list', {}, options),
+      known?.lists.nodes ?? this.#api.call('node.list', {}, options),
+      // Service conditions change with time, too.
       this.#api.call('service.list', { stack: null }, options),
-      this.#api.call('task.list', { service: null, node: null, stack: null }, options),
+      known?.lists.tasks ?? this.#api.call('task.list', { service: null, node: null, stack: null }, options),
     ]);
     const endMs = this.#clock.monotonicMs();
-    this.#copy = { index, lists: { nodes, services, tasks }, restUntilMs: endMs + REST * (endMs - begunMs) };
+    this.#copy = {
+      index,
+      period,
+      lists: { nodes, services, tasks },
+      restUntilMs: endMs + REST * (endMs - begunMs),
+    };
     return this.#copy;
   }
 }

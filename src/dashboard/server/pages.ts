@@ -4,10 +4,11 @@ import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.t
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { isTerminalState } from '../../model/task-state.ts';
+import { conditionsOf, findCondition, waitingFor } from '../../model/conditions.ts';
 import { autoscaleText, type ScaledView } from '../../cli/output/autoscale.ts';
 import { formatBytes, humanDuration, naturalCompare } from '../../cli/output/format.ts';
 import { nodeLines, serviceLines } from '../../cli/output/pretty.ts';
-import { portsText, replicasText, waitingFor, workOf } from '../../cli/output/rows.ts';
+import { portsText, replicasText, workOf } from '../../cli/output/rows.ts';
 import { lastRunText, nextRunText } from '../../cli/output/schedule.ts';
 import { verdictText } from '../../cli/output/verdict.ts';
 import {
@@ -18,7 +19,7 @@ import {
   assessServices,
   nodeSubject,
 } from './findings.ts';
-import { hasFailed, type ServiceHealth, NO_PLACE } from './service-health.ts';
+import type { ServiceHealth } from './service-health.ts';
 import { placementHelp } from './placement-help.ts';
 import type {
   ActionOffer,
@@ -90,7 +91,7 @@ function stackRows(services: readonly ServiceRow[]): StackRow[] {
   })).toSorted(byToneAndName);
 }
 
-function serviceRow(service: ScaledView, { tone, state }: ServiceHealth, nowMs: number): ServiceRow {
+function serviceRow(service: ScaledView, { tone, state, reason }: ServiceHealth, nowMs: number): ServiceRow {
   const { spec, endpoint, meta, scheduleStatus } = service;
   // Each run of a schedule is noted on the service, and changes nothing of it.
   const changedAt =
@@ -102,6 +103,7 @@ function serviceRow(service: ScaledView, { tone, state }: ServiceHealth, nowMs: 
     stack: spec.labels[STACK_LABEL] ?? '',
     tone,
     state,
+    isUnschedulable: reason === 'Unschedulable',
     tasks: replicasText(service),
     work: workOf(spec.task),
     ports: portsText(endpoint.ports.length > 0 ? endpoint.ports : spec.endpoint.ports),
@@ -153,16 +155,18 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
       state: isTerminalState(status.state)
         ? `${status.state} ${age} ago`
         : `${status.state} for ${age}${isWanted(task) ? '' : ', to be stopped'}`,
-      reason: status.error || waitingFor(task) || (status.healthy === false ? status.message : ''),
+      reason: status.error || waitingFor(task) || (findCondition(task, 'Unhealthy')?.message ?? ''),
     };
   };
 }
 
 function toneOf(task: Task): Severity {
-  const { state, healthy, error } = task.status;
+  const { state } = task.status;
+  const conditions = conditionsOf(task);
   if (isLive(task) && !isWanted(task)) return 'notice';
-  if (hasFailed(task) || state === 'orphaned') return 'broken';
-  if (healthy === false || (state === 'pending' && error !== '')) return 'troubled';
+  if (conditions.some(({ type, reason }) => type === 'Failed' || reason === 'NodeLost')) return 'broken';
+  if (conditions.some(({ type, reason }) => type === 'Unhealthy' || reason === 'Unschedulable'))
+    return 'troubled';
   return state === 'running' || state === 'complete' ? 'fine' : 'notice';
 }
 
@@ -185,7 +189,7 @@ export function servicePageOf(facts: ServiceFacts, nowMs: number): ServicePage {
   return {
     row: serviceRow(service, judgement, nowMs),
     findings: findingsOf([], judgements).map((finding) =>
-      judgement.state === NO_PLACE ? { ...finding, help: placementHelp(explanation.nodes) } : finding,
+      judgement.reason === 'Unschedulable' ? { ...finding, help: placementHelp(explanation.nodes) } : finding,
     ),
     tasks: tasks
       .filter(isNow)

@@ -8,7 +8,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
 import { grouped } from './findings.ts';
-import { NO_PLACE } from './service-health.ts';
 import { pieceOf } from './logs.ts';
 import { placementHelp } from './placement-help.ts';
 import type { Finding, LogPiece, Overview } from '../views.ts';
@@ -46,7 +45,7 @@ export class Reasons {
   /** The page, with what more there is to say. */
   async add(page: Overview): Promise<Overview> {
     const placeless = new Set(
-      page.services.filter((service) => service.state === NO_PLACE).map((service) => service.id),
+      page.services.filter((service) => service.isUnschedulable).map((service) => service.id),
     );
     const known = new Map<string, Answer>();
     const ask = async (question: Question, service: string, ref: string): Promise<string> => {

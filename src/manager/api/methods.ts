@@ -29,6 +29,7 @@ import {
   createService,
   inspectService,
   inspectTask,
+  listAutoscaling,
   listServices,
   listTasks,
   removeService,
@@ -37,7 +38,6 @@ import {
   updateService,
 } from './services.ts';
 import { taskStats } from './stats.ts';
-import { withVolumeWarnings } from './volume-views.ts';
 
 /** Methods answered by the asked daemon itself, not by the leader. */
 export type LocalMethod =
@@ -70,9 +70,9 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'node.remove': removeNode,
   'node.forecast': forecastNodesOf,
   'service.create': createService,
-  'service.list': (context, { stack }) => listServices(context.view, stack),
-  'service.inspect': (context, { ref }) => inspectService(context.view, ref),
-  'service.autoscaling': ({ autoscaling }) => Object.fromEntries(autoscaling()),
+  'service.list': (context, { stack }) => listServices(context, stack),
+  'service.inspect': (context, { ref }) => inspectService(context, ref),
+  'service.autoscaling': ({ view, autoscaling }) => listAutoscaling(view, autoscaling()),
   'service.explain': explainServiceOf,
   'service.forecast': forecastService,
   'service.update': updateService,
@@ -80,9 +80,8 @@ const methods: { readonly [M in LeaderMethod]: Method<M> } = {
   'service.run': runService,
   'service.remove': removeService,
   'service.deploy': deployServices,
-  'task.list': (context, params) =>
-    listTasks(context.view, params).map((task) => withVolumeWarnings(context.view, task)),
-  'task.inspect': (context, { ref }) => withVolumeWarnings(context.view, inspectTask(context.view, ref)),
+  'task.list': (context, params) => listTasks(context.view, params),
+  'task.inspect': (context, { ref }) => inspectTask(context.view, ref),
   'task.explain': explainTaskOf,
   'task.stats': taskStats,
   'network.create': createNetwork,

@@ -1,14 +1,16 @@
 /** API methods of services and tasks. They run on the leader. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
-import type { ApiParams, ServiceView } from '../../model/api.ts';
+import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import { newId, type ServiceId } from '../../model/ids.ts';
-import { STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
+import { type ClusterNode, STACK_LABEL, type Service, type Task } from '../../model/objects.ts';
 import { mapContainers } from '../../model/pod.ts';
 import type { ContainerSpec, PortConfig, ServiceSpec } from '../../model/spec.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { parseServiceSpec } from '../../model/validation/service.ts';
+import { type TaskView, withConditions } from '../../model/conditions.ts';
+import { scalingConditions, serviceConditions } from '../../model/service-conditions.ts';
 import { runningState } from '../orchestrator/restart.ts';
 import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
 import { startRollback, startUpdate } from '../update/start.ts';
@@ -17,6 +19,7 @@ import type { StateView } from '../state/view.ts';
 import { type ApiContext, commit, commitLatest, outOfSequence } from './commit.ts';
 import { credentialActions } from './credentials.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
+import { withVolumeWarnings } from './volume-views.ts';
 
 /** The value of a parse, or INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Result<T>): T {
@@ -33,7 +36,7 @@ export async function createService(
   const service = newService(context, params);
   const credentials = credentialActions(view, service, params.registryAuth ?? null);
   await commit(context, [{ kind: 'create', table: 'service', object: service }, ...credentials], signal);
-  return viewOf(view, view.get('service', service.id) ?? service);
+  return viewOf(context, view.get('service', service.id) ?? service);
 }
 
 /** The service that `service.create` makes; throws what it refuses. */
@@ -139,7 +142,7 @@ export async function runService(
     return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
   };
   await commitLatest(context, build, signal);
-  return inspectService(view, id);
+  return inspectService(context, id);
 }
 
 function goesOn(view: StateView, service: Service): boolean {
@@ -170,18 +173,38 @@ export function removal(view: StateView, id: ServiceId): readonly Action[] {
   return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];
 }
 
-export function listServices(view: StateView, stack: string | null): ServiceView[] {
-  const live = [...view.all('service')].filter((service) => !service.pendingDelete);
-  return live
-    .filter((service) => stack === null || service.spec.labels[STACK_LABEL] === stack)
-    .map((service) => viewOf(view, service));
+export function listServices(context: ReadContext, stack: string | null): ServiceView[] {
+  const nodes = nodesWithWarnings(context.view);
+  return [...context.view.all('service')]
+    .filter(
+      ({ pendingDelete, spec }) => !pendingDelete && (stack === null || spec.labels[STACK_LABEL] === stack),
+    )
+    .map((service) => viewOf(context, service, nodes));
 }
 
-export function inspectService(view: StateView, ref: string): ServiceView {
-  return viewOf(view, findService(view, ref));
+export function inspectService(context: ReadContext, ref: string): ServiceView {
+  return viewOf(context, findService(context.view, ref));
 }
 
-export function listTasks(view: StateView, params: ApiParams<'task.list'>): Task[] {
+/** The leader's last measurement of each autoscaled service, by service id. */
+export function listAutoscaling(
+  view: StateView,
+  measurements: Iterable<readonly [string, AutoscaleView]>,
+): Record<string, AutoscaleView> {
+  return Object.fromEntries(
+    Array.from(measurements, ([id, measured]) => {
+      const service = view.get('service', id);
+      const conditions = service === undefined ? [] : scalingConditions(service, measured);
+      return [id, conditions.length === 0 ? measured : { ...measured, conditions }];
+    }),
+  );
+}
+
+export function listTasks(view: StateView, params: ApiParams<'task.list'>): TaskView[] {
+  return selectTasks(view, params).map((task) => taskView(view, task));
+}
+
+function selectTasks(view: StateView, params: ApiParams<'task.list'>): Task[] {
   const node = params.node === null ? null : findNode(view, params.node);
   if (params.service !== null) {
     const tasks = [...view.tasksOfService(findService(view, params.service).id)];
@@ -192,8 +215,12 @@ export function listTasks(view: StateView, params: ApiParams<'task.list'>): Task
   return tasks.filter((task) => task.serviceAnnotations.labels[STACK_LABEL] === params.stack);
 }
 
-export function inspectTask(view: StateView, ref: string): Task {
-  return findTask(view, ref);
+export function inspectTask(view: StateView, ref: string): TaskView {
+  return taskView(view, findTask(view, ref));
+}
+
+function taskView(view: StateView, task: Task): TaskView {
+  return withConditions(withVolumeWarnings(view, task));
 }
 
 async function replace(
@@ -205,7 +232,7 @@ async function replace(
 ): Promise<ServiceView> {
   const expect = current.meta.version;
   await commit(context, [{ kind: 'update', table: 'service', object: next, expect }, ...others], signal);
-  return viewOf(context.view, context.view.get('service', current.id) ?? next);
+  return viewOf(context, context.view.get('service', current.id) ?? next);
 }
 
 function requireVersion(service: Service, version: number): void {
@@ -213,8 +240,20 @@ function requireVersion(service: Service, version: number): void {
   throw outOfSequence('service', service.spec.name, version, service.meta.version);
 }
 
-function viewOf(view: StateView, service: Service): ServiceView {
-  return { ...service, taskCounts: taskCountsOf(view, service) };
+type ReadContext = Pick<ApiContext, 'view' | 'nowMs'>;
+
+function viewOf(
+  context: ReadContext,
+  service: Service,
+  nodes = service.endpoint.ports.length === 0 ? [] : nodesWithWarnings(context.view),
+): ServiceView {
+  const counted = { ...service, taskCounts: taskCountsOf(context.view, service) };
+  const tasks = [...context.view.tasksOfService(service.id)];
+  return { ...counted, conditions: serviceConditions(counted, tasks, nodes, context.nowMs()) };
+}
+
+function nodesWithWarnings(view: StateView): ClusterNode[] {
+  return [...view.all('node')].filter(({ description }) => (description.warnings?.length ?? 0) > 0);
 }
 
 /** How many tasks a service has and is to have. */

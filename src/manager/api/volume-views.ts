@@ -2,15 +2,16 @@
 import type { RemovedNode } from '../../model/api.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
-import { warningNote } from '../../model/task-warnings.ts';
+import { warningNote } from '../../model/status-texts.ts';
 import { currentHolder, reportsVolume } from '../scheduler/volume-index.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { StateView } from '../state/view.ts';
 
 /** The task with a warning for each volume whose data it was placed away from. Workers overwrite a stored status. */
 export function withVolumeWarnings(view: StateView, task: Task): Task {
-  const notes = volumeWarnings(view, task).map((warning) => ` (${warningNote(warning)})`);
-  if (notes.length === 0) return task;
+  const warnings = volumeWarnings(view, task);
+  if (warnings.length === 0) return task;
+  const notes = warnings.map((warning) => ` (${warningNote(warning)})`);
   return { ...task, status: { ...task.status, message: task.status.message + notes.join('') } };
 }
 

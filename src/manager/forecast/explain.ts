@@ -18,12 +18,12 @@ import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
 import { taskStateRank } from '../../model/task-state.ts';
+import { findCondition } from '../../model/conditions.ts';
 import { byCreation, isGlobal, isJob, slotsOf } from '../orchestrator/slots.ts';
 import { preparePipeline, type Filter } from '../scheduler/filters.ts';
 import { hostPortKeys, recentFailures, tasksOf, versionKey, type NodeInfo } from '../scheduler/node-info.ts';
 import { FAILURES_MIN, rankAll } from '../scheduler/ranking.ts';
 import { replacedTasks } from '../scheduler/replaced.ts';
-import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE } from '../scheduler/scheduler.ts';
 import { clusterUsage, holdsPlace, type ClusterUsage } from '../scheduler/usage.ts';
 import { volumeBinding } from '../scheduler/volume-affinity.ts';
 import { strategyOf } from '../state/planner.ts';
@@ -302,7 +302,7 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
   }
   switch (state) {
     case 'new':
-      return { reason: said === 'created' ? 'waits for addresses and ports' : said, help: [] };
+      return { reason: task.status.error === '' ? 'waits for addresses and ports' : said, help: [] };
     case 'pending':
       return waiting(task, said, nodes);
     case 'assigned':
@@ -343,8 +343,8 @@ function delayOf(view: StateView, task: Task): string | null {
 }
 
 function waiting(task: Task, said: string, nodes: readonly NodeExplanation[]): Reason {
-  if (said === AWAITS_PLACE_MESSAGE || said.startsWith(AWAITS_VOLUME_MESSAGE))
-    return { reason: said, help: [] };
+  const reason = findCondition(task, 'Waiting')?.reason;
+  if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume') return { reason: said, help: [] };
   const looked = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
   if (looked.some((node) => node.refusals.length === 0))
     return { reason: 'a node can take it; it will be placed in the next turn', help: [] };

@@ -14,7 +14,8 @@ import {
   takeClaim,
   type AvailableResources,
 } from '../../model/placement/resource-claims.ts';
-import { isTerminalState, NODE_CHANGED, taskStateRank } from '../../model/task-state.ts';
+import { NODE_CHANGED } from '../../model/status-texts.ts';
+import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Action } from '../state/actions.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';

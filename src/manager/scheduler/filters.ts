@@ -11,17 +11,18 @@ import { platformMatches } from '../../model/placement/platform.ts';
 import { containersOf, earlySidecars, isPod } from '../../model/pod.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import { claimFits, isEmptyClaim, resourceClaim } from '../../model/placement/resource-claims.ts';
+import { localVolumes } from '../../model/placement/local-volumes.ts';
+import { type FilterName, filterPhrases as phrases, unschedulableText } from '../../model/status-texts.ts';
 import { reportedLevel } from '../state/feature-levels.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
-import { volumeFilter } from './volume-filter.ts';
 
 /** Whether one node passes, for the task the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
 
 /** One reason a node cannot take a task. */
 export interface Filter {
-  readonly name: string;
+  readonly name: FilterName;
   /**
    * @param terms the task's affinities, and those of others that concern it.
    * @param holders the nodes to which its volumes bind it.
@@ -31,20 +32,20 @@ export interface Filter {
   explain(count: number, task: Task): string;
 }
 
-function onNodes(count: number): string {
-  return count === 1 ? 'on 1 node' : `on ${count} nodes`;
+function nodesText(count: number): string {
+  return count === 1 ? '1 node' : `${count} nodes`;
 }
 
 const readyFilter: Filter = {
   name: 'ready',
   prepare: () => (info) => info.takesTasks,
-  explain: (count) => `${count === 1 ? '1 node' : `${count} nodes`} not available for new tasks`,
+  explain: (count) => `${nodesText(count)} ${phrases.ready}`,
 };
 
 const runtimeFilter: Filter = {
   name: 'runtime',
   prepare: (task) => (info) => info.node.description.runtimes.includes(task.spec.runtime),
-  explain: (count, task) => `runtime ${task.spec.runtime} is not available ${onNodes(count)}`,
+  explain: (count, task) => `runtime ${task.spec.runtime} ${phrases.runtime} ${nodesText(count)}`,
 };
 
 /** A worker from before pods would run the main container alone, or wait for a sidecar to end, and say nothing. */
@@ -55,7 +56,7 @@ const podFilter: Filter = {
     const ability = earlySidecars(spec).length > 0 ? 'runsEarlySidecars' : 'runsPods';
     return (info) => info.node.description[ability] === true;
   },
-  explain: (count) => `swarmd is too old for init containers and sidecars ${onNodes(count)}`,
+  explain: (count) => `swarmd is ${phrases.pods} and sidecars on ${nodesText(count)}`,
 };
 
 /** An older worker would ignore `hostIps` and publish the port on every address. */
@@ -63,7 +64,7 @@ const hostIpFilter: Filter = {
   name: 'host-ips',
   prepare: ({ endpointPorts }) =>
     endpointPorts.some(isBound) ? ({ node }) => reportedLevel(node) >= HOST_IPS_LEVEL : null,
-  explain: (count) => `swarmd is too old to publish a port on one address ${onNodes(count)}`,
+  explain: (count) => `swarmd is ${phrases['host-ips']} on ${nodesText(count)}`,
 };
 
 const engineFilter: Filter = {
@@ -75,7 +76,7 @@ const engineFilter: Filter = {
   },
   explain(count, task) {
     const newest = engineRequirements(task.spec).toSorted((a, b) => b.major - a.major)[0];
-    return `engine older than ${newest?.major} (needed for ${newest?.what}) ${onNodes(count)}`;
+    return `${phrases.engine} ${newest?.major} (needed for ${newest?.what}) on ${nodesText(count)}`;
   },
 };
 
@@ -85,7 +86,7 @@ const resourceFilter: Filter = {
     const claim = resourceClaim(task);
     return isEmptyClaim(claim) ? null : (info) => claimFits(info.available, claim);
   },
-  explain: (count) => `insufficient resources ${onNodes(count)}`,
+  explain: (count) => `${phrases.resources} on ${nodesText(count)}`,
 };
 
 /** Plugin names with and without the `:latest` tag are one plugin. */
@@ -119,7 +120,7 @@ const pluginFilter: Filter = {
       return offersPlugin(info, 'Log', logDriver);
     };
   },
-  explain: (count) => `missing plugin ${onNodes(count)}`,
+  explain: (count) => `${phrases.plugins} on ${nodesText(count)}`,
 };
 
 const constraintFilter: Filter = {
@@ -131,7 +132,7 @@ const constraintFilter: Filter = {
     if (!parsed.ok) return () => false;
     return (info) => constraintsHold(parsed.value, info.node);
   },
-  explain: (count) => `scheduling constraints not satisfied ${onNodes(count)}`,
+  explain: (count) => `${phrases.constraints} on ${nodesText(count)}`,
 };
 
 const platformFilter: Filter = {
@@ -141,7 +142,7 @@ const platformFilter: Filter = {
     if (platforms.length === 0) return null;
     return (info) => platforms.some((wanted) => platformMatches(wanted, info.node.description.platform));
   },
-  explain: (count) => `unsupported platform ${onNodes(count)}`,
+  explain: (count) => `${phrases.platform} on ${nodesText(count)}`,
 };
 
 const hostPortFilter: Filter = {
@@ -150,7 +151,7 @@ const hostPortFilter: Filter = {
     const keys = hostPortKeys(task);
     return keys.length === 0 ? null : (info) => keys.every((key) => !info.hostPorts.has(key));
   },
-  explain: (count) => `host-mode port already in use ${onNodes(count)}`,
+  explain: (count) => `${phrases['host-port']} on ${nodesText(count)}`,
 };
 
 const maxReplicasFilter: Filter = {
@@ -159,7 +160,7 @@ const maxReplicasFilter: Filter = {
     const limit = task.spec.placement.maxReplicasPerNode;
     return limit === 0 ? null : (info) => tasksOf(info, task.serviceId) < limit;
   },
-  explain: () => 'max replicas per node limit exceed',
+  explain: () => `${phrases['max-replicas']} exceed`,
 };
 
 const affinityFilter: Filter = {
@@ -168,7 +169,17 @@ const affinityFilter: Filter = {
     const required = terms.filter(({ term }) => term.required);
     return required.length === 0 ? null : (info) => required.every((term) => term.holds(info));
   },
-  explain: (count) => `affinity to other services not satisfied ${onNodes(count)}`,
+  explain: (count) => `${phrases.affinity} on ${nodesText(count)}`,
+};
+
+/** Keeps a task on the nodes that hold the data of its local volumes (volume-affinity.ts). */
+const volumeFilter: Filter = {
+  name: 'volumes',
+  prepare: (_task, _terms, holders) => (holders === undefined ? null : (info) => holders.has(info)),
+  explain(count, task) {
+    const names = localVolumes(task).map(({ name }) => name);
+    return `${phrases.volumes} ${names.join(', ')} on ${nodesText(count)}`;
+  },
 };
 
 /** Every filter, in the order nodes are checked. */
@@ -290,5 +301,5 @@ function explainNodes(active: readonly ActiveFilter[], nodes: Iterable<NodeInfo>
     .filter(({ count }) => count > 0)
     .toSorted((a, b) => b.count - a.count)
     .map(({ filter, count }) => filter.explain(count, task));
-  return reasons.length === 0 ? 'no suitable node' : `no suitable node (${reasons.join('; ')})`;
+  return unschedulableText(reasons);
 }

@@ -8,6 +8,7 @@
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
 import type { Task, TaskStatus } from '../../model/objects.ts';
+import { AWAITS_PLACE_MESSAGE, AWAITS_VOLUME_MESSAGE, withoutNodeCounts } from '../../model/status-texts.ts';
 import type { Action } from '../state/actions.ts';
 import {
   type Arrivals,
@@ -37,12 +38,6 @@ import { recordPlacement } from './volume-records.ts';
 
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
-
-/** Status text of a task whose best place is still its predecessor's. */
-export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
-
-/** Begins the status text of a task whose volume is still in use by its predecessor. */
-export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volume to stop';
 
 /** Node counts in a reason are brought up to date at most this often, however often nodes come and go. */
 export const REASON_REFRESH_MS = 30_000;
@@ -327,11 +322,6 @@ function claimOf(task: Task, info: NodeInfo): Pick<Task, 'genericResources' | 'g
   return genericNames === undefined ? { genericResources } : { genericResources, genericNames };
 }
 
-/** The reason without its numbers: what must differ for the text to be rewritten at once. */
-function withoutCounts(reason: string): string {
-  return reason.replace(/\b\d+ nodes?\b/g, '# nodes');
-}
-
 function explainGroup(draft: Draft, { key, tasks, pipeline, node, binding }: Unplaced): void {
   const refusals = pipeline.explain(node === null ? draft.usage.nodes : [node]);
   // First, so that it shows where the text is truncated.
@@ -349,7 +339,8 @@ function explainTask(task: Task, reason: string, draft: Draft): number | null {
   const { status } = task;
   if (status.error === reason) return null;
   const refreshAt = status.at + REASON_REFRESH_MS;
-  if (withoutCounts(status.error) === withoutCounts(reason) && draft.nowMs < refreshAt) return refreshAt;
+  if (withoutNodeCounts(status.error) === withoutNodeCounts(reason) && draft.nowMs < refreshAt)
+    return refreshAt;
   draft.actions.push({
     kind: 'patch-task',
     id: task.id,

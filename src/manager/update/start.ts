@@ -9,6 +9,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { keepScaledReplicas } from '../../model/autoscale.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { updateFailureText } from '../../model/status-texts.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
 import { isJob } from '../orchestrator/slots.ts';
 
@@ -111,7 +112,7 @@ export function automaticRollback(service: Service, taskId: string, nowMs: numbe
     updateStatus: {
       state: 'rollback_started',
       startedAt: laterThan(service.updateStatus?.startedAt, nowMs),
-      message: `update rolled back due to failure or early termination of task ${taskId}`,
+      message: updateFailureText('update rolled back', taskId),
     },
   };
 }

@@ -12,6 +12,7 @@
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
+import { updateFailureText } from '../../model/status-texts.ts';
 import { assertDefined } from '../../base/assert.ts';
 import { isDue } from '../orchestrator/deadline.ts';
 import {
@@ -184,7 +185,7 @@ function failureAction(
     updateStatus: {
       ...status,
       state: rollback ? 'rollback_paused' : 'paused',
-      message: `${subject} paused due to failure or early termination of task ${task}`,
+      message: updateFailureText(`${subject} paused`, task),
     },
   };
 }

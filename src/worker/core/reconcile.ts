@@ -12,6 +12,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 import { compareTaskStates, isTerminalState } from '../../model/task-state.ts';
 import { awaitsUnrouting } from '../../model/session/messages.ts';
+import { progressText } from '../../model/status-texts.ts';
 import {
   DRAIN_MS,
   UNROUTED_WAIT_MS,
@@ -318,7 +319,7 @@ function absorbFailure(draft: Draft, event: Extract<WorkerEvent, { kind: 'failed
 function absorbProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { kind: 'progress' }>): void {
   const local = draft.tasks.get(taskId);
   if (local === undefined || local.busy === null || local.aborting) return;
-  const status = { ...local.status, message: `${local.status.state}: ${note}` };
+  const status = { ...local.status, message: progressText(local.status.state, note) };
   draft.tasks.set(taskId, { ...local, status });
   if (local.assigned) draft.effects.push({ kind: 'report', taskId, status });
 }

@@ -31,6 +31,8 @@ import {
 } from '../../../src/model/objects.ts';
 import type { ClusterSpec, ServiceSpec } from '../../../src/model/spec.ts';
 import type { TaskChannel } from '../../../src/model/task-io.ts';
+import { type TaskView, withConditions } from '../../../src/model/conditions.ts';
+import { serviceConditions } from '../../../src/model/service-conditions.ts';
 
 type Handlers = { [M in ApiMethod]: (params: ApiParams<M>) => ApiResult<M> };
 
@@ -71,6 +73,8 @@ export class FakeApi implements ApiClient {
   readonly failures = new Map<ApiMethod, SwarmdError>();
   /** False: as earlier versions, which do not know that parameter of `config.list`. */
   listsWithoutData = true;
+  /** False: responds like a manager of 0.1.0, without conditions. */
+  sendsConditions = true;
   /** What happens just before the next call of a method: somebody else is faster, or it is refused. */
   readonly meddlers = new Map<ApiMethod, (params: { readonly spec?: unknown }) => unknown>();
   readonly #random = seededRandom(1);
@@ -337,8 +341,8 @@ export class FakeApi implements ApiClient {
       }
       return this.addService(spec);
     },
-    'service.list': ({ stack }) => ofStack(this.services, stack),
-    'service.inspect': ({ ref }) => this.service(ref),
+    'service.list': ({ stack }) => ofStack(this.services, stack).map((service) => this.#serviceView(service)),
+    'service.inspect': ({ ref }) => this.#serviceView(this.service(ref)),
     'service.update': ({ ref, version, spec }) => this.#change(this.service(ref), version, spec),
     'service.rollback': ({ ref, version }) => {
       const service = this.service(ref);
@@ -377,17 +381,19 @@ export class FakeApi implements ApiClient {
     },
     'task.list': ({ service, node, stack }) => {
       const wanted = service === null ? null : this.service(service).id;
-      return this.tasks.filter(
-        (task) =>
-          (wanted === null || task.serviceId === wanted) &&
-          (node === null || task.nodeId === node) &&
-          (stack === null || task.serviceAnnotations.labels[STACK_LABEL] === stack),
-      );
+      return this.tasks
+        .filter(
+          (task) =>
+            (wanted === null || task.serviceId === wanted) &&
+            (node === null || task.nodeId === node) &&
+            (stack === null || task.serviceAnnotations.labels[STACK_LABEL] === stack),
+        )
+        .map((task) => this.#taskView(task));
     },
     'task.inspect': ({ ref }) => {
       const task = this.tasks.find((candidate) => candidate.id.startsWith(ref));
       if (task === undefined) throw new SwarmdError('NOT_FOUND', `there is no task "${ref}"`);
-      return task;
+      return this.#taskView(task);
     },
     'network.create': ({ spec }) =>
       add(this.networks, { id: this.id(), meta: this.meta(), spec, subnet: '10.0.1.0/24', vni: 4097 }),
@@ -440,6 +446,16 @@ export class FakeApi implements ApiClient {
     },
     'config.remove': ({ ref }) => remove(this.configs, find('config', this.configs, ref)),
   };
+
+  #serviceView(service: ServiceView): ServiceView {
+    if (!this.sendsConditions) return service;
+    const tasks = this.tasks.filter((task) => task.serviceId === service.id);
+    return { ...service, conditions: serviceConditions(service, tasks, this.nodes, this.nowMs) };
+  }
+
+  #taskView(task: Task): TaskView {
+    return this.sendsConditions ? withConditions(task) : task;
+  }
 
   #node(ref: string): NodeView {
     const node = this.nodes.find((other) => other.description.hostname === ref || other.id.startsWith(ref));

@@ -44,7 +44,7 @@ describe('waiting for a service that does not come up', () => {
   });
 
   it('tells where the output is when the tasks ended by themselves', async () => {
-    const exit = status('failed', 'task: non-zero exit (3)');
+    const exit = { ...status('failed', 'exit 3'), container: { containerId: 'c', pid: 0, exitCode: 3 } };
     const { stderr } = await waitWhile((cli, service) =>
       fail(cli, service, { finished: true, status: exit }),
     );
@@ -108,7 +108,7 @@ describe('waiting for a service that does not come up', () => {
   });
 
   it('ends when there is no place, or a task does not get ready', async () => {
-    const noPlace = status('pending', '', 'no suitable node (x)');
+    const noPlace = status('pending', 'no suitable node (x)');
     const first = await waitWhile((cli, service) => void cli.api.addTask(service, { status: noPlace }));
     assert.equal(first.exitCode, 1);
     assert.match(first.stderr, /web does not come up: no suitable node \(x\)/);
@@ -159,28 +159,28 @@ describe('patience', () => {
     assert.equal(patience.lostBecause(updating, cli.api.tasks, 0, 0), null);
     assert.equal(patience.lostBecause(service, cli.api.tasks, 0, 0), null);
     fail(cli, service);
-    assert.match(patience.lostBecause(service, cli.api.tasks, 0, 0) ?? '', /in a row/);
+    assert.match(patience.lostBecause(service, cli.api.tasks, 0, 0)?.message ?? '', /in a row/);
   });
 
   it('begins anew when another task came up, and is longer for one that was started', async () => {
     const service = await web();
-    const task = cli.api.addTask(service, { status: status('pending', '', 'no suitable node') });
+    const task = cli.api.addTask(service, { status: status('pending', 'no suitable node') });
     const patience = new ProgressDeadline([task]);
     assert.equal(patience.lostBecause(service, [task], 0, 0), null);
     assert.equal(patience.lostBecause(service, [task], 1, UNSCHEDULABLE_MS), null);
-    assert.equal(patience.lostBecause(service, [task], 1, 2 * UNSCHEDULABLE_MS), 'no suitable node');
+    assert.equal(patience.lostBecause(service, [task], 1, 2 * UNSCHEDULABLE_MS)?.message, 'no suitable node');
     const started = { ...task, status: status('starting', 'not ready') };
     const longer = new ProgressDeadline([started]);
     longer.lostBecause(service, [started], 0, 0);
     assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS - 1), null);
-    assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS), 'not ready');
+    assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS)?.message, 'not ready');
   });
 
   it('lasts while tasks of the job are at work', async () => {
     const service = { ...(await web()), jobIteration: 0 };
     const waiting = cli.api.addTask(service, {
       jobIteration: 0,
-      status: status('pending', '', 'no suitable node'),
+      status: status('pending', 'no suitable node'),
     });
     const atWork = cli.api.addTask(service, { jobIteration: 0 });
     const patience = new ProgressDeadline([]);

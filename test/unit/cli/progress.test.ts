@@ -6,6 +6,7 @@ import type { ServiceView } from '../../../src/model/api.ts';
 import type { Task, UpdateStatus } from '../../../src/model/objects.ts';
 import type { ServiceMode } from '../../../src/model/spec.ts';
 import type { TaskState } from '../../../src/model/task-state.ts';
+import { updateFailureText } from '../../../src/model/status-texts.ts';
 import { TestCli } from '../../support/cli.ts';
 import { FakeApi } from '../../support/fakes/api.ts';
 
@@ -18,6 +19,11 @@ function status(state: TaskState, text: { message?: string; error?: string } = {
   return { state, at: 0, message: text.message ?? '', error: text.error ?? '' };
 }
 
+function viewOf(of: ServiceView, tasks: readonly Task[], nodes: FakeApi['nodes']) {
+  const view = progressView(of, tasks, nodes, 0);
+  return { ...view, errors: view.errors.map(({ message }) => message), message: view.interruption.message };
+}
+
 const three: ServiceMode = { kind: 'replicated', replicas: 3 };
 
 describe('the progress of a replicated service', () => {
@@ -28,7 +34,7 @@ describe('the progress of a replicated service', () => {
       slot: 1,
       status: status('preparing', { error: 'the registry is away' }),
     });
-    const view = progressView(web, api.tasks, api.nodes);
+    const view = viewOf(web, api.tasks, api.nodes);
     assert.deepEqual(view.errors, [`task ${task.id.slice(0, 12)} preparing: the registry is away`]);
   });
 
@@ -40,7 +46,7 @@ describe('the progress of a replicated service', () => {
     const why = 'port tcp/8080 of service web is in use on this node by another process';
     const warnings = [why, 'port tcp/8080 of service website is in use', 'no route'];
     const told = { ...node, description: { ...node.description, warnings } };
-    const view = progressView(web, api.tasks, [told]);
+    const view = viewOf(web, api.tasks, [told]);
     assert.deepEqual(view.errors, [`beta: ${why}`]);
     assert.equal(view.lines.at(-1), view.errors[0]);
   });
@@ -48,7 +54,7 @@ describe('the progress of a replicated service', () => {
   it('has a line a slot and is done when all run', () => {
     const api = new FakeApi();
     const web = service(api, three);
-    assert.deepEqual(progressView(web, api.tasks, api.nodes).lines, [
+    assert.deepEqual(viewOf(web, api.tasks, api.nodes).lines, [
       'overall progress: 0 out of 3 tasks',
       '1/3: waiting',
       '2/3: waiting',
@@ -60,7 +66,7 @@ describe('the progress of a replicated service', () => {
       slot: 3,
       status: status('pending', { message: 'no suitable node (x)', error: 'no suitable node (x)' }),
     });
-    const view = progressView(web, api.tasks, api.nodes);
+    const view = viewOf(web, api.tasks, api.nodes);
     assert.equal(view.state, 'progressing');
     assert.deepEqual(view.lines, [
       'overall progress: 1 out of 3 tasks',
@@ -81,8 +87,8 @@ describe('the progress of a replicated service', () => {
       specVersion: before.specVersion + 5,
       spec: { ...before.spec, task: { ...before.spec.task, container } },
     };
-    assert.equal(progressView(before, api.tasks, api.nodes).state, 'converged');
-    assert.equal(progressView(after, api.tasks, api.nodes).done, 0);
+    assert.equal(viewOf(before, api.tasks, api.nodes).state, 'converged');
+    assert.equal(viewOf(after, api.tasks, api.nodes).done, 0);
   });
 
   it('counts tasks that only the placement told apart', () => {
@@ -95,7 +101,7 @@ describe('the progress of a replicated service', () => {
       specVersion: before.specVersion + 5,
       spec: { ...before.spec, task: { ...before.spec.task, placement } },
     };
-    assert.equal(progressView(after, api.tasks, api.nodes).state, 'converged');
+    assert.equal(viewOf(after, api.tasks, api.nodes).state, 'converged');
   });
 
   it('waits for tasks that are to go, and for the update to end', () => {
@@ -103,11 +109,11 @@ describe('the progress of a replicated service', () => {
     const web = service(api, { kind: 'replicated', replicas: 1 });
     api.addTask(web, { slot: 1 });
     api.addTask(web, { slot: 2 });
-    assert.equal(progressView(web, api.tasks, api.nodes).state, 'progressing');
+    assert.equal(viewOf(web, api.tasks, api.nodes).state, 'progressing');
     const updating: UpdateStatus = { state: 'updating', startedAt: 0, message: '' };
     const one = api.tasks.slice(0, 1);
-    assert.equal(progressView({ ...web, updateStatus: updating }, one, api.nodes).state, 'progressing');
-    assert.equal(progressView(web, one, api.nodes).state, 'converged');
+    assert.equal(viewOf({ ...web, updateStatus: updating }, one, api.nodes).state, 'progressing');
+    assert.equal(viewOf(web, one, api.nodes).state, 'converged');
   });
 
   it('ends with a paused update or a rollback', () => {
@@ -118,11 +124,7 @@ describe('the progress of a replicated service', () => {
       ['rollback_completed', 'rolled-back'],
       ['rollback_paused', 'rollback-paused'],
     ] as const) {
-      const view = progressView(
-        { ...web, updateStatus: { state, startedAt: 0, message: 'why' } },
-        [],
-        api.nodes,
-      );
+      const view = viewOf({ ...web, updateStatus: { state, startedAt: 0, message: 'why' } }, [], api.nodes);
       assert.deepEqual([view.state, view.message], [wanted, 'why']);
     }
   });
@@ -139,7 +141,7 @@ describe('the progress of a replicated service', () => {
     const task = { ...web.spec.task, forceUpdate: 1 };
     const now = { ...web, spec: { ...web.spec, task }, specVersion: web.specVersion + 1, updateStatus };
     assert.equal(
-      progressView(now, api.tasks, api.nodes).message,
+      viewOf(now, api.tasks, api.nodes).message,
       `rollback completed: task ${old.id.slice(0, 12)} ended, with exit code 0`,
     );
   });
@@ -151,21 +153,15 @@ describe('the progress of a replicated service', () => {
       desiredState: 'shutdown',
       status: status('failed', { error: 'task: non-zero exit (1)' }),
     });
-    const { errors, lines } = progressView(web, api.tasks, api.nodes);
+    const { errors, lines } = viewOf(web, api.tasks, api.nodes);
     assert.deepEqual(errors, [`task ${task.id.slice(0, 12)} failed: task: non-zero exit (1)`]);
     assert.equal(lines[1], '1/1: failed (task: non-zero exit (1))');
   });
 
   it('is one line for many slots, and done at once for none', () => {
     const api = new FakeApi();
-    assert.equal(
-      progressView(service(api, { kind: 'replicated', replicas: 21 }), [], api.nodes).lines.length,
-      1,
-    );
-    assert.equal(
-      progressView(service(api, { kind: 'replicated', replicas: 0 }), [], api.nodes).state,
-      'converged',
-    );
+    assert.equal(viewOf(service(api, { kind: 'replicated', replicas: 21 }), [], api.nodes).lines.length, 1);
+    assert.equal(viewOf(service(api, { kind: 'replicated', replicas: 0 }), [], api.nodes).state, 'converged');
   });
 });
 
@@ -174,7 +170,7 @@ describe('the progress of other modes', () => {
     const api = new FakeApi();
     const agent = service(api, { kind: 'global' });
     api.addTask(agent, { slot: 0 });
-    const view = progressView(agent, api.tasks, api.nodes);
+    const view = viewOf(agent, api.tasks, api.nodes);
     assert.deepEqual(view.lines, ['overall progress: 1 out of 1 tasks', 'alpha: running   [========>]']);
     assert.equal(view.state, 'converged');
   });
@@ -188,12 +184,12 @@ describe('the progress of other modes', () => {
     );
     api.addTask(job, { jobIteration: 1, status: status('complete'), desiredState: 'complete' });
     api.addTask(job, { jobIteration: 2, status: status('complete'), desiredState: 'complete' });
-    assert.deepEqual(progressView(job, api.tasks, api.nodes).lines, [
+    assert.deepEqual(viewOf(job, api.tasks, api.nodes).lines, [
       'job progress: 1 out of 2 complete',
       'active tasks: 0',
     ]);
     api.addTask(job, { jobIteration: 2, status: status('complete'), desiredState: 'complete' });
-    assert.equal(progressView(job, api.tasks, api.nodes).state, 'converged');
+    assert.equal(viewOf(job, api.tasks, api.nodes).state, 'converged');
   });
 
   it('a global job whose task failed once is done when its second completed', () => {
@@ -202,7 +198,7 @@ describe('the progress of other modes', () => {
     const job = service(api, { kind: 'global-job' }, { jobIteration: 0, taskCounts });
     api.addTask(job, { jobIteration: 0, status: status('failed'), desiredState: 'shutdown' });
     api.addTask(job, { jobIteration: 0, status: status('complete'), desiredState: 'complete' });
-    assert.equal(progressView(job, api.tasks, api.nodes).state, 'converged');
+    assert.equal(viewOf(job, api.tasks, api.nodes).state, 'converged');
   });
 });
 
@@ -221,17 +217,33 @@ describe('waiting', () => {
 
   it('exits with 1 when the update pauses', async () => {
     const { exitCode, stderr } = await update('paused');
-    assert.deepEqual([exitCode, stderr], [1, 'Error: the reason\n']);
+    assert.deepEqual(
+      [exitCode, stderr],
+      [1, 'Error: the reason\nThe next update goes on from here; to go back: swarmd service rollback web\n'],
+    );
   });
 
-  it('tells the way back from an update that pauses', async () => {
-    const cli = new TestCli();
-    await cli.run('service', 'create', '-d', '--name', 'web', 'nginx:1');
-    const updateStatus = { state: 'paused', startedAt: 0, message: 'update paused due to x' } as const;
-    cli.api.settle = (web) => cli.api.put({ ...web, updateStatus });
-    const { stderr } = await cli.run('service', 'update', '--image', 'nginx:2', 'web');
-    assert.match(stderr, /to go back: swarmd service rollback web\n$/);
+  it('suggests no rollback when the rollback itself pauses', async () => {
+    assert.equal((await update('rollback_paused')).stderr, 'Error: the reason\n');
   });
+
+  for (const sendsConditions of [true, false]) {
+    it(`reports the task that paused an update, ${sendsConditions ? 'with' : 'without'} conditions from the manager`, async () => {
+      const cli = new TestCli();
+      cli.api.sendsConditions = sendsConditions;
+      await cli.run('service', 'create', '-d', '--name', 'web', 'nginx:1');
+      cli.api.settle = (web) => {
+        const container = { containerId: 'c', pid: 0, exitCode: 3 };
+        const { id } = cli.api.addTask(web, {
+          status: { ...status('failed', { error: 'boom' }), container },
+        });
+        const message = updateFailureText('update paused', id);
+        cli.api.put({ ...web, updateStatus: { state: 'paused', startedAt: 0, message } });
+      };
+      const { stderr } = await cli.run('service', 'update', '--image', 'nginx:2', 'web');
+      assert.match(stderr, /^Error: update paused .*: boom\n.*service rollback web\n.*service logs web\n$/);
+    });
+  }
 
   it('exits with 0 after an automatic rollback, with 1 when strict', async () => {
     assert.equal((await update('rollback_completed')).exitCode, 0);

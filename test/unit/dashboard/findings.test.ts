@@ -3,11 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ScaledView } from '../../../src/cli/output/autoscale.ts';
 import { findingsOf, assessServices } from '../../../src/dashboard/server/findings.ts';
-import {
-  FAILURE_MEMORY_MS,
-  serviceHealth,
-  GRACE_PERIOD_MS,
-} from '../../../src/dashboard/server/service-health.ts';
+import { serviceHealth } from '../../../src/dashboard/server/service-health.ts';
+import { FAILURE_WINDOW_MS, GRACE_PERIOD_MS } from '../../../src/model/service-conditions.ts';
 import { overviewOf } from '../../../src/dashboard/server/pages.ts';
 import { placementHelp } from '../../../src/dashboard/server/placement-help.ts';
 import type { Finding } from '../../../src/dashboard/views.ts';
@@ -16,7 +13,7 @@ import { defaultAutoscaleConfig } from '../../../src/model/defaults.ts';
 import type { NodeExplanation } from '../../../src/model/forecast.ts';
 import type { NodeId } from '../../../src/model/ids.ts';
 import type { Service, Task } from '../../../src/model/objects.ts';
-import { NODE_CHANGED } from '../../../src/model/task-state.ts';
+import { NODE_CHANGED } from '../../../src/model/status-texts.ts';
 import { aNode, aService, aServiceSpec, aTask } from '../../support/fixtures/builders.ts';
 
 const NOW = 1_800_000_000_000;
@@ -73,7 +70,7 @@ describe('what is wrong with a service', () => {
     const pending = task('web', 'pending', 5_000, 'no suitable node (1 node is down)');
     assert.equal(
       judge(service('web', 0, 1), pending),
-      'broken, no place: runs 0 of 1 task | no suitable node (1 node is down)',
+      'broken, unschedulable: runs 0 of 1 task | no suitable node (1 node is down)',
     );
     assert.match(
       judge(service('web', 1, 2), pending, task('web', 'running', 9e6)),
@@ -88,6 +85,13 @@ describe('what is wrong with a service', () => {
     assert.equal(judge(service('web', 1, 1), ...failures, task('web', 'running', 1_000)), wanted);
     const steady = task('web', 'running', GRACE_PERIOD_MS + 1);
     assert.match(judge(service('web', 2, 2), ...failures, steady), /^troubled, keeps failing/);
+  });
+
+  it('is what the manager reports, if it reports anything', () => {
+    const conditions = [
+      { type: 'Degraded', reason: 'SlowStart', message: 'is slow', cause: 'pull' },
+    ] as const;
+    assert.equal(judge({ ...service('web', 1, 1), conditions }), 'troubled, slow to start: is slow | pull');
   });
 
   it('is not blamed for tasks that had to leave their node', () => {
@@ -106,7 +110,7 @@ describe('what is wrong with a service', () => {
       judge(service('web', 1, 1), ...failures(GRACE_PERIOD_MS + 2), running),
       /^notice.*failed 2 times/,
     );
-    assert.equal(judge(service('web', 1, 1), ...failures(FAILURE_MEMORY_MS), running), 'fine, running');
+    assert.equal(judge(service('web', 1, 1), ...failures(FAILURE_WINDOW_MS), running), 'fine, running');
   });
 
   it('is no failure of a version that was replaced', () => {
@@ -121,7 +125,7 @@ describe('what is wrong with a service', () => {
       judge(service('web', 2, 3, { updateStatus }), failed, task('web', 'running', 9e6)),
       'troubled, update paused: runs 2 of 3 tasks, and its update is paused | no such file',
     );
-    const givenUp = task('web', 'failed', FAILURE_MEMORY_MS * 9, 'exit 7', { finished: true });
+    const givenUp = task('web', 'failed', FAILURE_WINDOW_MS * 9, 'exit 7', { finished: true });
     assert.equal(judge(service('web', 0, 1), givenUp), 'broken, failed: runs 0 of 1 task | exit 7');
     const done = task('web', 'complete', 9e6, '', { finished: true });
     assert.equal(judge(service('web', 0, 1), done), 'fine, complete');
@@ -131,7 +135,7 @@ describe('what is wrong with a service', () => {
     const autoscale = { ...defaultAutoscaleConfig, max: 4 };
     const busy = service('web', 4, 4, { spec: aServiceSpec('web', { autoscale }) });
     const autoscaling = { needed: 9, measured: 4, held: '4 tasks are the most it may have' };
-    assert.match(judge({ ...busy, autoscaling }), /^troubled, at its limit: needs 9 tasks .*may have 4/);
+    assert.match(judge({ ...busy, autoscaling }), /^troubled, at its limit: needs 9 tasks .*maximum is 4/);
     assert.equal(judge({ ...busy, autoscaling: { ...autoscaling, needed: 4 } }), 'fine, running');
   });
 
@@ -165,7 +169,7 @@ describe('what is wrong with a service', () => {
       judge(after('failed'), failed),
       'troubled, last run failed: failed in its last run | disk full',
     );
-    assert.equal(judge(after('complete')), 'fine, waits for its time');
+    assert.equal(judge(after('complete')), 'fine, scheduled');
     const once = service('once', 0, 1, { spec: aServiceSpec('once', job) });
     assert.match(judge(once, { ...failed, serviceId: once.id }), /^troubled, failed.*disk full/);
     const complete = { ...once, taskCounts: { running: 0, desired: 1, completed: 1 } };

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { clusterMetrics, MEASURED_SERVICES_MAX, stateMetrics } from '../../../src/manager/cluster-metrics.ts';
 import { ManagerMetrics } from '../../../src/manager/metrics.ts';
 import { filters } from '../../../src/manager/scheduler/filters.ts';
-import { pendingReasons, reasonsIn } from '../../../src/manager/scheduler/reasons.ts';
+import { filterReasons, filtersIn } from '../../../src/model/status-texts.ts';
 import type { Action } from '../../../src/manager/state/actions.ts';
 import { encodeBatch } from '../../../src/manager/state/codec.ts';
 import { StoreStateMachine } from '../../../src/manager/state-machine.ts';
@@ -31,7 +31,7 @@ describe('why tasks wait', () => {
   it('every filter is known by its own words', () => {
     for (const filter of filters) {
       for (const count of [1, 3]) {
-        assert.deepEqual(reasonsIn(`no suitable node (${filter.explain(count, makeTask('t'))})`), [
+        assert.deepEqual(filtersIn(`no suitable node (${filter.explain(count, makeTask('t'))})`), [
           filter.name,
         ]);
       }
@@ -39,8 +39,8 @@ describe('why tasks wait', () => {
   });
 
   it('words of another version are none of the known reasons', () => {
-    assert.deepEqual(reasonsIn('no suitable node (wrong phase of the moon)'), ['other']);
-    assert.deepEqual(reasonsIn(''), ['other']);
+    assert.deepEqual(filtersIn('no suitable node (wrong phase of the moon)'), ['other']);
+    assert.deepEqual(filtersIn(''), ['other']);
   });
 
   it('a task counts for each reason', () => {
@@ -54,7 +54,7 @@ describe('why tasks wait', () => {
       ],
     });
     const value = told(clusterMetrics(store, new Map()));
-    const counts = ['allocation', ...pendingReasons].map((reason) => [
+    const counts = ['allocation', ...filterReasons].map((reason) => [
       reason,
       value(`swarmd_pending_tasks{reason="${reason}"}`),
     ]);

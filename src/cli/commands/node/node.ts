@@ -10,6 +10,7 @@ import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { retryOnConflict } from '../../connection/conflict-retry.ts';
 import { forEachRef, withNearestName } from '../../connection/lookup.ts';
 import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
+import { printFailure } from '../../output/errors.ts';
 import { prettyNode } from '../../output/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
@@ -100,7 +101,7 @@ function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeS
       forEachRef(
         refs,
         async (ref) => printLine(cli, await retryOnConflict(() => setRole(cli, api, ref, role))),
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       ),
     );
   });
@@ -200,7 +201,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
         async (ref) => {
           found.push(await inspectNode(cli, api, ref));
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       );
       if (pretty === true) for (const node of found) cli.terminal.stdout.write(prettyNode(node));
       else printInspect(cli, found, format);
@@ -305,7 +306,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
             );
           }
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       ),
     );
   });

@@ -9,6 +9,7 @@ import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { forEachRef, withNearestName } from '../../connection/lookup.ts';
 import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
+import { printFailure } from '../../output/errors.ts';
 import {
   autoscaleColumns,
   scheduleColumns,
@@ -133,7 +134,7 @@ export function registerServicePs(parent: SwarmdCommand, run: Run): void {
             ...(await api.call('task.list', { service: service.id, node: null, stack: null }, { signal })),
           );
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       );
       const options = self.opts<TaskFlags>();
       if (exitCode === 0 || tasks.length > 0) printTasks(cli, tasks, nodes, options);
@@ -205,7 +206,7 @@ export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
         async (ref) => {
           found.push(await viewService(cli, api, ref));
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       );
       if (pretty === true) {
         const networks = await api.call('network.list', { stack: null }, { signal: cli.interrupt });
@@ -232,7 +233,7 @@ export function registerServiceRemove(parent: SwarmdCommand, run: Run): void {
           await api.call('service.remove', { ref: service.id }, { signal: cli.interrupt });
           printLine(cli, ref);
         },
-        (error) => printError(cli, `Error: ${error.message}`),
+        (error) => printFailure(cli, error),
       ),
     );
   });

@@ -9,7 +9,8 @@ import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { retryOnConflict, requireSameSpec } from '../../connection/conflict-retry.ts';
 import { fetchIds, forEachRef } from '../../connection/lookup.ts';
-import { printError, printLine } from '../../output/format.ts';
+import { printLine } from '../../output/format.ts';
+import { printFailure } from '../../output/errors.ts';
 import { type ResolvedImage, resolveImage, withImage } from '../../image-digest.ts';
 import { warnOfRootProcesses } from '../../flags/process.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
@@ -155,7 +156,7 @@ async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[
   const timeoutMs = new FlagReader(command.opts()).durationMs('timeout') ?? null;
   return withApi(command, cli, async (api) => {
     const scaled: Service[] = [];
-    const failed = (error: SwarmdError): void => printError(cli, `Error: ${error.message}`);
+    const failed = (error: SwarmdError): void => printFailure(cli, error);
     let exitCode = await forEachRef(
       [...wanted.keys()],
       async (ref) => {

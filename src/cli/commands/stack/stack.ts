@@ -9,7 +9,8 @@ import type { Run, SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { listConfigs } from '../../connection/lookup.ts';
-import { naturalCompare, printError, printLine, printList } from '../../output/format.ts';
+import { naturalCompare, printLine, printList } from '../../output/format.ts';
+import { printFailure } from '../../output/errors.ts';
 import { printServices, printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 import { registerStackConfig } from './config.ts';
 import { registerStackDeploy } from './deploy.ts';
@@ -128,7 +129,7 @@ export async function removeStack(
     api.call('network.list', { stack }, { signal }),
   ]);
   if (services.length + secrets.length + configs.length + networks.length === 0) {
-    printError(cli, `Error: ${(await noStack(cli, api, stack)).message}`);
+    printFailure(cli, await noStack(cli, api, stack));
     return false;
   }
   for (const service of services) {
@@ -147,7 +148,7 @@ export async function removeStack(
       printLine(cli, `Removing ${kind} ${name}`);
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
-      printError(cli, `Error: ${error.message}`);
+      printFailure(cli, error);
       isWhole = false;
     }
   }

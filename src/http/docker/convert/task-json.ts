@@ -4,7 +4,7 @@
  * Invariant: what is between quotes here as it is cannot need an escape: ids, states, times.
  */
 import type { Network, Task, TaskStatus } from '../../../model/objects.ts';
-import { warningsOf } from '../../../model/task-warnings.ts';
+import { warningsOf } from '../../../model/status-texts.ts';
 import { attachedNetwork } from './objects.ts';
 import { portToDocker } from './service-spec.ts';
 import { genericToDocker, taskSpecToDocker } from './task-spec.ts';

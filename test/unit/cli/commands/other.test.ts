@@ -153,7 +153,7 @@ describe('stack deploy', () => {
         state: 'pending',
         at: 0,
         message: 'no suitable node (1 node not available)',
-        error: '',
+        error: 'no suitable node (1 node not available)',
       } as const;
       cli.api.addTask(service, { status });
     };

@@ -222,7 +222,11 @@ describe('API: service updates', () => {
     const { specVersion } = await api.call('service.create', { spec: first });
     const scaleTo = async (replicas: number) => {
       const service = await api.call('service.inspect', { ref: 'web' });
-      const { taskCounts: _counts, ...object } = {
+      const {
+        taskCounts: _counts,
+        conditions: _conditions,
+        ...object
+      } = {
         ...service,
         spec: { ...service.spec, mode: mode(replicas) },
       };
@@ -476,6 +480,27 @@ describe('API: service updates', () => {
     ]);
     const counts = { running: 1, desired: 2, completed: 1 };
     assert.deepEqual((await api.call('service.inspect', { ref: 'once' })).taskCounts, counts);
+  });
+
+  it('reports the conditions of services and tasks, and stores none', async () => {
+    const api = setUp();
+    const { id: serviceId, conditions } = await makers.service(api, 'web');
+    assert.deepEqual(conditions, [{ type: 'Progressing', reason: 'Starting', message: 'is starting' }]);
+    const error = 'no suitable node (insufficient resources on 1 node)';
+    const status = { state: 'pending', at: api.context.nowMs(), message: error, error } as const;
+    api.log.apply([
+      { kind: 'create', table: 'task', object: aTask('t1', 'x', 'pending', { serviceId, status }) },
+    ]);
+    const blocked = [{ type: 'Blocked', reason: 'Unschedulable', message: error, filters: ['resources'] }];
+    const [task] = await api.call('task.list', { service: null, node: null, stack: null });
+    assert.deepEqual(task?.conditions, blocked);
+    assert.deepEqual((await api.call('task.inspect', { ref: 't1' })).conditions, blocked);
+    const [service] = await api.call('service.list', { stack: null });
+    assert.deepEqual(service?.conditions, [
+      { type: 'Unavailable', reason: 'Unschedulable', message: 'runs 0 of 1 task', cause: error },
+    ]);
+    const { view } = api.context;
+    assert.ok([...view.all('service'), ...view.all('task')].every((object) => !('conditions' in object)));
   });
 
   it('refuses a change over the limit of the log, saying the limit', async () => {

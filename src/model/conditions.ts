@@ -1,0 +1,174 @@
+/**
+ * Conditions: what is true of a task or a service right now, as codes for programs and a message for people.
+ *
+ * Managers compute them for each API response; they are never stored. A condition is listed only while it holds. Types and
+ * reasons are public names: later versions may add some, so clients must tolerate unknown ones.
+ *
+ * @see docs/adr/0044-conditions.md
+ */
+import type { Task } from './objects.ts';
+import {
+  type FilterReason,
+  filtersIn,
+  isNodeChangedError,
+  pendingReasonOf,
+  progressIn,
+  warningsOf,
+} from './status-texts.ts';
+import { isTerminalState } from './task-state.ts';
+
+interface Condition<Type extends string, Reason extends string> {
+  readonly type: Type;
+  readonly reason: Reason;
+  /** For people. Its wording may change. */
+  readonly message: string;
+}
+
+export type TaskCondition =
+  /** The task is on its way to running; nothing is wrong. */
+  | Condition<'Waiting', 'Scheduling' | 'AwaitingPredecessor' | 'AwaitingVolume' | 'Preparing'>
+  /** The task cannot advance; it is retried. */
+  | Condition<'Blocked', 'AllocationFailed' | 'Retrying' | 'NotReady'>
+  | (Condition<'Blocked', 'Unschedulable'> & { readonly filters: readonly FilterReason[] })
+  | Condition<'Unhealthy', 'HealthCheckNotPassing'>
+  | Condition<'Failed', 'NonZeroExit' | 'Error' | 'Rejected'>
+  /** The task was ended because of its node, through no fault of its own. */
+  | Condition<'Evicted', 'NodeChanged' | 'NodeLost'>
+  | Condition<'Warning', 'TaskWarning'>;
+
+export type TaskReason = TaskCondition['reason'];
+
+/** The overall health of a service. Its message is a predicate of the service's name: `runs 0 of 2 tasks`. */
+export type HealthCondition = (
+  | Condition<'Available', 'Running' | 'Complete' | 'ScaledToZero' | 'Suspended' | 'AwaitingSchedule'>
+  | Condition<'Progressing', 'Starting' | 'Updating' | 'RollingBack'>
+  /** The service runs, but had trouble recently. */
+  | Condition<'Recovered', 'RecentFailures' | 'RolledBack'>
+  /** `Unavailable`: no task runs reliably. `Degraded`: some do, or the service is a job. */
+  | Condition<'Degraded' | 'Unavailable', ProblemReason>
+  | Condition<'Terminating', 'Removing'>
+) & {
+  /** The underlying error, usually a task's. */
+  readonly cause?: string;
+  /** The failed task that `cause` comes from, if it ran and may have logs. */
+  readonly taskId?: string;
+  /** What the operator can do. */
+  readonly hint?: string;
+};
+
+export type ProblemReason =
+  | 'Unschedulable'
+  | 'CrashLoop'
+  | 'TaskFailed'
+  | 'Restarting'
+  | 'SlowStart'
+  | 'Unhealthy'
+  | 'UpdatePaused'
+  | 'RollbackPaused'
+  | 'LastRunFailed';
+
+/** The last update was paused or rolled back. */
+export interface UpdateCondition
+  extends Condition<'UpdateInterrupted', 'UpdatePaused' | 'RollbackPaused' | 'RollingBack' | 'RolledBack'> {
+  /** Why the task that interrupted it failed, while that task is still known. */
+  readonly taskReason?: TaskReason;
+}
+
+/** A node cannot serve a published port of the service. */
+export interface PortCondition extends Condition<'PortUnavailable', 'ListenFailed'> {
+  readonly nodeId: string;
+}
+
+/** The load needs more replicas than autoscaling may create. */
+export interface ScalingCondition extends Condition<'ScalingLimited', 'MaxReplicas'> {
+  readonly hint: string;
+}
+
+/** A service's conditions. The first is always its health. */
+export type ServiceConditions = readonly [HealthCondition, ...(UpdateCondition | PortCondition)[]];
+
+/** A task as the API returns it. */
+export interface TaskView extends Task {
+  /** Absent if there are none, and in responses of 0.1.0: read it with {@link conditionsOf}. */
+  readonly conditions?: readonly TaskCondition[];
+}
+
+const NONE: readonly TaskCondition[] = [];
+
+/** Computes the conditions of a task. Allocates nothing for a healthy one. */
+export function taskConditions({ status }: Task): readonly TaskCondition[] {
+  const main = stateCondition(status);
+  const progress = status.state === 'preparing' ? progressIn(status.state, status.message) : null;
+  const isUnhealthy = status.healthy === false && !isTerminalState(status.state);
+  const warnings = warningsOf(status);
+  if (main === null && progress === null && !isUnhealthy && warnings.length === 0) return NONE;
+  const conditions = main === null ? [] : [main];
+  if (progress !== null) conditions.push({ type: 'Waiting', reason: 'Preparing', message: progress });
+  if (isUnhealthy)
+    conditions.push({
+      type: 'Unhealthy',
+      reason: 'HealthCheckNotPassing',
+      message: status.error || status.message,
+    });
+  for (const message of warnings) conditions.push({ type: 'Warning', reason: 'TaskWarning', message });
+  return conditions;
+}
+
+function stateCondition({ state, message, error, container }: Task['status']): TaskCondition | null {
+  switch (state) {
+    case 'pending':
+      return error === ''
+        ? { type: 'Waiting', reason: pendingReasonOf(message), message }
+        : { type: 'Blocked', reason: 'Unschedulable', message: error, filters: filtersIn(error) };
+    case 'new':
+      return error === '' ? null : { type: 'Blocked', reason: 'AllocationFailed', message: error };
+    case 'assigned':
+    case 'accepted':
+    case 'preparing':
+    case 'ready':
+      return error === '' ? null : { type: 'Blocked', reason: 'Retrying', message: error };
+    case 'starting':
+      return error === '' ? null : { type: 'Blocked', reason: 'NotReady', message: error };
+    case 'failed':
+      return {
+        type: 'Failed',
+        reason: (container?.exitCode ?? 0) === 0 ? 'Error' : 'NonZeroExit',
+        message: error,
+      };
+    case 'rejected':
+      return isNodeChangedError(error)
+        ? { type: 'Evicted', reason: 'NodeChanged', message: error }
+        : { type: 'Failed', reason: 'Rejected', message: error };
+    case 'orphaned':
+      return { type: 'Evicted', reason: 'NodeLost', message: error || message };
+    case 'running':
+    case 'complete':
+    case 'shutdown':
+    case 'remove':
+      return null;
+  }
+}
+
+/** The task with its conditions; the same object if it has none. */
+export function withConditions(task: Task): TaskView {
+  const conditions = taskConditions(task);
+  return conditions.length === 0 ? task : { ...task, conditions };
+}
+
+/** The conditions that the manager sent, or the same computed here if it is too old to send any. */
+export function conditionsOf(task: TaskView): readonly TaskCondition[] {
+  return task.conditions ?? taskConditions(task);
+}
+
+/** The task's first condition of this type. */
+export function findCondition(task: TaskView, type: TaskCondition['type']): TaskCondition | undefined {
+  return conditionsOf(task).find((condition) => condition.type === type);
+}
+
+/** What a task that does not run yet is waiting for, such as a node or its image; '' if nothing is reported. */
+export function waitingFor(task: TaskView): string {
+  return (
+    conditionsOf(task).find(({ type, reason }) => type === 'Waiting' || reason === 'Unschedulable')
+      ?.message ?? ''
+  );
+}

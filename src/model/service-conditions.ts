@@ -1,0 +1,328 @@
+/** Computes the conditions of a service from its tasks and the nodes. */
+import type { AutoscaleView, ServiceView } from './api.ts';
+import {
+  findCondition,
+  type HealthCondition,
+  type PortCondition,
+  type ProblemReason,
+  type ScalingCondition,
+  type ServiceConditions,
+  type UpdateCondition,
+  waitingFor,
+} from './conditions.ts';
+import type { ClusterNode, Service, Task } from './objects.ts';
+import { failedTaskIn, isPortWarning } from './status-texts.ts';
+import { isUpToDate } from './task-currency.ts';
+import { isTerminalState } from './task-state.ts';
+
+/** Older failures do not affect a service's health. */
+export const FAILURE_WINDOW_MS = 10 * 60_000;
+/** How long a task may take to start or to become healthy before it counts as a problem. */
+export const GRACE_PERIOD_MS = 60_000;
+/** How long a completed rollback is reported. */
+const ROLLBACK_WINDOW_MS = 24 * 3_600_000;
+/** Failures within the window that count as repeated. */
+const REPEATED_FAILURES = 2;
+
+/** A service's tasks, classified. */
+interface Evidence {
+  readonly service: ServiceView;
+  readonly tasks: readonly Task[];
+  readonly nowMs: number;
+  /** Failed tasks of any version, newest first. */
+  readonly failed: Task[];
+  /** Failed tasks of the current version and run within the failure window, newest first. */
+  readonly recentFailures: Task[];
+  /** Failed tasks that the restart policy does not replace. */
+  readonly abandoned: Task[];
+  /** Tasks that ended without failure and that the restart policy does not replace. */
+  readonly done: Task[];
+  readonly unschedulable: Task[];
+  /** Tasks that have been starting for longer than the grace period. */
+  readonly slow: Task[];
+  readonly unhealthy: Task[];
+}
+
+/**
+ * Computes a service's conditions.
+ * @param tasks all tasks of the service.
+ * @param nodes at least the nodes that report warnings.
+ */
+export function serviceConditions(
+  service: ServiceView,
+  tasks: readonly Task[],
+  nodes: readonly ClusterNode[],
+  nowMs: number,
+): ServiceConditions {
+  return [
+    health(classify(service, tasks, nowMs)),
+    ...updateConditions(service, tasks),
+    ...portConditions(service, nodes),
+  ];
+}
+
+/** The conditions that the manager sent, or the same computed here if it is too old to send any. */
+export const serviceConditionsOf: typeof serviceConditions = (service, tasks, nodes, nowMs) =>
+  service.conditions ?? serviceConditions(service, tasks, nodes, nowMs);
+
+/** The conditions of an autoscaled service. They depend on measurements that only the leader has. */
+export function scalingConditions(
+  { spec: { autoscale } }: Service,
+  { needed }: AutoscaleView,
+): ScalingCondition[] {
+  if (autoscale === undefined || needed <= autoscale.max) return [];
+  const message = `needs ${needed} tasks for its load, but its maximum is ${autoscale.max}`;
+  return [
+    {
+      type: 'ScalingLimited',
+      reason: 'MaxReplicas',
+      message,
+      hint: 'raise the maximum, or find out what keeps it busy',
+    },
+  ];
+}
+
+/** One pass, because every read of a service runs this over all its tasks. */
+function classify(service: ServiceView, tasks: readonly Task[], nowMs: number): Evidence {
+  const evidence: Evidence = {
+    service,
+    tasks,
+    nowMs,
+    failed: [],
+    recentFailures: [],
+    abandoned: [],
+    done: [],
+    unschedulable: [],
+    slow: [],
+    unhealthy: [],
+  };
+  for (const task of tasks) {
+    const { state, error, healthy, at } = task.status;
+    const isCurrent = task.specVersion === service.specVersion && task.jobIteration === service.jobIteration;
+    const hasEnded = state !== 'running' && isTerminalState(state);
+    const hasFailed = hasEnded && findCondition(task, 'Failed') !== undefined;
+    if (hasFailed) evidence.failed.push(task);
+    if (hasFailed && isCurrent && nowMs - at < FAILURE_WINDOW_MS) evidence.recentFailures.push(task);
+    if (isCurrent && task.finished === true) (hasFailed ? evidence.abandoned : evidence.done).push(task);
+    if (hasEnded || !isDesired(task)) continue;
+    if (state === 'pending' && error !== '') evidence.unschedulable.push(task);
+    if (nowMs - at <= GRACE_PERIOD_MS) continue;
+    if (state !== 'running') evidence.slow.push(task);
+    if (healthy === false) evidence.unhealthy.push(task);
+  }
+  for (const failures of [evidence.failed, evidence.recentFailures])
+    failures.sort((a, b) => b.status.at - a.status.at);
+  return evidence;
+}
+
+function isDesired({ desiredState }: Task): boolean {
+  return desiredState !== 'shutdown' && desiredState !== 'remove';
+}
+
+function health(evidence: Evidence): HealthCondition {
+  const { pendingDelete, spec } = evidence.service;
+  if (pendingDelete) return { type: 'Terminating', reason: 'Removing', message: 'is being removed' };
+  if (spec.mode.kind === 'replicated-job' || spec.mode.kind === 'global-job') return jobHealth(evidence);
+  return problemOf(evidence) ?? healthWithoutProblem(evidence);
+}
+
+const PAUSES = {
+  paused: {
+    reason: 'UpdatePaused',
+    message: 'its update is paused',
+    hint: 'fix the cause and update it again, or roll it back',
+  },
+  rollback_paused: {
+    reason: 'RollbackPaused',
+    message: 'its rollback is paused',
+    hint: 'the previous version fails too: update it to one that works',
+  },
+} as const;
+
+/** What is wrong with a replicated or global service; null if nothing is. */
+function problemOf(evidence: Evidence): HealthCondition | null {
+  const { service, recentFailures, unschedulable, abandoned, done, slow, unhealthy, nowMs } = evidence;
+  const { running, desired } = service.taskCounts;
+  const { state } = service.updateStatus ?? {};
+  const pause = state === 'paused' || state === 'rollback_paused' ? PAUSES[state] : null;
+  const isShort = running + done.length < desired;
+  const hasCause = [recentFailures, unschedulable, abandoned, slow].some((tasks) => tasks.length > 0);
+  const sinceFailureMs = nowMs - (recentFailures[0]?.status.at ?? 0);
+  // A paused update restarts nothing, so missing tasks are then no sign of a crash loop.
+  const isCrashLoop =
+    recentFailures.length >= REPEATED_FAILURES &&
+    ((isShort && pause === null) || sinceFailureMs < GRACE_PERIOD_MS);
+  const up = isCrashLoop ? stableTasks(evidence) : running;
+  const isDown = up === 0 && (isCrashLoop || (isShort && hasCause));
+  const parts: string[] = [];
+  if (hasCause && up + done.length < desired && !(isCrashLoop && isDown))
+    parts.push(`runs ${up} of ${tasksText(desired)}`);
+  if (isCrashLoop) parts.push('keeps failing');
+  if (unhealthy.length > 0)
+    parts.push(
+      `has ${tasksText(unhealthy.length)} that ${unhealthy.length === 1 ? 'is' : 'are'} not healthy`,
+    );
+  if (pause !== null) parts.push(pause.message);
+  if (parts.length === 0) return null;
+  return {
+    type: isDown ? 'Unavailable' : 'Degraded',
+    reason: pause?.reason ?? (isCrashLoop ? 'CrashLoop' : problemReason(evidence)),
+    message: parts.length === 1 ? parts.join('') : `${parts.slice(0, -1).join(', ')}, and ${parts.at(-1)}`,
+    ...causeOf(evidence),
+    ...(pause === null ? hintOf(evidence) : { hint: pause.hint }),
+  };
+}
+
+/** Counts running tasks, except those that just started in a slot that keeps failing. */
+function stableTasks({ tasks, recentFailures, nowMs }: Evidence): number {
+  const slotOf = ({ slot, nodeId }: Task): number | string => (slot > 0 ? slot : nodeId);
+  const failing = new Set(recentFailures.map(slotOf));
+  return tasks.filter(
+    (task) =>
+      task.status.state === 'running' &&
+      isDesired(task) &&
+      (nowMs - task.status.at > GRACE_PERIOD_MS || !failing.has(slotOf(task))),
+  ).length;
+}
+
+function problemReason({ unschedulable, abandoned, slow, service }: Evidence): ProblemReason {
+  if (service.taskCounts.running >= service.taskCounts.desired) return 'Unhealthy';
+  if (abandoned.length > 0) return 'TaskFailed';
+  if (unschedulable.length > 0) return 'Unschedulable';
+  return slow.length > 0 ? 'SlowStart' : 'Restarting';
+}
+
+function hintOf({ abandoned, recentFailures }: Evidence): Pick<HealthCondition, 'hint'> {
+  if (abandoned.length > 0)
+    return { hint: 'its restart policy does not start it again; an update or a restart does' };
+  return recentFailures.length > 0 ? { hint: 'its output may say more' } : {};
+}
+
+function healthWithoutProblem({ service, failed, recentFailures, done, nowMs }: Evidence): HealthCondition {
+  const { running, desired } = service.taskCounts;
+  const { state, completedAt = 0 } = service.updateStatus ?? {};
+  if (recentFailures.length >= REPEATED_FAILURES) {
+    const message = `runs again; it failed ${recentFailures.length} times in the last 10 minutes`;
+    return { type: 'Recovered', reason: 'RecentFailures', message, ...failureOf(failed[0]) };
+  }
+  if (state === 'rollback_completed' && nowMs - completedAt < ROLLBACK_WINDOW_MS) {
+    const message = 'was rolled back: it runs with the settings before its last update';
+    return { type: 'Recovered', reason: 'RolledBack', message, ...failureOf(failed[0]) };
+  }
+  if (state === 'updating') return { type: 'Progressing', reason: 'Updating', message: 'is updating' };
+  if (state === 'rollback_started')
+    return { type: 'Progressing', reason: 'RollingBack', message: 'is rolling back' };
+  if (running + done.length < desired)
+    return { type: 'Progressing', reason: 'Starting', message: 'is starting' };
+  if (desired === 0) return { type: 'Available', reason: 'ScaledToZero', message: 'is scaled to 0' };
+  return running === 0 && done.length > 0 ? COMPLETE : RUNNING;
+}
+
+const RUNNING: HealthCondition = { type: 'Available', reason: 'Running', message: 'is running' };
+const COMPLETE: HealthCondition = { type: 'Available', reason: 'Complete', message: 'is complete' };
+
+function jobHealth(evidence: Evidence): HealthCondition {
+  const { service, failed, recentFailures, unschedulable, abandoned } = evidence;
+  const { spec, scheduleStatus, taskCounts } = service;
+  const { lastRun, leftOut } = scheduleStatus ?? {};
+  const degraded = (reason: ProblemReason, message: string, hint?: string): HealthCondition => ({
+    type: 'Degraded',
+    reason,
+    message,
+    ...failureOf(failed[0]),
+    ...causeOf(evidence),
+    ...(hint === undefined ? {} : { hint }),
+  });
+  if (lastRun?.outcome === 'failed') return degraded('LastRunFailed', 'failed in its last run');
+  if (scheduleStatus === undefined && abandoned.length > 0)
+    return degraded('TaskFailed', 'failed, and is not started again', 'fix the cause and run it again');
+  const isOver =
+    lastRun?.endedAt !== undefined ||
+    (spec.mode.kind === 'replicated-job' && taskCounts.completed >= spec.mode.totalCompletions);
+  if (!isOver && unschedulable.length > 0)
+    return degraded('Unschedulable', 'has tasks that cannot be scheduled');
+  if (!isOver && recentFailures.length >= REPEATED_FAILURES) {
+    if (leftOut?.reason !== 'running') return degraded('CrashLoop', 'keeps failing');
+    const hint = 'limit its restarts to end such a run: --restart-max-attempts';
+    return degraded('CrashLoop', 'keeps failing, and scheduled runs are skipped meanwhile', hint);
+  }
+  if (spec.schedule?.suspended === true)
+    return { type: 'Available', reason: 'Suspended', message: 'is suspended' };
+  if (spec.schedule !== undefined && (lastRun === undefined || isOver))
+    return { type: 'Available', reason: 'AwaitingSchedule', message: 'is waiting for its next run' };
+  return isOver ? COMPLETE : RUNNING;
+}
+
+type Cause = Pick<HealthCondition, 'cause' | 'taskId'>;
+
+function failureOf(task: Task | undefined): Cause {
+  if (task === undefined) return {};
+  const { state, error } = task.status;
+  return state === 'failed' ? { cause: error, taskId: task.id } : { cause: error };
+}
+
+/** The most specific cause that is known. */
+function causeOf({ unschedulable, recentFailures, abandoned, slow, unhealthy, service }: Evidence): Cause {
+  const [waiting] = slow;
+  const causes: Cause[] = [
+    { cause: unschedulable[0]?.status.error ?? '' },
+    failureOf(recentFailures[0]),
+    failureOf(abandoned[0]),
+    { cause: waiting === undefined ? '' : waitingFor(waiting) || waiting.status.message },
+    { cause: unhealthy[0]?.status.message ?? '' },
+    { cause: service.updateStatus?.message ?? '' },
+  ];
+  return causes.find(({ cause = '' }) => cause !== '') ?? {};
+}
+
+function tasksText(count: number): string {
+  return count === 1 ? '1 task' : `${count} tasks`;
+}
+
+const INTERRUPTIONS = {
+  paused: 'UpdatePaused',
+  rollback_paused: 'RollbackPaused',
+  rollback_started: 'RollingBack',
+  rollback_completed: 'RolledBack',
+} as const;
+
+/** Reports a paused or rolled-back update together with the error of the task that caused it. */
+function updateConditions(service: Service, tasks: readonly Task[]): UpdateCondition[] {
+  const { state, message = '' } = service.updateStatus ?? {};
+  if (state === undefined || state === 'updating' || state === 'completed') return [];
+  const failedId = failedTaskIn(message);
+  // A completed rollback no longer names the task: take the newest one of another spec that ended by itself.
+  const isCause = (task: Task): boolean =>
+    state === 'rollback_completed' ? endOf(task) !== '' && !isUpToDate(service, task) : task.id === failedId;
+  const [task] = tasks
+    .filter(isCause)
+    .sort((a, b) => b.meta.createdAt - a.meta.createdAt || b.meta.version - a.meta.version);
+  const condition = { type: 'UpdateInterrupted', reason: INTERRUPTIONS[state], message } as const;
+  if (task === undefined || endOf(task) === '') return [condition];
+  const failure = findCondition(task, 'Failed') ?? findCondition(task, 'Blocked');
+  return [
+    { ...condition, message: `${message}: ${endOf(task)}`, ...(failure && { taskReason: failure.reason }) },
+  ];
+}
+
+/** A task's error, or that it exited by itself; '' if neither. */
+function endOf({ id, status: { state, error } }: Task): string {
+  return state === 'complete' ? `task ${id.slice(0, 12)} ended, with exit code 0` : error;
+}
+
+function portConditions({ endpoint, spec }: Service, nodes: readonly ClusterNode[]): PortCondition[] {
+  if (endpoint.ports.length === 0) return [];
+  return nodes.flatMap(({ id, description: { hostname, warnings = [] }, status }) =>
+    warnings
+      .filter(
+        (text) =>
+          status.state !== 'down' && endpoint.ports.some((port) => isPortWarning(text, port, spec.name)),
+      )
+      .map((text) => ({
+        type: 'PortUnavailable',
+        reason: 'ListenFailed',
+        message: `${hostname}: ${text}`,
+        nodeId: id,
+      })),
+  );
+}

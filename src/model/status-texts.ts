@@ -1,0 +1,118 @@
+/**
+ * The status texts that carry information: the functions that write them and the only functions that parse them.
+ *
+ * Tasks, updates and nodes store their status as text, and older managers and workers write nothing else. Other code uses the
+ * reason codes of conditions.ts. These texts are a stored format and must not be reworded.
+ */
+import type { PortConfig } from './spec.ts';
+import type { TaskState } from './task-state.ts';
+import { publishedPortName } from './validation/names.ts';
+
+/** The phrase that identifies each scheduler filter in the status of an unschedulable task. */
+export const filterPhrases = {
+  ready: 'not available for new tasks',
+  runtime: 'is not available on',
+  pods: 'too old for init containers',
+  'host-ips': 'too old to publish a port on one address',
+  engine: 'engine older than',
+  resources: 'insufficient resources',
+  plugins: 'missing plugin',
+  constraints: 'scheduling constraints not satisfied',
+  platform: 'unsupported platform',
+  'host-port': 'host-mode port already in use',
+  'max-replicas': 'max replicas per node limit',
+  affinity: 'affinity to other services not satisfied',
+  volumes: 'no data of volume',
+} as const;
+
+export type FilterName = keyof typeof filterPhrases;
+
+/** The filter that rejected nodes; `other` for a text that names no filter of this version. */
+export type FilterReason = FilterName | 'other';
+
+const filterNames = Object.keys(filterPhrases) as readonly FilterName[];
+
+export const filterReasons: readonly FilterReason[] = [...filterNames, 'other'];
+
+/** The status of a task that no node accepts. Docker's clients match on its first words. */
+export function unschedulableText(explanations: readonly string[]): string {
+  return explanations.length === 0 ? 'no suitable node' : `no suitable node (${explanations.join('; ')})`;
+}
+
+/** The filters named in an {@link unschedulableText}. */
+export function filtersIn(text: string): readonly FilterReason[] {
+  const found = filterNames.filter((name) => text.includes(filterPhrases[name]));
+  return found.length === 0 ? ['other'] : found;
+}
+
+/** An {@link unschedulableText} with its node counts masked, to compare reasons regardless of counts. */
+export function withoutNodeCounts(text: string): string {
+  return text.replace(/\b\d+ nodes?\b/g, '# nodes');
+}
+
+/** The status of a pending task whose best node is still occupied by the task it replaces. */
+export const AWAITS_PLACE_MESSAGE = 'waiting for the place of the task that it replaces';
+
+/** Prefix of the status of a pending task whose volume is still in use by the task it replaces. */
+export const AWAITS_VOLUME_MESSAGE = 'waiting for the previous user of its volume to stop';
+
+/** What a pending task without an error is waiting for. */
+export function pendingReasonOf(message: string): 'AwaitingPredecessor' | 'AwaitingVolume' | 'Scheduling' {
+  if (message === AWAITS_PLACE_MESSAGE) return 'AwaitingPredecessor';
+  return message.startsWith(AWAITS_VOLUME_MESSAGE) ? 'AwaitingVolume' : 'Scheduling';
+}
+
+/** Prefix of the error of a task that the managers rejected because its node changed. */
+export const NODE_CHANGED = 'assigned node no longer';
+
+export function isNodeChangedError(error: string): boolean {
+  return error.startsWith(NODE_CHANGED);
+}
+
+/** The status of a task that reports progress within a state, such as an image pull. */
+export function progressText(state: TaskState, progress: string): string {
+  return `${state}: ${progress}`;
+}
+
+/** The progress in a {@link progressText}; null for any other message. */
+export function progressIn(state: TaskState, message: string): string | null {
+  const prefix = progressText(state, '');
+  return message.startsWith(prefix) ? message.slice(prefix.length) : null;
+}
+
+/** Formats a warning as a note for a status message. Notes are appended in parentheses, so it may contain none. */
+export function warningNote(warning: string): string {
+  return `warning: ${warning.replace(/[()]/g, '')}`;
+}
+
+const NO_WARNINGS: readonly string[] = [];
+
+/** The warnings in a status message. */
+export function warningsOf({ message }: { readonly message: string }): readonly string[] {
+  if (!message.includes('warning: ')) return NO_WARNINGS;
+  return [...message.matchAll(/(?:\(|; )warning: (.*?)(?=\)|; warning: )/g)].map(
+    ([, warning = '']) => warning,
+  );
+}
+
+/** The status of an update that a failed task stopped. The wording is Docker's. */
+export function updateFailureText(
+  outcome: 'update paused' | 'rollback paused' | 'update rolled back',
+  taskId: string,
+): string {
+  return `${outcome} due to failure or early termination of task ${taskId}`;
+}
+
+/** The task id in an {@link updateFailureText}; null for any other message. */
+export function failedTaskIn(message: string): string | null {
+  return / of task (\S+)$/.exec(message)?.[1] ?? null;
+}
+
+/** Whether a node's warning is about this published port of the service. */
+export function isPortWarning(
+  warning: string,
+  { protocol, publishedPort }: PortConfig,
+  service: string,
+): boolean {
+  return warning.startsWith(`${publishedPortName(protocol, publishedPort, service)} `);
+}
