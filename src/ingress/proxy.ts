@@ -11,7 +11,6 @@ import type { Logger } from '../base/log.ts';
 import { publishedPortName } from '../model/validation/names.ts';
 import type { PortProtocol } from '../model/spec.ts';
 import { loadLibc } from '../system/libc.ts';
-import { openRing } from '../system/ring.ts';
 import type { RoutingState } from '../worker/types.ts';
 import { PortBackends } from './backends.ts';
 import { Relay } from './relay/relay.ts';
@@ -301,7 +300,7 @@ export class IngressProxy {
 
 function quickestSockets(clock: Clock): TcpSockets {
   const library = loadLibc();
-  return library === null ? nodeSockets : new Relay({ library, ring: openRing(library), clock });
+  return library === null ? nodeSockets : new Relay({ library, clock });
 }
 
 function statusOf(open: OpenPort): IngressPortStatus['state'] {

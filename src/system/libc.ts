@@ -62,9 +62,7 @@ const definitions = {
   sendmmsg: { arguments: ['i32', 'pointer', 'u32', 'i32'], return: 'i32' },
   // What the kernel has no function for in older C libraries, with as many arguments as any of it takes.
   syscall: { arguments: ['i64', 'i64', 'i64', 'i64', 'i64', 'i64', 'i64'], return: 'i64' },
-  mmap: { arguments: ['pointer', 'u64', 'i32', 'i32', 'i32', 'i64'], return: 'pointer' },
   madvise: { arguments: ['pointer', 'u64', 'i32'], return: 'i32' },
-  munmap: { arguments: ['pointer', 'u64'], return: 'i32' },
   uv_ip4_addr: { arguments: ['pointer', 'i32', 'pointer'], return: 'i32' },
   uv_ip6_addr: { arguments: ['pointer', 'i32', 'pointer'], return: 'i32' },
   uv_ip_name: { arguments: ['pointer', 'pointer', 'u64'], return: 'i32' },

@@ -6,7 +6,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { Slab } from '../../base/slab.ts';
 import { SOL_SOCKET, type Libc } from '../../system/libc.ts';
-import type { Ring } from '../../system/ring.ts';
 import {
   type AddressFamily,
   readSocketAddress,
@@ -36,8 +35,6 @@ export const BUFFER_BYTES = 64 * 1024;
 export interface RelayContext {
   readonly library: Libc;
   readonly watcher: Epoll;
-  /** Where new sockets are read and written; null: they are watched from the beginning. */
-  ring: Ring | null;
   /** All that are there. */
   readonly sockets: Slab<TcpSocket & { stay(): void }>;
   readonly clock: Clock;
@@ -52,13 +49,12 @@ export interface RelayContext {
 }
 
 /** What the sockets of a new relay share. */
-export function createRelayContext(library: Libc, ring: Ring | null, clock: Clock): RelayContext {
+export function createRelayContext(library: Libc, clock: Clock): RelayContext {
   const buffer = Buffer.alloc(BUFFER_BYTES);
   const option = new Int32Array(2);
   return {
     library,
     watcher: new Epoll(library),
-    ring,
     sockets: new Slab(),
     clock,
     buffer,

@@ -14,7 +14,6 @@ import {
   SOL_SOCKET,
   type Libc,
 } from '../../system/libc.ts';
-import type { Ring } from '../../system/ring.ts';
 import { socketAddressBytes } from '../../system/socket-address.ts';
 import { EPOLLIN, type EpollTarget } from '../../system/epoll.ts';
 import type { SocketEndpoint } from '../proxy-protocol.ts';
@@ -55,8 +54,6 @@ const SHORTAGE_MS = 100;
 /** What {@link Relay} works with. */
 export interface RelayDependencies {
   readonly library: Libc;
-  /** The relay's own from now on; null: everything is done by calls. */
-  readonly ring: Ring | null;
   readonly clock: Clock;
 }
 
@@ -66,8 +63,8 @@ export class Relay implements TcpSockets {
   readonly #addresses = new WeakMap<Target, SystemAddress>();
   #sweep: Timer | null = null;
 
-  constructor({ library, ring, clock }: RelayDependencies) {
-    this.#kit = createRelayContext(library, ring, clock);
+  constructor({ library, clock }: RelayDependencies) {
+    this.#kit = createRelayContext(library, clock);
   }
 
   async listen(at: SocketEndpoint, onClient: (client: TcpSocket) => void): Promise<TcpListener> {
@@ -105,8 +102,6 @@ export class Relay implements TcpSockets {
     this.#sweep?.cancel();
     this.#sweep = null;
     for (const socket of this.#kit.sockets.all()) socket.reset();
-    this.#kit.ring?.close();
-    this.#kit.ring = null;
     this.#kit.watcher.close();
   }
 }

@@ -10,15 +10,11 @@
  * | has ended | owes nothing | the other side is told; when both directions have ended, both are closed |
  * | is broken | | both are gone at once, the other side by a reset |
  *
- * Where there is a ring, it carries the bytes as long as it is as simple as that in the first line. With the first end,
- * rest or large body both sides leave it, once nothing of theirs is under way there, and are watched from then on.
- *
- * Invariants: a side that owes bytes is the only reason not to read the other; descriptors are closed by the ring or the
- * watcher, whoever has them, the pipes of a socket with it; work for one event is bounded.
+ * Invariants: a side that owes bytes is the only reason not to read the other; descriptors are closed by the
+ * watcher, the pipes of a socket with it; work for one event is bounded.
  */
 import { getSystemErrorName } from 'node:util';
 import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, EAGAIN, SOL_SOCKET } from '../../system/libc.ts';
-import { type Ring, RING_BUFFER_BYTES, type RingSocket } from '../../system/ring.ts';
 import { socketAddressBytes } from '../../system/socket-address.ts';
 import {
   EPOLLERR,
@@ -45,10 +41,6 @@ import { type DialOutcome, outcomeOf, type TcpSocket } from '../tcp-sockets.ts';
 
 // Read from the headers of Linux; the same on every processor that the library serves.
 const EINPROGRESS = 115;
-const ENOBUFS = 105;
-const ECANCELED = 125;
-/** Errors that say something about the ring, and nothing about a connection. */
-const NOTHING_YET: ReadonlySet<number> = new Set([EAGAIN, ENOBUFS, ECANCELED]);
 const SHUT_WR = 1;
 const SPLICE_F_NONBLOCK = 2;
 const F_SETPIPE_SZ = 1031;
@@ -61,7 +53,7 @@ const EVENT_BYTES = 512 * 1024;
 const PIPE_BYTES = 512 * 1024;
 /** Directions that have a pipe at a time: what slow readers leave in pipes is the kernel's memory. */
 const PIPES_MAX = 128;
-/** Full buffers after which a direction leaves the ring and gets a pipe: bytes then stay in the kernel. */
+/** Full buffers after which a direction gets a pipe: bytes then stay in the kernel. */
 const FULL_BUFFERS_MAX = 8;
 
 const EVERYTHING = EPOLLIN + EPOLLOUT + EPOLLRDHUP + EPOLLET;
@@ -79,17 +71,10 @@ interface Pipe {
 }
 
 /** A client's connection, or one to a task. */
-export class RelaySocket implements TcpSocket, EpollTarget, RingSocket {
+export class RelaySocket implements TcpSocket, EpollTarget {
   readonly #kit: RelayContext;
   /** Its number among all sockets; none when it is gone. */
   #slot: number;
-  /** Where it is as long as it has not left. */
-  #ring: Ring | null;
-  /** What waits there: to be connected, for its bytes or, after its end, for a break. */
-  #waiting = NONE;
-  /** Bytes that are being sent to it there. */
-  #sending = 0;
-  #isLeaving = false;
   /** Set while it is being connected. */
   #onOutcome: ((outcome: DialOutcome) => void) | null;
   #peer: RelaySocket | null = null;
@@ -113,7 +98,6 @@ export class RelaySocket implements TcpSocket, EpollTarget, RingSocket {
     this.fd = fd;
     this.#onOutcome = onOutcome;
     this.#stays = onOutcome === null;
-    this.#ring = kit.ring;
     this.#slot = kit.sockets.add(this);
   }
 
@@ -126,15 +110,11 @@ export class RelaySocket implements TcpSocket, EpollTarget, RingSocket {
   }
 
   /** Begins to connect to `address`, unless it was reset meanwhile. */
-  dial({ family, bytes, at }: SystemAddress): void {
+  dial({ family, at }: SystemAddress): void {
     if (this.#onOutcome === null) return;
     const { library, watcher } = this.#kit;
     const { functions } = library;
     this.fd = functions.socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (this.#ring !== null && this.fd >= 0) {
-      this.#waiting = this.#ring.connect(this.fd, bytes.subarray(0, socketAddressBytes(family)), this);
-      return;
-    }
     const begun =
       this.fd >= 0 &&
       (functions.connect(this.fd, at, socketAddressBytes(family)) === 0 || library.errno() === EINPROGRESS);
@@ -165,16 +145,7 @@ export class RelaySocket implements TcpSocket, EpollTarget, RingSocket {
       first.copy(this.#kit.buffer);
       upstream.#take(first.length);
     }
-    if (this.fd < 0) {
-      this.reset();
-    } else if (this.#ring === null) {
-      this.#watch();
-    } else if (upstream.#owes) {
-      this.#leave(upstream);
-    } else {
-      this.#receive(false);
-      upstream.#receive(false);
-    }
+    if (this.fd < 0 || !this.#kit.watcher.add(this, EVERYTHING)) this.reset();
   }
 
   reset(): void {
@@ -187,98 +158,6 @@ export class RelaySocket implements TcpSocket, EpollTarget, RingSocket {
     const peer = this.#peer;
     this.#release(isReset);
     if (peer !== null) peer.#release(true);
-  }
-
-  onConnected(result: number): void {
-    this.#waiting = NONE;
-    if (this.#onOutcome === null) return;
-    this.#settle(result === 0 ? 'connected' : outcomeOf(getSystemErrorName(result)));
-  }
-
-  #receive(isReady: boolean): void {
-    if (this.#ring !== null) this.#waiting = this.#ring.receive(this.fd, isReady, this);
-  }
-
-  onReceived(result: number, buffer: number, hasMore: boolean): void {
-    this.#waiting = NONE;
-    const ring = this.#ring;
-    const peer = this.#peer;
-    if (ring === null || peer === null) {
-      if (result > 0) ring?.giveBack(buffer);
-    } else if (result > 0) {
-      peer.#fullBuffers = result === RING_BUFFER_BYTES ? peer.#fullBuffers + 1 : 0;
-      if (peer.#sending > 0 || peer.#owes) {
-        peer.#keep(ring.bytesOf(buffer, 0, result));
-        ring.giveBack(buffer);
-      } else {
-        peer.#send(ring, buffer, result);
-      }
-      if (this.#isLeaving || peer.#owes || peer.#fullBuffers >= FULL_BUFFERS_MAX) this.#leave(peer);
-      else this.#receive(hasMore);
-    } else if (result < 0 && !NOTHING_YET.has(-result)) {
-      this.#break();
-    } else if (result === 0 && !this.#isLeaving && peer.#sending === 0 && !peer.#owes) {
-      this.#end(peer);
-      if (this.fd >= 0) this.#waiting = ring.watchHangUps(this.fd, this);
-    } else if (result === 0 || this.#isLeaving) {
-      this.#leave(peer);
-    } else {
-      this.#receive(result === -ENOBUFS);
-    }
-  }
-
-  onHangUp(flags: number, isLast: boolean): void {
-    if (isLast) this.#waiting = NONE;
-    if (this.#peer === null) return;
-    if (flags > 0 && (flags & EPOLLERR) !== 0) this.#break();
-    else if (isLast) this.#leave(this.#peer);
-  }
-
-  #send(ring: Ring, buffer: number, bytes: number): void {
-    if (this.#written) this.stay();
-    this.#written = true;
-    this.#sending = bytes;
-    ring.send(this.fd, buffer, bytes, this);
-  }
-
-  onSent(result: number, buffer: number): void {
-    const ring = this.#ring;
-    const peer = this.#peer;
-    const bytes = this.#sending;
-    this.#sending = 0;
-    if (ring === null || peer === null) return;
-    if (result < 0 && result !== -EAGAIN) {
-      this.#break();
-      return;
-    }
-    if (result < bytes) {
-      const later = this.#kept;
-      this.#kept = null;
-      this.#keep(ring.bytesOf(buffer, Math.max(result, 0), bytes));
-      if (later !== null) this.#keep(later);
-    }
-    if (this.#isLeaving || this.#owes) this.#leave(peer);
-  }
-
-  /** Keeps a copy of `bytes` after what it has not taken yet. */
-  #keep(bytes: Buffer): void {
-    this.#kept = Buffer.concat(this.#kept === null ? [bytes] : [this.#kept, bytes]);
-  }
-
-  /** Has both sides watched as soon as nothing of theirs is under way in the ring. */
-  #leave(peer: RelaySocket): void {
-    const sides = [this, peer];
-    for (const side of sides) {
-      if (!side.#isLeaving && side.#waiting !== NONE) side.#ring?.cancel(side.#waiting);
-      side.#isLeaving = true;
-    }
-    if (sides.some((side) => side.#waiting !== NONE || side.#sending > 0)) return;
-    for (const side of sides) if (side.fd >= 0) side.#watch();
-  }
-
-  #watch(): void {
-    this.#ring = null;
-    if (!this.#kit.watcher.add(this, EVERYTHING)) this.reset();
   }
 
   onEvent(flags: number): void {
@@ -417,13 +296,7 @@ export class RelaySocket implements TcpSocket, EpollTarget, RingSocket {
     sockets.remove(this.#slot);
     this.#slot = NONE;
     if (isReset && this.fd >= 0) setOption(this.#kit, this.fd, SOL_SOCKET, SO_LINGER, 1, 0);
-    if (this.#ring === null) {
-      watcher.release(this);
-    } else if (this.fd >= 0) {
-      if (this.#waiting !== NONE) this.#ring.cancel(this.#waiting);
-      this.#ring.closeSocket(this.fd);
-      this.fd = -1;
-    }
+    watcher.release(this);
     if (this.#pipe !== null) {
       library.functions.close(this.#pipe.output);
       library.functions.close(this.#pipe.input);
