@@ -19,9 +19,10 @@ import { DataPlane } from '../data-plane/supervisor.ts';
 import { VxlanProbe } from '../doctor/vxlan-probe.ts';
 import { systemCommands } from '../network/kernel/commands.ts';
 import { OverlayNetworks } from '../network/driver.ts';
-import { kernelNetworks } from '../network/kernel/bridges.ts';
-import { KernelMonitor } from '../network/kernel/monitor.ts';
-import { kernelSession } from '../network/kernel/session.ts';
+import { kernelNetworks } from '../network/kernel/iproute/bridges.ts';
+import { kernelExecutor } from '../network/kernel/netlink/executor.ts';
+import { kernelMonitor } from '../network/kernel/netlink/monitor.ts';
+import { nftSession } from '../network/kernel/nft/session.ts';
 import { kernelView } from '../network/kernel/netlink/view.ts';
 import { OverlayMonitor, unansweredPaths } from '../network/overlay-monitor.ts';
 import { redirectsDns, TaskResolvers } from '../network/task-resolvers.ts';
@@ -164,8 +165,8 @@ export class WorkerAssembly {
         : []),
     ];
     const overlay = rung.rung === 'overlay';
-    const kernel = kernelSession(systemCommands());
-    const { commands } = kernel;
+    const commands = systemCommands();
+    const executor = kernelExecutor(commands);
     const engine = engineHost === null ? null : dockerEngineNetworks(engineAddress(engineHost));
     this.#networks = new OverlayNetworks(
       {
@@ -177,12 +178,13 @@ export class WorkerAssembly {
         redirectsDns: redirectsDns(rung),
       },
       {
-        engine: this.#predecessors.claiming(engine ?? (overlay ? kernelNetworks(commands) : null)),
+        engine: this.#predecessors.claiming(engine ?? (overlay ? kernelNetworks(commands, executor) : null)),
         commands,
         view: kernelView(commands),
-        nft: kernel,
+        executor,
+        nft: nftSession(commands),
         wireguard: rung.wireguard,
-        watch: (listener) => new KernelMonitor(clock, listener),
+        watch: (listener) => kernelMonitor(clock, listener),
         clock,
         logger: log.child({ part: 'network' }),
         foreignPorts: () => new Set(this.#dataPlane.status.foreignPorts),

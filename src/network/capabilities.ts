@@ -12,7 +12,8 @@ import type { NodeDescription } from '../model/objects.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { CommandRunner } from './kernel/commands.ts';
 import { number, parseList, text } from './plan/json.ts';
-import { loadTable } from './plan/nft.ts';
+import { batchLine } from './kernel/iproute/executor.ts';
+import { loadTable } from './kernel/nft/script.ts';
 import { markRule } from './plan/routes.ts';
 import { planRules } from './plan/services.ts';
 import type { KernelFeatures } from './plan/types.ts';
@@ -157,11 +158,11 @@ async function detectFeatures(
     '-qw',
     'net.bridge.bridge-nf-call-iptables=1',
   ]);
-  const rule = markRule('ip', PROBE_VNI, PROBE_VNI);
+  const entry = markRule('ip', PROBE_VNI, PROBE_VNI);
   const policyRouting = await works(
     'published ports show clients under the address of a node',
     ['ip', '-batch', '-'],
-    `${rule.add}\n${rule.remove}\n`,
+    `${batchLine({ kind: 'add-entry', entry })}\n${batchLine({ kind: 'delete-entry', entry })}\n`,
   );
   return { features: { bridgeNetfilter, policyRouting, connectionTimes }, missing };
 }

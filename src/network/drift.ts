@@ -6,6 +6,7 @@
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import type { KernelEvent } from './kernel/monitor.ts';
+import { entryId } from './plan/operations.ts';
 
 /** Time between the first loss of a group and the look at it, milliseconds. */
 const GROUP_MS = 200;
@@ -15,16 +16,16 @@ const PAUSE_MS = 1_000;
 export interface DriftRepairDependencies {
   readonly clock: Clock;
   /** Whether one of these lines of a batch would remove something that should be there. */
-  isMissed(removals: ReadonlySet<string>): Promise<boolean>;
-  mend(): void;
+  isAnyDesired(deletedIds: ReadonlySet<string>): Promise<boolean>;
+  repair(): void;
 }
 
 /** Until `close`. */
 export class DriftRepair {
   readonly #deps: DriftRepairDependencies;
   #timer: Timer | null = null;
-  #isLost = false;
-  #removals = new Set<string>();
+  #hasDrift = false;
+  #deletedIds = new Set<string>();
   #nextMs = 0;
 
   constructor(deps: DriftRepairDependencies) {
@@ -32,24 +33,24 @@ export class DriftRepair {
   }
 
   add(event: Exclude<KernelEvent, { kind: 'port' }>): void {
-    if (event.kind === 'gone') this.#removals.add(event.removal);
-    else this.#isLost = true;
+    if (event.kind === 'deleted') this.#deletedIds.add(entryId(event.entry));
+    else this.#hasDrift = true;
     const { clock } = this.#deps;
     const delayMs = Math.max(GROUP_MS, this.#nextMs - clock.monotonicMs());
-    this.#timer ??= clock.setTimer(delayMs, () => void this.#look());
+    this.#timer ??= clock.setTimer(delayMs, () => void this.#flush());
   }
 
   close(): void {
     this.#timer?.cancel();
   }
 
-  async #look(): Promise<void> {
+  async #flush(): Promise<void> {
     this.#timer = null;
-    const [isLost, removals] = [this.#isLost, this.#removals];
-    this.#isLost = false;
-    this.#removals = new Set();
-    if (!isLost && !(await this.#deps.isMissed(removals))) return;
+    const [hasDrift, deletedIds] = [this.#hasDrift, this.#deletedIds];
+    this.#hasDrift = false;
+    this.#deletedIds = new Set();
+    if (!hasDrift && !(await this.#deps.isAnyDesired(deletedIds))) return;
     this.#nextMs = this.#deps.clock.monotonicMs() + PAUSE_MS;
-    this.#deps.mend();
+    this.#deps.repair();
   }
 }

@@ -14,18 +14,19 @@ import type { AssignedNetwork } from '../model/session/messages.ts';
 import type { RoutingState, TaskNetworking, TaskNetworkProvider } from '../worker/types.ts';
 import { AttachedContainers } from './attached-containers.ts';
 import type { CommandRunner } from './kernel/commands.ts';
+import type { KernelExecutor } from './kernel/executor.ts';
 import type { EngineNetwork, EngineNetworks } from './engine-networks.ts';
 import { HostFirewall } from './host-firewall.ts';
 import type { KernelView } from './kernel/view.ts';
-import type { KernelEvent } from './kernel/monitor.ts';
-import type { NftSession } from './kernel/session.ts';
+import type { KernelEvent, KernelMonitor } from './kernel/monitor.ts';
+import type { NftSession } from './kernel/nft/session.ts';
 import { DriftRepair } from './drift.ts';
-import { applySteps } from './network-steps.ts';
+import { applySteps } from './steps.ts';
 import { observeNetworks, whilePending } from './observe.ts';
 import { desiredNetworks, networkMtu, planForwarding, planNetworks } from './plan/networks.ts';
 import { tunnelAddress } from './plan/family.ts';
 import { firewallNeeds } from './plan/iptables.ts';
-import { forwardingRemoval } from './plan/vxlan.ts';
+import { entryId } from './plan/operations.ts';
 import type { DesiredNetworks, NetworkStep, OverlaySettings } from './plan/types.ts';
 import type { NetworkCapabilities } from './capabilities.ts';
 import { ServiceRules } from './service-rules.ts';
@@ -57,13 +58,14 @@ export interface OverlayDependencies {
   /** Null: no engine; then there is nothing to make. */
   readonly engine: EngineNetworks | null;
   readonly commands: CommandRunner;
+  readonly executor: KernelExecutor;
   readonly view: KernelView;
   /** Null: encrypted networks are refused. */
   readonly wireguard: Wireguard | null;
   /** Null: no rules for services, whatever the rung says. */
   readonly nft: NftSession | null;
   /** Tells of what other programs do to the kernel, until it is closed. Null: only the periodic check finds it. */
-  readonly watch: ((listener: (event: KernelEvent) => void) => { close(): Promise<void> }) | null;
+  readonly watch: ((listener: (event: KernelEvent) => void) => KernelMonitor) | null;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Published ports, as `tcp/80`, that another program of the node has. `refresh` follows a change. */
@@ -95,7 +97,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   readonly #services: ServiceRules | null;
   readonly containers: AttachedContainers | null;
-  #watch: { close(): Promise<void> } | null = null;
+  #watch: KernelMonitor | null = null;
   readonly #losses: DriftRepair;
   /** Null on a node without overlay networks. */
   readonly #firewall: HostFirewall | null;
@@ -135,13 +137,13 @@ export class OverlayNetworks implements TaskNetworkProvider {
     this.#firewall = this.#settings.overlay ? new HostFirewall({ ...deps, engine }) : null;
     this.#firewallChanges = new DriftRepair({
       clock: deps.clock,
-      isMissed: async () => false,
-      mend: () => void this.#repairFirewall(),
+      isAnyDesired: async () => false,
+      repair: () => void this.#repairFirewall(),
     });
     this.#losses = new DriftRepair({
       clock: deps.clock,
-      isMissed: (removals) => this.#isMissed(removals),
-      mend: () => {
+      isAnyDesired: (entryIds) => this.#isAnyDesired(entryIds),
+      repair: () => {
         this.#calmChecks = 0;
         void this.reconcile();
       },
@@ -438,12 +440,12 @@ export class OverlayNetworks implements TaskNetworkProvider {
   }
 
   /** Whether one of these lines would remove what should be there, once passes under way have ended. */
-  async #isMissed(removals: ReadonlySet<string>): Promise<boolean> {
+  async #isAnyDesired(entryIds: ReadonlySet<string>): Promise<boolean> {
     while (this.#running !== null) await this.#running;
     return (
-      this.#services?.isMissed(removals) === true ||
+      this.#services?.isAnyDesired(entryIds) === true ||
       this.#desired().devices.some(({ name, forwarding }) =>
-        forwarding.some((entry) => removals.has(forwardingRemoval(name, entry))),
+        forwarding.some((entry) => entryIds.has(entryId({ kind: 'fdb', device: name, ...entry }))),
       )
     );
   }

@@ -4,18 +4,18 @@
  *
  * Invariant: open only while the rules are loaded that keep others from sending to the loopback address.
  */
-import type { CommandRunner } from './kernel/commands.ts';
+import type { KernelExecutor } from './kernel/executor.ts';
 import type { KernelView } from './kernel/view.ts';
 
 export class LoopbackRoute {
-  readonly #commands: CommandRunner;
+  readonly #executor: KernelExecutor;
   readonly #view: KernelView;
   /** '': there is none. */
   #bridge = '';
   #isOpen = false;
 
-  constructor(commands: CommandRunner, view: KernelView) {
-    this.#commands = commands;
+  constructor(executor: KernelExecutor, view: KernelView) {
+    this.#executor = executor;
     this.#view = view;
   }
 
@@ -47,8 +47,8 @@ export class LoopbackRoute {
   }
 
   async #set(value: '0' | '1', signal: AbortSignal): Promise<boolean> {
-    const argv = ['sysctl', '-qw', `${settingOf(this.#bridge)}=${value}`];
-    return (await this.#commands(argv, { signal })).exitCode === 0;
+    const key = settingOf(this.#bridge);
+    return (await this.#executor.execute([{ kind: 'set-sysctl', key, value }], signal)).length === 0;
   }
 }
 

@@ -10,19 +10,22 @@ import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { RoutingState } from '../worker/types.ts';
 import type { CommandRunner } from './kernel/commands.ts';
-import { KernelRules } from './kernel/rules.ts';
-import type { NftSession } from './kernel/session.ts';
+import type { KernelExecutor } from './kernel/executor.ts';
+import { type BatchOperation, entryId } from './plan/operations.ts';
+import { KernelRules } from './kernel/nft/rules.ts';
+import type { NftSession } from './kernel/nft/session.ts';
 import type { KernelView } from './kernel/view.ts';
 import { LoopbackRoute } from './loopback-route.ts';
 import { planRules, type RulePlan } from './plan/services.ts';
 import type { RuleSettings } from './plan/types.ts';
 import { groupTasks, type TaskGroups } from './plan/endpoints.ts';
 import { bareAddress, bridgeName } from './plan/family.ts';
-import { TrackedConnections } from './kernel/netlink/conntrack.ts';
+import { TrackedConnections } from './kernel/conntrack.ts';
 
 export interface ServiceRulesDependencies {
   readonly nft: NftSession;
   readonly commands: CommandRunner;
+  readonly executor: KernelExecutor;
   readonly view: KernelView;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -43,9 +46,9 @@ export class ServiceRules {
   constructor(settings: RuleSettings, deps: ServiceRulesDependencies) {
     this.#settings = settings;
     this.#deps = deps;
-    this.#rules = new KernelRules(deps.nft, deps.commands, deps.view);
+    this.#rules = new KernelRules(deps);
     this.#connections = new TrackedConnections(deps);
-    this.#loopback = new LoopbackRoute(deps.commands, deps.view);
+    this.#loopback = new LoopbackRoute(deps.executor, deps.view);
   }
 
   /** Whether virtual addresses lead to tasks on this node. */
@@ -59,8 +62,8 @@ export class ServiceRules {
   }
 
   /** Whether one of these lines of a batch would remove an entry of ours that should be there. */
-  isMissed(removals: ReadonlySet<string>): boolean {
-    return this.#rules.routes.some(({ remove }) => removals.has(remove));
+  isAnyDesired(entryIds: ReadonlySet<string>): boolean {
+    return this.#rules.routes.some((entry) => entryIds.has(entryId(entry)));
   }
 
   /** Brings the kernel up to `routing`. With `check`, what other programs undid is put back too. */
@@ -104,16 +107,14 @@ export class ServiceRules {
     // Setting it makes another event.
     if (this.#welcomed.has(device)) return;
     this.#welcomed.set(device, bridge);
-    this.#setLinks('bridge', `link set dev ${device} hairpin on\n`, signal);
+    this.#setLinks([{ kind: 'enable-hairpin', device }], signal);
   }
 
-  #setLinks(tool: string, input: string, signal: AbortSignal): void {
-    this.#deps
-      .commands([...tool.split(' '), '-force', '-batch', '-'], { signal, input })
-      .catch((error: unknown) => {
-        if (!signal.aborted)
-          this.#deps.logger.debug('a network command failed', { error: errorMessage(error) });
-      });
+  #setLinks(operations: readonly BatchOperation[], signal: AbortSignal): void {
+    this.#deps.executor.execute(operations, signal).catch((error: unknown) => {
+      if (!signal.aborted)
+        this.#deps.logger.debug('a network command failed', { error: errorMessage(error) });
+    });
   }
 
   /** Devices that joined unseen, as while the daemon was down. */
@@ -123,8 +124,10 @@ export class ServiceRules {
     const lost = [...this.#welcomed].filter(([name]) => !names.has(name));
     for (const [name] of lost) this.#welcomed.delete(name);
     // Most went with their tasks. Those that are there lost their bridge, which was made anew.
-    const input = lost.map(([name, bridge]) => `link set dev ${name} master ${bridge}\n`).join('');
-    if (input !== '') this.#setLinks('ip -4', input, signal);
+    this.#setLinks(
+      lost.map(([device, bridge]) => ({ kind: 'set-master', device, bridge })),
+      signal,
+    );
     for (const { name, bridge, hairpin } of ports) {
       const isTask = /^sw\d+$/.test(bridge) && !/^vx\d+$/.test(name);
       if (isTask && !hairpin) this.welcome(name, bridge, signal);

@@ -82,14 +82,6 @@ export class NetlinkWriter {
     return this.#length;
   }
 
-  /** Forgets all messages and keeps the memory: new memory costs more than to write what is in it. */
-  clear(): this {
-    this.#words.fill(0, 0, this.#length >> 2);
-    this.#length = 0;
-    this.#message = -1;
-    return this;
-  }
-
   /** Begins a message with the fixed `header` of its type; it ends where the next one begins. */
   message(type: number, flags: number, header: Uint8Array, sequence = 0): this {
     this.#endMessage();
@@ -101,15 +93,10 @@ export class NetlinkWriter {
     return this;
   }
 
-  /** An attribute of some bytes: those of all `parts`, each of which begins at a multiple of four. */
-  bytesOf(type: number, ...parts: readonly Uint8Array[]): this {
-    let length = 0;
-    for (const part of parts) length = align(length) + part.length;
-    let start = this.#attribute(type, length);
-    for (const part of parts) {
-      this.#bytes.set(part, start);
-      start += align(part.length);
-    }
+  /** Appends an attribute of raw bytes. */
+  bytesOf(type: number, value: Uint8Array): this {
+    const start = this.#attribute(type, value.length);
+    this.#bytes.set(value, start);
     return this;
   }
 
@@ -125,12 +112,6 @@ export class NetlinkWriter {
     const start = this.#attribute(type, 4);
     this.#words[start >> 2] = value;
     return this;
-  }
-
-  /** In the order of the network, as netfilter has its numbers. */
-  u32be(type: number, value: number): this {
-    const swapped = (value >>> 24) | ((value >>> 8) & 0xff00) | ((value & 0xff00) << 8) | (value << 24);
-    return this.u32(type, swapped);
   }
 
   /** An attribute that holds those that `fill` writes. */
@@ -221,12 +202,6 @@ export class NetlinkSocket {
     fill?.(request);
     this.#send(request.bytes);
     return this.#collect().messages;
-  }
-
-  /** Has all messages of a transaction carried out or none. Throws RUNTIME when one of them is refused. */
-  transact(bytes: Buffer): void {
-    const [error] = this.#refusals(bytes);
-    if (error !== undefined) throw error.reason;
   }
 
   /** Has each message carried out whatever becomes of the others; gives the error numbers of those that were refused. */

@@ -13,7 +13,7 @@ const program = join(projectRoot, 'test/support/kernel/views.ts');
 function look(...flags: string[]) {
   const argv = ['--net', process.execPath, ...flags, program];
   return JSON.parse(execFileSync('unshare', argv, { encoding: 'utf8' })) as {
-    /** Of the changes: tool, exit code and complaints. */
+    /** Failure codes of each batch. */
     readonly outcomes: readonly unknown[];
     /** How many batches of changes the tools were given. */
     readonly byTools: number;
@@ -43,6 +43,7 @@ test('without the library the tools alone are asked and told, to the same effect
   assert.deepEqual([byNetlink.byTools, byTools], [0, 3]);
   assert.deepEqual(netlink, tools);
   assert.deepEqual(generations, [null, null]);
+  assert.deepEqual(outcomes, [['EEXIST', 'ENODEV', 'ESRCH'], [], []]);
   assert.deepEqual(byNetlink.outcomes, outcomes);
   assert.deepEqual(byNetlink.tools, tools);
 });

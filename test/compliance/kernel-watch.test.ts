@@ -10,9 +10,9 @@ import { test } from 'node:test';
 import { projectRoot } from '../../tools/imports/check.ts';
 
 const program = join(projectRoot, 'test/support/kernel/events.ts');
-const lost = ['lost'];
+const drift = ['drift'];
 const byNetlink = [
-  ...[['task0 on sw9'], [], [], [], lost, [], [], lost, lost, []],
+  ...[['task0 on sw9'], [], [], [], drift, [], [], drift, drift, []],
   ['route del 10.9.2.0/24 via 10.9.0.2 dev sw9 proto 93 table main'],
   ['route del default via 10.9.0.2 dev sw9 proto 93 table 9'],
   [],
@@ -20,12 +20,12 @@ const byNetlink = [
   ['neigh del 10.9.0.2 dev sw9'],
   ['neigh del fd09::2 dev sw9'],
   ['fdb del 02:5d:0a:09:00:02 dev vx9 dst 192.0.2.2 self'],
-  ...[lost, lost],
+  ...[drift, drift],
 ];
 const byTools = [
-  ...[['task0 on sw9'], [], [], [], lost, [], [], [], lost],
+  ...[['task0 on sw9'], [], [], [], drift, [], [], [], drift],
   ...[[], [], [], [], [], [], [], [], []],
-  lost,
+  drift,
 ];
 
 for (const [way, flags, expected] of [

@@ -18,9 +18,10 @@ import type { Task } from '../../src/model/objects.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../../src/model/session/messages.ts';
 import { type CommandRunner, systemCommands } from '../../src/network/kernel/commands.ts';
 import { OverlayNetworks } from '../../src/network/driver.ts';
-import { kernelNetworks } from '../../src/network/kernel/bridges.ts';
-import { KernelMonitor } from '../../src/network/kernel/monitor.ts';
-import { kernelSession } from '../../src/network/kernel/session.ts';
+import { kernelNetworks } from '../../src/network/kernel/iproute/bridges.ts';
+import { kernelExecutor } from '../../src/network/kernel/netlink/executor.ts';
+import { kernelMonitor } from '../../src/network/kernel/netlink/monitor.ts';
+import { nftSession } from '../../src/network/kernel/nft/session.ts';
 import { kernelView } from '../../src/network/kernel/netlink/view.ts';
 import { detectCapabilities } from '../../src/network/capabilities.ts';
 import { dockerEngineNetworks } from '../../src/worker/runtime/docker/networks.ts';
@@ -83,16 +84,15 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
   const hasEngine = engineSocket !== 'none';
   // For tests that compare kernels: the DNS server's bridge ports have random names, and need the C library.
   const rulesOnly = process.env['NETWORK_AGENT_DNS'] === 'rules-only';
-  const tools = lacking(lacks);
-  const kernel = kernelSession(tools);
-  const { commands } = kernel;
+  const commands = lacking(lacks);
+  const executor = kernelExecutor(commands);
   const signal = new AbortController().signal;
   const facts = { isRoot: process.getuid?.() === 0, hasEngine, address, vxlanPort: 4790 };
-  const rung = await detectCapabilities(facts, tools, signal);
+  const rung = await detectCapabilities(facts, commands, signal);
   const wireguard = await Wireguard.detect(commands, signal);
   const engine = hasEngine
     ? dockerEngineNetworks({ socketPath: engineSocket as string })
-    : kernelNetworks(commands);
+    : kernelNetworks(commands, executor);
   const networks = new OverlayNetworks(
     {
       nodeId,
@@ -108,9 +108,10 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       engine,
       commands,
       view: kernelView(commands),
-      nft: kernel,
+      executor,
+      nft: nftSession(commands),
       wireguard,
-      watch: (listener) => new KernelMonitor(clock, listener),
+      watch: (listener) => kernelMonitor(clock, listener),
       clock,
       logger,
       onChange: () => void publish(),

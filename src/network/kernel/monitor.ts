@@ -1,94 +1,20 @@
 /**
- * Tells when something that the plan made goes away, or a task's device joins one of our bridges.
- *
- * Hears the kernel itself where it can. Otherwise it owns one `ip monitor` and one `nft monitor`, started anew when they end.
- * Invariants: nothing here is needed for things to be right in the end: the periodic check finds the same, later; a tool that
- * is absent is not tried again.
+ * The interface for kernel change notifications; `netlink/monitor.ts` and `iproute/monitor.ts` implement it. Events only
+ * speed up repair: the periodic check finds the same drift later.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
-import type { Clock, Timer } from '../../base/clock.ts';
-import { systemErrorCode } from '../../base/errors.ts';
-import { SYSTEM_ENVIRONMENT } from './commands.ts';
-import { monitorByNetlink } from './netlink/monitor.ts';
-import { ROUTE_PROTOCOL } from '../plan/routes.ts';
+import type { KernelEntry } from '../plan/operations.ts';
 
-const RESTART_MS = 1_000;
-
-const MONITORS = [
-  // Routes go with every task that does; the periodic check finds those that others took.
-  ['ip', '-o', 'monitor', 'link', 'rule'],
-  // Other programs flush or delete tables; their contents are looked at by the periodic check.
-  ['nft', 'monitor', 'destroy', 'tables'],
-] as const;
-
-/** What a line of a monitor means. */
 export type KernelEvent =
-  | { readonly kind: 'lost' }
+  /** One of swarmd's devices, policy rules or nftables objects was removed or disabled, or events were dropped. */
+  | { readonly kind: 'drift' }
   /** A table that the engine, ufw or firewalld writes to has changed. */
   | { readonly kind: 'firewall' }
-  /** A route, neighbour or forwarding entry, by the line of a batch that would remove it; perhaps we did. */
-  | { readonly kind: 'gone'; readonly removal: string }
+  /** A route, neighbour or FDB entry was deleted, possibly by swarmd itself. */
+  | { readonly kind: 'deleted'; readonly entry: KernelEntry }
+  /** A task's device was attached to one of swarmd's bridges. */
   | { readonly kind: 'port'; readonly device: string; readonly bridge: string };
 
-/** Reads one line; null: it does not concern us. */
-export function parseKernelEvent(line: string): KernelEvent | null {
-  const gone = /^Deleted .*(\b(sw|vx)\d+: <| proto (\w+))/.exec(line);
-  if (gone !== null) {
-    return gone[3] === undefined || gone[3] === String(ROUTE_PROTOCOL) ? { kind: 'lost' } : null;
-  }
-  if (/^delete table \w+ swarmd$/.test(line)) return { kind: 'lost' };
-  const port = /^\d+: ([^:@\s]+)(@\S+)?: <.* master (sw\d+) /.exec(line);
-  if (port === null || port[1] === undefined || port[3] === undefined || /^vx\d+$/.test(port[1])) return null;
-  return { kind: 'port', device: port[1], bridge: port[3] };
-}
-
-/** Runs until `close`. */
-export class KernelMonitor {
-  readonly #clock: Clock;
-  readonly #listener: (event: KernelEvent) => void;
-  readonly #children = new Map<string, ChildProcess>();
-  readonly #timers = new Map<string, Timer>();
-  readonly #leave: (() => void) | null;
-  #closed = false;
-
-  constructor(clock: Clock, listener: (event: KernelEvent) => void) {
-    this.#clock = clock;
-    this.#listener = listener;
-    this.#leave = monitorByNetlink(listener);
-    if (this.#leave === null) for (const argv of MONITORS) this.#start(argv);
-  }
-
-  async close(): Promise<void> {
-    this.#closed = true;
-    this.#leave?.();
-    for (const timer of this.#timers.values()) timer.cancel();
-    const ends = [...this.#children.values()].map((child) => {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      child.once('close', () => resolve());
-      child.kill('SIGKILL');
-      return promise;
-    });
-    await Promise.all(ends);
-  }
-
-  #start([command, ...args]: readonly [string, ...string[]]): void {
-    const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'ignore'], env: SYSTEM_ENVIRONMENT });
-    this.#children.set(command, child);
-    createInterface({ input: child.stdout }).on('line', (line) => {
-      const event = parseKernelEvent(line);
-      if (event !== null && !this.#closed) this.#listener(event);
-    });
-    let absent = false;
-    child.once('error', (error) => {
-      absent = systemErrorCode(error) === 'ENOENT';
-      if (absent) this.#children.delete(command);
-    });
-    child.once('close', () => {
-      this.#children.delete(command);
-      if (this.#closed || absent) return;
-      const timer = this.#clock.setTimer(RESTART_MS, () => this.#start([command, ...args]));
-      this.#timers.set(command, timer);
-    });
-  }
+/** Delivers events to its listener until closed. */
+export interface KernelMonitor {
+  close(): Promise<void>;
 }

@@ -4,7 +4,7 @@
  * Invariants: looking changes nothing; what makes no sense is left out; the two ways to look (`iproute/view.ts`,
  * `netlink/view.ts`) show the same.
  */
-import type { RouteEntry } from '../plan/routes.ts';
+import type { RoutingEntry } from '../plan/operations.ts';
 import type { ObservedDevice, ObservedRoute } from '../plan/types.ts';
 
 export interface KernelLinks {
@@ -28,7 +28,7 @@ export interface KernelView {
   /** The host's routes in IPv4. */
   routes(signal: AbortSignal): Promise<readonly ObservedRoute[]>;
   /** Routes, policy rules and neighbours of ours, by key. */
-  ownRouting(signal: AbortSignal): Promise<ReadonlyMap<string, RouteEntry>>;
+  ownRouting(signal: AbortSignal): Promise<ReadonlyMap<string, RoutingEntry>>;
   /** The lines of a command that lists firewall rules; null if it is not installed or fails. */
   ruleListing(argv: readonly string[], signal: AbortSignal): Promise<readonly string[] | null>;
   /** Whether the kernel reports changes of iptables rules as they happen. It does not for legacy iptables. */

@@ -88,11 +88,9 @@ export function frontendChains(
     if (!door.sticky || door.targets.length === 1) {
       const { mark, port } = door;
       const rest = `${family} ${mark} ${port?.protocol} ${port?.number}`;
-      const isPlain = port === null && (mark ?? '') === '' && door.targets.length > 1;
       const chain = (): NftChain => ({
         hook: '',
         rules: [translation(door, door.targets, family)],
-        ...(isPlain ? { turns: door.targets.map(({ address }) => address) } : {}),
       });
       chains.set(name, knownChains.of(door.targets, rest, chain));
       continue;

@@ -12,14 +12,8 @@ import type { RoutingState } from '../../worker/types.ts';
 import { type Frontend, frontendChain, type Backend, backendsOn } from './frontends.ts';
 import { bridgeName, type FamilyNetwork } from './family.ts';
 import type { NftChain, NftSet } from './nft.ts';
-import {
-  defaultRoute,
-  hostRoute,
-  knownNeighbour,
-  markRule,
-  ownPacketsRule,
-  type RouteEntry,
-} from './routes.ts';
+import { gatewayRoute, permanentNeighbour, markRule, ownPacketsRule } from './routes.ts';
+import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
 import { Memo } from './memo.ts';
 import type { TaskGroups } from './endpoints.ts';
@@ -37,7 +31,7 @@ export interface MeshPlan {
   readonly output: readonly string[];
   readonly postrouting: readonly string[];
   readonly chains: readonly (readonly [string, NftChain])[];
-  readonly routes: readonly RouteEntry[];
+  readonly routes: readonly RoutingEntry[];
 }
 
 const NOTHING: MeshPlan = {
@@ -183,7 +177,7 @@ function hostPart(mac: string): number {
   return Number.parseInt(mac.split(':').slice(3).join(''), 16);
 }
 
-const knownRoutes = new Memo<readonly Backend[], readonly RouteEntry[]>();
+const knownRoutes = new Memo<readonly Backend[], readonly RoutingEntry[]>();
 
 /** To tasks elsewhere through their node, and back to clients through the node that they called. */
 function meshRoutes(
@@ -197,7 +191,7 @@ function meshRoutes(
   }[],
   family: 'ip' | 'ip6',
   settings: RuleSettings,
-): RouteEntry[] {
+): RoutingEntry[] {
   const bridge = bridgeName(ingress);
   const gateways = new Map(ways.map(({ nodeId, gateway }) => [nodeId, gateway]));
   const way = JSON.stringify([bridge, ...gateways]);
@@ -206,14 +200,14 @@ function meshRoutes(
     return knownRoutes.of(targets, way, () =>
       targets.flatMap(({ nodeId, address, local }) => {
         const gateway = gateways.get(nodeId);
-        return local || gateway === undefined ? [] : [hostRoute(family, address, gateway, bridge)];
+        return local || gateway === undefined ? [] : [gatewayRoute(family, address, gateway, bridge)];
       }),
     );
   });
   const back = ways.flatMap(({ gateway, mac, mark }) => [
-    knownNeighbour(family, gateway, mac, bridge),
-    defaultRoute(family, gateway, bridge, mark),
+    permanentNeighbour(family, gateway, mac, bridge),
+    gatewayRoute(family, 'default', gateway, bridge, mark),
     markRule(family, mark, mark),
   ]);
-  return [...there, ...back, ownPacketsRule(family, MESH_MARK, MESH_MASK)];
+  return [...there, ...back, ownPacketsRule(family, MESH_MARK, Number(MESH_MASK))];
 }

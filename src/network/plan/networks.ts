@@ -22,6 +22,7 @@ import {
   VXLAN_OVERHEAD_BYTES,
   WIREGUARD_OVERHEAD_BYTES,
 } from './types.ts';
+import type { KernelOperation } from './operations.ts';
 import { subnetConflict } from './subnet.ts';
 
 /** Name of a network on the engine. The ingress network sorts first: engines take the default route from there. */
@@ -198,18 +199,19 @@ export function planNetworks(desired: DesiredNetworks, observed: ObservedNetwork
   steps.push(...strayDevices(desired, observed));
   for (const spec of desired.networks) steps.push(...planEngineNetwork(spec, desired, observed, created));
   // What goes with a former network is made anew.
-  const gone = new Set(
-    steps.flatMap((step) =>
-      step.kind === 'remove-network' ? step.afterwards.map((argv) => argv.at(-1)) : [],
-    ),
-  );
+  const gone = new Set(steps.flatMap((step) => (step.kind === 'remove-network' ? step.devices : [])));
   const left = { ...observed, devices: observed.devices.filter(({ name }) => !gone.has(name)) };
   for (const device of desired.devices) {
     steps.push(...diffDevice(device, desired.nodeId, left, created.has(device.networkId)));
   }
   for (const { networkId, key, value } of desired.sysctls) {
     if (observed.sysctls.get(key) === value && !created.has(networkId)) continue;
-    steps.push({ kind: 'run', networkId, argv: ['sysctl', '-qw', `${key}=${value}`], optional: true });
+    steps.push({
+      kind: 'kernel',
+      networkId,
+      operations: [{ kind: 'set-sysctl', key, value }],
+      optional: true,
+    });
   }
   return steps;
 }
@@ -242,9 +244,7 @@ function removal(network: EngineNetwork, observed: ObservedNetworks): NetworkSte
     engineId: network.engineId,
     name: network.name,
     // The engine leaves a bridge that it did not make itself.
-    afterwards: [...devices.map(({ name }) => name), network.bridge]
-      .filter((name) => name !== '')
-      .map((name) => ['ip', 'link', 'del', 'dev', name]),
+    devices: [...devices.map(({ name }) => name), network.bridge].filter((name) => name !== ''),
   };
 }
 
@@ -256,9 +256,9 @@ function strayDevices(desired: DesiredNetworks, observed: ObservedNetworks): Net
     .filter((device) => device.alias === `swarmd:${desired.nodeId}` && !kept.has(device.name))
     .filter((device) => !bridges.has(device.master))
     .map((device) => ({
-      kind: 'run',
+      kind: 'kernel',
       networkId: '',
-      argv: ['ip', 'link', 'del', 'dev', device.name],
+      operations: [{ kind: 'delete-link', device: device.name }],
       optional: true,
     }));
 }
@@ -300,23 +300,36 @@ function planEngineNetwork(
 
 /** Somebody deleted the bridge of a network that the engine still has, or took it down. */
 function mendBridge(
-  { networkId, bridge, mtu, subnet, gateway, subnet6 = '', gateway6 }: EngineNetworkSpec,
+  spec: EngineNetworkSpec,
   desired: DesiredNetworks,
   observed: ObservedNetworks,
   created: Set<string>,
 ): NetworkStep[] {
+  const { networkId, bridge, mtu } = spec;
   const address = observed.bridges.get(bridge);
   if (!desired.overlay || bridge === '' || (address ?? '') !== '') return [];
   created.add(networkId);
-  const run = (...argv: string[]): NetworkStep => ({ kind: 'run', networkId, argv });
-  const own = (ip: string, cidr: string): string => `${ip}${cidr.slice(cidr.indexOf('/'))}`;
+  const operations: KernelOperation[] = [
+    ...(address === undefined ? [{ kind: 'add-bridge', device: bridge } as const] : []),
+    { kind: 'set-link', device: bridge, mtu, up: true },
+    ...gatewayAddresses(spec),
+  ];
+  // One step each, so that the first failure stops the rest.
+  return operations.map((operation) => ({ kind: 'kernel', networkId, operations: [operation] }));
+}
+
+/** The operations that assign a network's gateway addresses to its bridge. */
+export function gatewayAddresses(spec: EngineNetworkSpec): KernelOperation[] {
+  const { bridge: device, subnet, gateway, subnet6 = '', gateway6 } = spec;
+  const assign = (family: 'ip' | 'ip6', address: string, prefix: string): KernelOperation => ({
+    kind: 'set-address',
+    device,
+    family,
+    cidr: `${address}${prefix.slice(prefix.indexOf('/'))}`,
+  });
   return [
-    ...(address === undefined ? [run('ip', 'link', 'add', bridge, 'type', 'bridge')] : []),
-    run('ip', 'link', 'set', 'dev', bridge, 'mtu', String(mtu), 'up'),
-    run('ip', 'addr', 'replace', own(gateway, subnet), 'dev', bridge),
-    ...(gateway6 === undefined
-      ? []
-      : [run('ip', '-6', 'addr', 'replace', own(gateway6, subnet6), 'dev', bridge, 'nodad')]),
+    assign('ip', gateway, subnet),
+    ...(gateway6 === undefined ? [] : [assign('ip6', gateway6, subnet6)]),
   ];
 }
 

@@ -15,7 +15,8 @@ import { bridgeName, type FamilyNetwork, familyNetworks, solicitedAddress } from
 import { bridgeFilter, forwardFilter, linkLocalFilter, loopbackGuard, type TablePart } from './filter.ts';
 import { type MeshPlan, planMesh } from './mesh.ts';
 import { type NftChain, type NftSet, type NftTable, plainSet as set } from './nft.ts';
-import { localRoute, proxiedNeighbour, type RouteEntry } from './routes.ts';
+import { localRoute, proxiedNeighbour } from './routes.ts';
+import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
 import { groupTasks, type TaskGroups } from './endpoints.ts';
 
@@ -25,7 +26,7 @@ export const TABLE = 'swarmd';
 /** All that should be in the kernel for services. */
 export interface RulePlan {
   readonly tables: readonly NftTable[];
-  readonly routes: ReadonlyMap<string, RouteEntry>;
+  readonly routes: ReadonlyMap<string, RoutingEntry>;
   /** What connections are sent to, by door. */
   readonly targets: ReadonlySet<readonly Backend[]>;
 }
@@ -53,7 +54,7 @@ export function planRules(
   endpoints: TaskGroups = groupTasks(routing.endpoints.values()),
 ): RulePlan {
   const tables: NftTable[] = [];
-  const routes = new Map<string, RouteEntry>();
+  const routes = new Map<string, RoutingEntry>();
   const targets = new Set<readonly Backend[]>();
   const silent = new Set<string>();
   const silent6 = new Set<string>();

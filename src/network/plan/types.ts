@@ -4,6 +4,7 @@
  * Invariant: plain data; addresses are IPv4 text, sizes are bytes.
  */
 import type { EngineNetwork, EngineNetworkSpec } from '../engine-networks.ts';
+import type { KernelOperation } from './operations.ts';
 
 /** Facts of the node that the plan depends on. */
 export interface OverlaySettings {
@@ -148,16 +149,14 @@ export type NetworkStep =
       readonly networkId: string;
       readonly engineId: string;
       readonly name: string;
-      /** Commands to run once it is removed; their failure is only noted. */
-      readonly afterwards: readonly (readonly string[])[];
+      /** Devices to delete once the network is removed; a failure is only logged. */
+      readonly devices: readonly string[];
     }
   | {
-      readonly kind: 'run';
+      readonly kind: 'kernel';
       readonly networkId: string;
-      readonly argv: readonly string[];
-      /** Text for the command's standard input. */
-      readonly input?: string;
-      /** A failure is noted and the rest goes on. */
+      readonly operations: readonly KernelOperation[];
+      /** A failure is only logged, and the network's remaining steps still run. */
       readonly optional?: boolean;
     }
   /** Something that is not ours stands in the way. */

@@ -14,6 +14,7 @@ import {
   type ObservedNetworks,
   type VxlanDevice,
 } from './types.ts';
+import type { BatchOperation, FdbEntry, KernelOperation } from './operations.ts';
 
 /** Steps for one VXLAN device. `fresh`: its bridge is being made by an earlier step of the same plan. */
 export function diffDevice(
@@ -30,24 +31,22 @@ export function diffDevice(
     return [{ kind: 'blocked', networkId, message }];
   }
   const current = found !== undefined && sameDevice(found, wanted, alias) ? found : undefined;
-  const run = (...argv: string[]): NetworkStep => ({ kind: 'run', networkId, argv });
   const steps: NetworkStep[] = [];
-  if (found !== undefined && current === undefined) steps.push(run('ip', 'link', 'del', 'dev', name));
+  const add = (operation: KernelOperation, optional = false): void => {
+    steps.push({ kind: 'kernel', networkId, operations: [operation], optional });
+  };
   if (current === undefined) {
-    const type = ['type', 'vxlan', 'id', String(wanted.vni), 'local', wanted.local];
-    const options = ['dstport', String(wanted.port), 'learning'];
-    steps.push(run('ip', 'link', 'add', name, 'mtu', String(wanted.mtu), ...type, ...options));
-    steps.push(run('ip', 'link', 'set', 'dev', name, 'alias', alias));
+    if (found !== undefined) add({ kind: 'delete-link', device: name });
+    const { vni, local, port, mtu } = wanted;
+    add({ kind: 'add-vxlan', device: name, vni, local, port, mtu });
+    add({ kind: 'set-link', device: name, alias });
   }
-  if (current?.learning === false) {
-    const argv = ['ip', 'link', 'set', 'dev', name, 'type', 'vxlan', 'learning'];
-    steps.push({ kind: 'run', networkId, argv, optional: true });
-  }
+  if (current?.learning === false) add({ kind: 'enable-learning', device: name }, true);
   if (current === undefined || fresh || current.master !== wanted.bridge || !current.up) {
-    steps.push(run('ip', 'link', 'set', 'dev', name, 'master', wanted.bridge, 'up'));
+    add({ kind: 'set-link', device: name, master: wanted.bridge, up: true });
   }
   if (fresh || observed.bridges.get(wanted.bridge) !== wanted.bridgeMac) {
-    steps.push(run('ip', 'link', 'set', 'dev', wanted.bridge, 'address', wanted.bridgeMac));
+    add({ kind: 'set-link', device: wanted.bridge, mac: wanted.bridgeMac });
   }
   steps.push(...forwardingSteps(wanted, current?.forwarding ?? []));
   return steps;
@@ -55,9 +54,8 @@ export function diffDevice(
 
 /** The step that turns the entries `current` of a device into those wanted; none when they are the same. */
 export function forwardingSteps(wanted: VxlanDevice, current: readonly ForwardingEntry[]): NetworkStep[] {
-  const input = forwardingBatch(wanted.name, wanted.forwarding, current);
-  if (input === '') return [];
-  return [{ kind: 'run', networkId: wanted.networkId, argv: ['bridge', '-force', '-batch', '-'], input }];
+  const operations = diffForwarding(wanted.name, wanted.forwarding, current);
+  return operations.length === 0 ? [] : [{ kind: 'kernel', networkId: wanted.networkId, operations }];
 }
 
 function sameDevice(found: ObservedDevice, wanted: VxlanDevice, alias: string): boolean {
@@ -76,35 +74,21 @@ function without(entries: readonly ForwardingEntry[], others: readonly Forwardin
   return entries.filter((entry) => !known.has(entry));
 }
 
-/** The line for `bridge -batch` that removes an entry. */
-export function forwardingRemoval(device: string, { mac, peer }: ForwardingEntry): string {
-  return `fdb del ${mac} dev ${device} dst ${peer} self`;
-}
-
-/** The lines for `bridge -batch`, '' when nothing differs. A stale entry goes before a new one comes. */
-function forwardingBatch(
+/** The operations that turn `current` into `desired`, deletions first. */
+function diffForwarding(
   device: string,
-  wanted: readonly ForwardingEntry[],
+  desired: readonly ForwardingEntry[],
   current: readonly ForwardingEntry[],
-): string {
-  const [come, gone] = [without(wanted, current), without(current, wanted)];
-  if (come.length + gone.length === 0) return '';
+): BatchOperation[] {
+  const [added, removed] = [without(desired, current), without(current, desired)];
   const key = (entry: ForwardingEntry): string => `${entry.mac} ${entry.peer}`;
-  const have = new Set(gone.map(key));
-  const want = new Set(come.map(key));
-  const replaced = new Set(come.map((entry) => entry.mac).filter((mac) => mac !== FLOOD_MAC));
-  const lines: string[] = [];
-  for (const entry of gone) {
-    if (want.has(key(entry)) || replaced.has(entry.mac)) continue;
-    lines.push(forwardingRemoval(device, entry));
-  }
-  for (const entry of come) {
-    if (have.has(key(entry))) continue;
-    lines.push(
-      entry.mac === FLOOD_MAC
-        ? `fdb append ${entry.mac} dev ${device} dst ${entry.peer} self permanent`
-        : `fdb replace ${entry.mac} dev ${device} dst ${entry.peer} self static`,
-    );
-  }
-  return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
+  const [addedKeys, removedKeys] = [new Set(added.map(key)), new Set(removed.map(key))];
+  const replaced = new Set(added.map((entry) => entry.mac).filter((mac) => mac !== FLOOD_MAC));
+  const stale = removed.filter((entry) => !addedKeys.has(key(entry)) && !replaced.has(entry.mac));
+  const missing = added.filter((entry) => !removedKeys.has(key(entry)));
+  const fdb = ({ mac, peer }: ForwardingEntry): FdbEntry => ({ kind: 'fdb', device, mac, peer });
+  return [
+    ...stale.map((entry): BatchOperation => ({ kind: 'delete-entry', entry: fdb(entry) })),
+    ...missing.map((entry): BatchOperation => ({ kind: 'add-entry', entry: fdb(entry) })),
+  ];
 }

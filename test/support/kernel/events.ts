@@ -4,7 +4,9 @@
  */
 import { execFileSync } from 'node:child_process';
 import { systemClock } from '../../../src/base/clock.ts';
-import { type KernelEvent, KernelMonitor } from '../../../src/network/kernel/monitor.ts';
+import { batchLine } from '../../../src/network/kernel/iproute/executor.ts';
+import type { KernelEvent } from '../../../src/network/kernel/monitor.ts';
+import { kernelMonitor } from '../../../src/network/kernel/netlink/monitor.ts';
 import { waitFor } from '../wait.ts';
 
 const CHANGES = [
@@ -63,7 +65,7 @@ function run(line: string): void {
 
 for (const line of SETUP) run(line);
 let heard: KernelEvent[] = [];
-const watch = new KernelMonitor(systemClock(), (event) => heard.push(event));
+const watch = kernelMonitor(systemClock(), (event) => heard.push(event));
 
 /** A device that joins our bridge is heard of, and so is everything before it: there is one way for all of them. */
 let marks = 0;
@@ -86,7 +88,7 @@ for (const line of CHANGES) {
   if (line === 'nft delete table ip swarmd') await waitFor('the table', () => heard.length > 0 || undefined);
   else await settle();
   const events = heard.map((event) => {
-    if (event.kind === 'gone') return event.removal;
+    if (event.kind === 'deleted') return batchLine({ kind: 'delete-entry', entry: event.entry });
     return event.kind === 'port' ? `${event.device} on ${event.bridge}` : event.kind;
   });
   // The kernel itself forgets whom it told of its groups, at any time.

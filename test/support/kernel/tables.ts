@@ -1,11 +1,12 @@
 /**
- * Loads the rules of many services in both ways, as a program for a network namespace of its own: prints what the kernel shows
- * after each change, by text alone and with the bulk by netlink, and whether netlink did its part.
+ * Runs in its own network namespace. Applies a sequence of large rule sets, once incrementally and once each from
+ * scratch, and prints the kernel's ruleset after every step.
  */
 import { execFileSync } from 'node:child_process';
 import { systemCommands } from '../../../src/network/kernel/commands.ts';
-import { KernelRules } from '../../../src/network/kernel/rules.ts';
-import { kernelSession, type NftSession } from '../../../src/network/kernel/session.ts';
+import { KernelRules } from '../../../src/network/kernel/nft/rules.ts';
+import { kernelExecutor } from '../../../src/network/kernel/netlink/executor.ts';
+import { nftSession } from '../../../src/network/kernel/nft/session.ts';
 import { kernelView } from '../../../src/network/kernel/netlink/view.ts';
 import { planRules } from '../../../src/network/plan/services.ts';
 import { endpoint, network, routing, service } from '../fixtures/routing.ts';
@@ -46,10 +47,16 @@ function listing(): string[] {
   return nftables.map((item) => JSON.stringify(item)).sort();
 }
 
-async function follow(nft: NftSession): Promise<string[][]> {
-  const rules = new KernelRules(nft, commands, kernelView(commands));
+async function applyAll(fromScratch: boolean): Promise<string[][]> {
+  const rules = new KernelRules({
+    nft,
+    commands,
+    executor: kernelExecutor(commands),
+    view: kernelView(commands),
+  });
   const listings: string[][] = [];
   for (const next of [plan(1, SERVICES, 3), plan(60, 2 * SERVICES, 2), plan(1, 1, 0)]) {
+    if (fromScratch) await rules.removeAll(signal);
     await rules.apply(next, signal);
     listings.push(listing());
     // After somebody else's transaction the tables are looked at.
@@ -62,17 +69,9 @@ async function follow(nft: NftSession): Promise<string[][]> {
 
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
 execFileSync('ip', ['link', 'add', 'sw4097', 'type', 'bridge']);
-const { commands, ...kernel } = kernelSession(systemCommands());
-const { loadMuch, ...plain } = kernel;
-const byText = await follow(plain);
-let transactions = 0;
-const byNetlink = await follow({
-  ...plain,
-  async loadMuch(wanted, current) {
-    const loaded = await loadMuch?.(wanted, current);
-    transactions += loaded?.transactions ?? 0;
-    return loaded ?? { table: current, transactions: 0 };
-  },
-});
-await kernel.close();
-process.stdout.write(JSON.stringify({ byText, byNetlink, transactions }));
+const commands = systemCommands();
+const nft = nftSession(commands);
+const incremental = await applyAll(false);
+const fromScratch = await applyAll(true);
+await nft.close();
+process.stdout.write(JSON.stringify({ incremental, fromScratch }));

@@ -4,7 +4,17 @@
  */
 import { execFileSync } from 'node:child_process';
 import { systemCommands } from '../../../src/network/kernel/commands.ts';
-import { kernelSession } from '../../../src/network/kernel/session.ts';
+import { kernelExecutor } from '../../../src/network/kernel/netlink/executor.ts';
+import type { KernelEntry, KernelOperation } from '../../../src/network/plan/operations.ts';
+import {
+  gatewayRoute,
+  localRoute,
+  markRule,
+  ownPacketsRule,
+  permanentNeighbour,
+  proxiedNeighbour,
+} from '../../../src/network/plan/routes.ts';
+import { FLOOD_MAC } from '../../../src/network/plan/types.ts';
 import type { KernelView } from '../../../src/network/kernel/view.ts';
 import { kernelView } from '../../../src/network/kernel/netlink/view.ts';
 import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
@@ -23,58 +33,70 @@ link add vx4098 mtu 1400 type vxlan id 4098 local fd00::1 dstport 4790 nolearnin
 link add task1 type veth peer name inside1
 link set task1 master sw4097 up
 link add task2 type veth peer name inside2
-link set task2 master sw4097 up
+link set task2 up
 route replace 10.99.0.0/16 via 10.16.1.3 dev sw4097
 neigh replace 10.16.1.9 lladdr 02:5d:0a:10:01:09 dev sw4097 nud reachable
 `;
 
-/** Entries as the plans write them; some are taken back, and some cannot be made. */
-const BATCHES = {
-  'ip -4': `
-route replace local 10.16.1.250/32 dev lo proto 93 table local
-route replace local 10.16.1.251/32 dev lo proto 93 table local
-route replace 10.16.1.77 via 10.16.1.3 dev sw4097 proto 93 table main
-route replace 10.16.1.78 via 10.16.1.3 dev sw4097 proto 93 table main
-route replace default via 10.16.1.3 dev sw4097 proto 93 table 1561329667
-route replace default via 10.16.1.3 dev sw4097 proto 93 table 1561329668
-rule add fwmark 0x5d100003 lookup 1561329667 prio 90 protocol 93
-rule add fwmark 0x5d100004 lookup 1561329668 prio 90 protocol 93
-rule add iif lo fwmark 0x5d000000/0xff000000 lookup main prio 89 protocol 93
-neigh replace 10.16.1.3 lladdr 02:5d:0a:10:01:03 dev sw4097 nud permanent
-neigh replace 10.16.1.4 lladdr 02:5d:0a:10:01:04 dev sw4097 nud permanent
-route del local 10.16.1.251/32 dev lo proto 93 table local
-route del 10.16.1.78 via 10.16.1.3 dev sw4097 proto 93 table main
-route del default via 10.16.1.3 dev sw4097 proto 93 table 1561329668
-rule del fwmark 0x5d100004 lookup 1561329668 prio 90 protocol 93
-neigh del 10.16.1.4 dev sw4097
-rule add iif lo fwmark 0x5d000000/0xff000000 lookup main prio 89 protocol 93
-route del 10.16.1.78 via 10.16.1.3 dev sw4097 proto 93 table main
-neigh del 10.16.1.4 dev sw9
-`,
-  'ip -6': `
-route replace fd00:1::5 via fd00:1::3 dev sw4097 proto 93 table main onlink
-route replace default via fd00:1::5 dev sw4097 proto 93 table 1561329669 onlink
-route replace default via fd00:1::3 dev sw4097 proto 93 table 1561329667
-route replace fd00:1::77 via fd00:1::3 dev sw4097 proto 93 table main
-rule add fwmark 0x5d100003 lookup 1561329667 prio 90 protocol 93
-neigh replace fd00:1::3 lladdr 02:5d:0a:10:01:03 dev sw4097 nud permanent
-neigh replace proxy fd00:1::fa dev sw4097
-neigh replace proxy fd00:1::fb dev sw4097
-neigh del proxy fd00:1::fb dev sw4097
-`,
-  bridge: `
-fdb append 00:00:00:00:00:00 dev vx4097 dst 192.0.2.2 self permanent
-fdb append 00:00:00:00:00:00 dev vx4097 dst 192.0.2.3 self permanent
-fdb append 00:00:00:00:00:00 dev vx4097 dst 192.0.2.4 self permanent
-fdb replace 02:42:0a:10:01:0b dev vx4097 dst 192.0.2.2 self static
-fdb replace 02:42:0a:10:01:0c dev vx4097 dst 192.0.2.2 self static
-fdb replace 02:42:0a:10:01:0b dev vx4097 dst 192.0.2.3 self static
-fdb del 02:42:0a:10:01:0c dev vx4097 dst 192.0.2.2 self
-fdb del 00:00:00:00:00:00 dev vx4097 dst 192.0.2.4 self
-fdb append 00:00:00:00:00:00 dev vx4098 dst fd00::2 self permanent
-link set dev task2 hairpin on
-`,
-} as const;
+const add = (entry: KernelEntry): KernelOperation => ({ kind: 'add-entry', entry });
+const remove = (entry: KernelEntry): KernelOperation => ({ kind: 'delete-entry', entry });
+const fdb = (mac: string, peer: string, device = 'vx4097'): KernelEntry => ({
+  kind: 'fdb',
+  device,
+  mac,
+  peer,
+});
+const BRIDGE = 'sw4097';
+const ownPackets = ownPacketsRule('ip', 0x5d000000, 0xff000000);
+const shortLivedRoute = gatewayRoute('ip', '10.16.1.78', '10.16.1.3', BRIDGE);
+const shortLived = [
+  localRoute('10.16.1.251'),
+  shortLivedRoute,
+  gatewayRoute('ip', 'default', '10.16.1.3', BRIDGE, 0x5d100004),
+  markRule('ip', 0x5d100004, 0x5d100004),
+  permanentNeighbour('ip', '10.16.1.4', '02:5d:0a:10:01:04', BRIDGE),
+];
+
+/** Every kind of batch operation. Some entries are deleted again, and the last three IPv4 operations fail. */
+const BATCHES: readonly (readonly KernelOperation[])[] = [
+  [
+    add(localRoute('10.16.1.250')),
+    add(gatewayRoute('ip', '10.16.1.77', '10.16.1.3', BRIDGE)),
+    add(gatewayRoute('ip', 'default', '10.16.1.3', BRIDGE, 0x5d100003)),
+    add(markRule('ip', 0x5d100003, 0x5d100003)),
+    add(ownPackets),
+    add(permanentNeighbour('ip', '10.16.1.3', '02:5d:0a:10:01:03', BRIDGE)),
+    { kind: 'set-master', device: 'task2', bridge: BRIDGE },
+    ...shortLived.map(add),
+    ...shortLived.map(remove),
+    add(ownPackets),
+    remove(shortLivedRoute),
+    remove(permanentNeighbour('ip', '10.16.1.4', '02:5d:0a:10:01:04', 'sw9')),
+  ],
+  [
+    add(gatewayRoute('ip6', 'fd00:1::5', 'fd00:1::3', BRIDGE)),
+    add(gatewayRoute('ip6', 'default', 'fd00:1::5', BRIDGE, 0x5d100005)),
+    add(gatewayRoute('ip6', 'default', 'fd00:1::3', BRIDGE, 0x5d100003)),
+    add(gatewayRoute('ip6', 'fd00:1::77', 'fd00:1::3', BRIDGE)),
+    add(markRule('ip6', 0x5d100003, 0x5d100003)),
+    add(permanentNeighbour('ip6', 'fd00:1::3', '02:5d:0a:10:01:03', BRIDGE)),
+    add(proxiedNeighbour('fd00:1::fa', BRIDGE)),
+    add(proxiedNeighbour('fd00:1::fb', BRIDGE)),
+    remove(proxiedNeighbour('fd00:1::fb', BRIDGE)),
+  ],
+  [
+    add(fdb(FLOOD_MAC, '192.0.2.2')),
+    add(fdb(FLOOD_MAC, '192.0.2.3')),
+    add(fdb(FLOOD_MAC, '192.0.2.4')),
+    add(fdb('02:42:0a:10:01:0b', '192.0.2.2')),
+    add(fdb('02:42:0a:10:01:0c', '192.0.2.2')),
+    add(fdb('02:42:0a:10:01:0b', '192.0.2.3')),
+    remove(fdb('02:42:0a:10:01:0c', '192.0.2.2')),
+    remove(fdb(FLOOD_MAC, '192.0.2.4')),
+    add(fdb(FLOOD_MAC, 'fd00::2', 'vx4098')),
+    { kind: 'enable-hairpin', device: 'task2' },
+  ],
+];
 
 async function show(view: KernelView): Promise<unknown> {
   return {
@@ -92,16 +114,13 @@ async function show(view: KernelView): Promise<unknown> {
 for (const line of DEVICES.trim().split('\n')) execFileSync('ip', line.split(' '), { stdio: 'inherit' });
 const tools = systemCommands();
 let processes = 0;
-const { commands, close } = kernelSession((argv, options) => {
+const executor = kernelExecutor((argv, options) => {
   processes += 1;
   return tools(argv, options);
 });
 const outcomes: unknown[] = [];
-for (const [tool, input] of Object.entries(BATCHES)) {
-  const argv = [...tool.split(' '), '-force', '-batch', '-'];
-  const { exitCode, stderr } = await commands(argv, { signal, input: input.trimStart() });
-  const complaints = stderr.split('\n').filter((line) => line !== '' && !line.startsWith('Command failed'));
-  outcomes.push([tool, exitCode, complaints.sort()]);
+for (const batch of BATCHES) {
+  outcomes.push((await executor.execute(batch, signal)).map(({ code }) => code).sort());
 }
 const byTools = processes;
 const asked: string[] = [];
@@ -116,10 +135,9 @@ process.stdout.write(
   JSON.stringify({
     outcomes,
     byTools,
-    tools: await show(iprouteView(commands)),
+    tools: await show(iprouteView(tools)),
     netlink: await show(netlink),
     asked,
     generations,
   }),
 );
-await close();

@@ -16,6 +16,7 @@ import type {
 } from '../../../src/network/engine-networks.ts';
 import { ENGINE_WAIT_POLL_MS } from '../../../src/network/observe.ts';
 import { detectCapabilities, type NetworkCapabilities } from '../../../src/network/capabilities.ts';
+import { iprouteExecutor } from '../../../src/network/kernel/iproute/executor.ts';
 import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
 import { aTask } from '../../support/fixtures/builders.ts';
 import { endpoint, network, routing } from '../../support/fixtures/routing.ts';
@@ -137,6 +138,7 @@ function start(
     {
       engine,
       commands: kernel.run,
+      executor: iprouteExecutor(kernel.run),
       view: iprouteView(kernel.run),
       nft: null,
       wireguard: null,
@@ -332,13 +334,13 @@ test('entries that others took are put back at once, and once a second at most; 
   const { networks, engine, clock, tell } = start(t);
   networks.update(routing({ networks: [app] }));
   await networks.reconcile();
-  const wanted = 'fdb del 02:5d:0a:10:01:03 dev vx4097 dst 192.0.2.2 self';
-  tell({ kind: 'gone', removal: wanted.replace('192.0.2.2', '192.0.2.9') });
+  const wanted = { kind: 'fdb', device: 'vx4097', mac: '02:5d:0a:10:01:03', peer: '192.0.2.2' } as const;
+  tell({ kind: 'deleted', entry: { ...wanted, peer: '192.0.2.9' } });
   assert.equal(await looksAfter(2_000, engine, clock), 0, 'nobody misses it');
-  for (let i = 0; i < 100; i++) tell({ kind: 'gone', removal: wanted });
+  for (let i = 0; i < 100; i++) tell({ kind: 'deleted', entry: wanted });
   assert.equal(await looksAfter(200, engine, clock), 1);
-  tell({ kind: 'gone', removal: wanted });
-  tell({ kind: 'lost' });
+  tell({ kind: 'deleted', entry: wanted });
+  tell({ kind: 'drift' });
   assert.equal(await looksAfter(900, engine, clock), 0, 'somebody undoes all we do');
   assert.equal(await looksAfter(100, engine, clock), 1);
 });

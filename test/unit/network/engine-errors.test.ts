@@ -8,7 +8,8 @@ import { type TestContext, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
 import type { EngineNetworkSpec } from '../../../src/network/engine-networks.ts';
-import { applySteps } from '../../../src/network/network-steps.ts';
+import { iprouteExecutor } from '../../../src/network/kernel/iproute/executor.ts';
+import { applySteps } from '../../../src/network/steps.ts';
 import { dockerEngineNetworks } from '../../../src/worker/runtime/docker/networks.ts';
 
 const spec: EngineNetworkSpec = {
@@ -44,7 +45,11 @@ async function create(
     return { exitCode: 0, stdout: '', stderr: '' };
   };
   const step = { kind: 'create-network', networkId: spec.networkId, spec, isBridgeNew: true } as const;
-  const failures = await applySteps([step], { engine, commands, logger: silentLogger }, t.signal);
+  const failures = await applySteps(
+    [step],
+    { engine, commands, executor: iprouteExecutor(commands), logger: silentLogger },
+    t.signal,
+  );
   return { failures: failures.size, bodies };
 }
 

@@ -4,8 +4,9 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { CommandRunner } from '../../../src/network/kernel/commands.ts';
-import { parseKernelEvent } from '../../../src/network/kernel/monitor.ts';
-import { kernelNetworks, parseBridgeNetworks } from '../../../src/network/kernel/bridges.ts';
+import { parseKernelEvent } from '../../../src/network/kernel/iproute/monitor.ts';
+import { iprouteExecutor } from '../../../src/network/kernel/iproute/executor.ts';
+import { kernelNetworks, parseBridgeNetworks } from '../../../src/network/kernel/iproute/bridges.ts';
 import { ServiceRules } from '../../../src/network/service-rules.ts';
 import { iprouteView } from '../../../src/network/kernel/iproute/view.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
@@ -45,7 +46,14 @@ function start(answers: Readonly<Record<string, string>> = {}) {
   const clock = new ManualClock();
   const rules = new ServiceRules(
     { nodeId: 'node-a', address: '192.0.2.1', features },
-    { nft, commands, view: iprouteView(commands), clock, logger: silentLogger },
+    {
+      nft,
+      commands,
+      executor: iprouteExecutor(commands),
+      view: iprouteView(commands),
+      clock,
+      logger: silentLogger,
+    },
   );
   const next = (): string[] => told.splice(0);
   return { rules, next, state, clock };
@@ -197,11 +205,11 @@ test('events: what is ours and goes, and devices of tasks that come', () => {
   const cases = [
     [
       'Deleted 7: sw4097: <BROADCAST,MULTICAST> mtu 1450 qdisc noqueue state DOWN group default',
-      { kind: 'lost' },
+      { kind: 'drift' },
     ],
-    ['Deleted 90:\tfrom all fwmark 0x5d100003 lookup 1561329667 proto 93', { kind: 'lost' }],
+    ['Deleted 90:\tfrom all fwmark 0x5d100003 lookup 1561329667 proto 93', { kind: 'drift' }],
     ['Deleted 32766:\tfrom all lookup main proto kernel', null],
-    ['delete table ip swarmd', { kind: 'lost' }],
+    ['delete table ip swarmd', { kind: 'drift' }],
     ['delete table ip nat', null],
     [
       '12: veth12ab@if11: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1450 qdisc noqueue master sw4097 state UP group default',
@@ -228,11 +236,12 @@ test('bridges without an engine: made, read back the same, and kept while a task
   };
   const lines: string[] = [];
   const answers = new Map<string, unknown>([['ip -j link show type bridge', [{ ifname: 'sw4097' }]]]);
-  const engine = kernelNetworks(async (argv) => {
+  const commands: CommandRunner = async (argv) => {
     const line = argv.join(' ');
     lines.push(line);
     return { exitCode: 0, stdout: JSON.stringify(answers.get(line) ?? []), stderr: '' };
-  });
+  };
+  const engine = kernelNetworks(commands, iprouteExecutor(commands));
   await engine.create(spec, signal);
   const alias = /alias (.*)$/.exec(lines.find((line) => line.includes(' alias ')) ?? '')?.[1];
   const shown = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LineSession } from '../../../src/network/kernel/line-session.ts';
+import { LineSession } from '../../../src/network/kernel/nft/line-session.ts';
 
 const signal = new AbortController().signal;
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { toolCommands } from '../../../src/network/kernel/iproute/executor.ts';
 import type { EngineNetwork } from '../../../src/network/engine-networks.ts';
 import {
   desiredNetworks,
@@ -51,15 +52,15 @@ function golden(steps: readonly NetworkStep[]): string[] {
         ];
       }
       case 'remove-network':
-        return [`engine remove ${step.name}`, ...step.afterwards.map((argv) => `  then ${argv.join(' ')}`)];
-      case 'run':
         return [
-          step.argv.join(' '),
-          ...(step.input ?? '')
-            .split('\n')
-            .filter(Boolean)
-            .map((line) => `  ${line}`),
+          `engine remove ${step.name}`,
+          ...step.devices.map((device) => `  then ip link del dev ${device}`),
         ];
+      case 'kernel':
+        return toolCommands(step.operations).flatMap(({ argv, lines }) => [
+          argv.join(' '),
+          ...lines.map((line) => `  ${line}`),
+        ]);
       case 'blocked':
         return [`blocked: ${step.message}`];
     }
@@ -311,12 +312,14 @@ test('property: forwarding entries end as wanted, from any entries', () => {
       const devices = observed.devices.map((device) => ({ ...device, forwarding: current }));
       const table = new Map<string, ForwardingEntry>(current.map((one) => [key(one), one]));
       for (const step of planNetworks(desired, { ...observed, devices })) {
-        assert.ok(step.kind === 'run');
-        for (const line of (step.input ?? '').split('\n').filter(Boolean)) {
-          const [, verb, mac = '', , , , peer = ''] = line.split(' ');
-          if (verb === 'del') assert.ok(table.delete(key({ mac, peer })));
+        assert.ok(step.kind === 'kernel');
+        for (const operation of step.operations) {
+          assert.ok('entry' in operation && operation.entry.kind === 'fdb');
+          const { mac, peer } = operation.entry;
+          if (operation.kind === 'delete-entry') assert.ok(table.delete(key({ mac, peer })));
           else {
-            if (verb === 'replace') for (const [id, one] of table) if (one.mac === mac) table.delete(id);
+            if (mac !== '00:00:00:00:00:00')
+              for (const [id, one] of table) if (one.mac === mac) table.delete(id);
             table.set(key({ mac, peer }), { mac, peer });
           }
         }

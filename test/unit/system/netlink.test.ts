@@ -23,7 +23,7 @@ function open(): NetlinkSocket {
 test('a message says its length, and each attribute begins at a multiple of four', () => {
   const writer = new NetlinkWriter();
   writer.message(0x12, 0x300, Buffer.from([7, 0, 0, 0]), 5).text(3, 'lo');
-  writer.message(0x13, 0x4, Buffer.alloc(4)).nest(18, () => writer.u32(1, 0x01020304).u32be(2, 0x01020304));
+  writer.message(0x13, 0x4, Buffer.alloc(4)).nest(18, () => writer.u32(1, 0x01020304).u32(2, 0x04030201));
   assert.equal(
     writer.bytes.toString('hex'),
     [
@@ -41,9 +41,9 @@ test('what is written is read, also after the memory had to grow', () => {
   const inner = readAttributes(readAttributes(writer.bytes, 16).get(2));
   assert.deepEqual(inner.get(1), value);
   assert.equal(readText(inner.get(2)), 'end');
-  for (let value = 0; value < 5_000; value++) writer.u32(3, value).u32be(4, value);
+  for (let value = 0; value < 5_000; value++) writer.u32(3, value).u32(4, 2 * value);
   const outer = readAttributes(writer.bytes, 16);
-  assert.deepEqual([outer.get(3)?.readUInt32LE(0), outer.get(4)?.readUInt32BE(0)], [4_999, 4_999]);
+  assert.deepEqual([outer.get(3)?.readUInt32LE(0), outer.get(4)?.readUInt32LE(0)], [4_999, 9_998]);
   assert.equal(writer.bytes.readUInt32LE(0), writer.length);
 });
 

@@ -7,8 +7,14 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { CommandRunner } from '../commands.ts';
 import type { BridgePort, KernelView } from '../view.ts';
 import { number, parseList, record, text } from '../../plan/json.ts';
-import { parseRouting, type RouteEntry, routingQueries } from '../../plan/routes.ts';
+import type { RoutingEntry } from '../../plan/operations.ts';
+import { ROUTE_PROTOCOL } from '../../plan/routes.ts';
+import { ownEntries } from '../routing-records.ts';
 import { type ForwardingEntry, type ObservedDevice, type ObservedRoute } from '../../plan/types.ts';
+
+const COMMON_QUERIES = `route show table all proto ${ROUTE_PROTOCOL}\nrule show\nneigh show nud permanent\n`;
+/** Input for one `ip -j -batch` per family. Each query prints a JSON array on its own line, or nothing if unsupported. */
+const ROUTING_QUERIES = { ip: COMMON_QUERIES, ip6: `${COMMON_QUERIES}neigh show proxy\n` } as const;
 
 export function iprouteView(commands: CommandRunner): KernelView {
   const read = async (signal: AbortSignal, ...argv: string[]): Promise<string> => {
@@ -39,15 +45,16 @@ export function iprouteView(commands: CommandRunner): KernelView {
       return parseRoutes(result?.stdout ?? '');
     },
     async ownRouting(signal) {
-      const found = new Map<string, RouteEntry>();
+      const found = new Map<string, RoutingEntry>();
       for (const [family, flag] of [
         ['ip', '-4'],
         ['ip6', '-6'],
       ] as const) {
         // A family or a kind of entry that the kernel lacks holds nothing.
         const argv = ['ip', flag, '-j', '-force', '-batch', '-'];
-        const { stdout } = await commands(argv, { signal, input: routingQueries[family] });
-        for (const [key, entry] of parseRouting(family, stdout)) found.set(key, entry);
+        const { stdout } = await commands(argv, { signal, input: ROUTING_QUERIES[family] });
+        const records = stdout.split('\n').flatMap((line) => parseList(line.startsWith('[') ? line : ''));
+        for (const [key, entry] of ownEntries(family, records)) found.set(key, entry);
       }
       return found;
     },

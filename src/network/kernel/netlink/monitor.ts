@@ -5,6 +5,7 @@
  *
  * @see linux/include/uapi/linux/rtnetlink.h, netfilter/nfnetlink.h
  */
+import type { Clock } from '../../../base/clock.ts';
 import { loadLibc } from '../../../system/libc.ts';
 import {
   NETLINK_NETFILTER,
@@ -15,7 +16,9 @@ import {
   readText,
 } from '../../../system/netlink.ts';
 import { ENGINE_TABLE, FIREWALLD_TABLE } from '../../host-firewall.ts';
-import type { KernelEvent } from '../monitor.ts';
+import { IprouteMonitor } from '../iproute/monitor.ts';
+import type { KernelEvent, KernelMonitor } from '../monitor.ts';
+import { ownEntries } from '../routing-records.ts';
 import {
   AF_BRIDGE,
   type DeviceName,
@@ -25,8 +28,7 @@ import {
   routeRecord,
 } from './records.ts';
 import { isFrontendChain } from '../../plan/frontends.ts';
-import { forwardingRemoval } from '../../plan/vxlan.ts';
-import { ownEntries, ROUTE_PROTOCOL } from '../../plan/routes.ts';
+import { ROUTE_PROTOCOL } from '../../plan/routes.ts';
 import { TABLE } from '../../plan/services.ts';
 
 /** Links, neighbours, and in IPv4 and IPv6 routes and policy rules. */
@@ -46,8 +48,12 @@ const [IFLA_IFNAME, IFLA_MASTER] = [3, 10];
 const FRA_PROTOCOL = 21;
 const [NFTA_TABLE_NAME, NFTA_RULE_CHAIN, NFTA_CHAIN_NAME] = [1, 2, 3];
 
-/** Tells `listener` until the returned function is called; null where this cannot be had. */
-export function monitorByNetlink(listener: (event: KernelEvent) => void): (() => void) | null {
+/** The monitor for this host: netlink where possible, otherwise the tools. */
+export function kernelMonitor(clock: Clock, listener: (event: KernelEvent) => void): KernelMonitor {
+  return netlinkMonitor(listener) ?? new IprouteMonitor(clock, listener);
+}
+
+function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor | null {
   const library = loadLibc();
   if (library === null) return null;
   const ends: (() => void)[] = [];
@@ -72,7 +78,7 @@ export function monitorByNetlink(listener: (event: KernelEvent) => void): (() =>
       [NETLINK_NETFILTER, NFTABLES_GROUPS, []],
     ] as const) {
       const hear = open(protocol).hear(groups, ignored, (messages) => {
-        if (messages === null) return listener({ kind: 'lost' });
+        if (messages === null) return listener({ kind: 'drift' });
         for (const message of messages) {
           if (message.type === NEWLINK || message.type === DELLINK) names.delete(message.body.readInt32LE(4));
           const event = readEvent(message, deviceName);
@@ -81,7 +87,7 @@ export function monitorByNetlink(listener: (event: KernelEvent) => void): (() =>
       });
       ends.push(hear);
     }
-    return end;
+    return { close: async () => end() };
   } catch {
     end();
     return null;
@@ -105,16 +111,16 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
   switch (type) {
     case DELROUTE: {
       if (body[5] !== ROUTE_PROTOCOL) return null;
-      return goneEntry(body, routeRecord(body, deviceName));
+      return deletionEvent(body, routeRecord(body, deviceName));
     }
     case DELNEIGH: {
-      if (body[0] !== AF_BRIDGE) return goneEntry(body, neighbourRecord(body, deviceName));
+      if (body[0] !== AF_BRIDGE) return deletionEvent(body, neighbourRecord(body, deviceName));
       const entry = forwardingEntry(body);
       if (entry === null) return null;
-      return { kind: 'gone', removal: forwardingRemoval(deviceName(body.readInt32LE(4)), entry) };
+      return { kind: 'deleted', entry: { kind: 'fdb', device: deviceName(body.readInt32LE(4)), ...entry } };
     }
     case DELTABLE:
-      return readText(readAttributes(body, 4).get(NFTA_TABLE_NAME)) === TABLE ? { kind: 'lost' } : null;
+      return readText(readAttributes(body, 4).get(NFTA_TABLE_NAME)) === TABLE ? { kind: 'drift' } : null;
     case NEWCHAIN:
     case NEWFILTER:
     case DELFILTER: {
@@ -122,15 +128,15 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
       const table = readText(rule.get(NFTA_TABLE_NAME));
       const chain = readText(rule.get(type === NEWCHAIN ? NFTA_CHAIN_NAME : NFTA_RULE_CHAIN));
       // A flush deletes rules. swarmd changes its own rules for services constantly, so those do not count.
-      if (table === TABLE) return type === DELFILTER && !isFrontendChain(chain) ? { kind: 'lost' } : null;
+      if (table === TABLE) return type === DELFILTER && !isFrontendChain(chain) ? { kind: 'drift' } : null;
       const isShared = table === ENGINE_TABLE || table === FIREWALLD_TABLE || SHARED_CHAIN.test(chain);
       return isShared || (type === DELFILTER && chain === 'INPUT') ? { kind: 'firewall' } : null;
     }
     case DELRULE:
-      return readAttributes(body, 12).get(FRA_PROTOCOL)?.[0] === ROUTE_PROTOCOL ? { kind: 'lost' } : null;
+      return readAttributes(body, 12).get(FRA_PROTOCOL)?.[0] === ROUTE_PROTOCOL ? { kind: 'drift' } : null;
     case DELLINK: {
       const device = readText(readAttributes(body, 16).get(IFLA_IFNAME));
-      return OWN_DEVICE.test(device) ? { kind: 'lost' } : null;
+      return OWN_DEVICE.test(device) ? { kind: 'drift' } : null;
     }
     case NEWLINK: {
       const link = readAttributes(body, 16);
@@ -138,7 +144,7 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
       // Its routes go without a word. One that is new comes with everything changed.
       const [flags, changed] = [body.readUInt32LE(8), body.readUInt32LE(12)];
       const isTakenDown = changed !== EVERYTHING && (changed & IFF_UP) !== 0 && (flags & IFF_UP) === 0;
-      if (isTakenDown && OWN_DEVICE.test(device)) return { kind: 'lost' };
+      if (isTakenDown && OWN_DEVICE.test(device)) return { kind: 'drift' };
       if (master === 0 || /^vx\d+$/.test(device)) return null;
       const bridge = deviceName(master);
       return /^sw\d+$/.test(bridge) ? { kind: 'port', device, bridge } : null;
@@ -148,8 +154,8 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
   }
 }
 
-function goneEntry(body: Buffer, record: Record<string, unknown>): KernelEvent | null {
+function deletionEvent(body: Buffer, record: Record<string, unknown>): KernelEvent | null {
   const family = familyOf(body);
   const [entry] = family === null ? [] : ownEntries(family, [record]).values();
-  return entry === undefined ? null : { kind: 'gone', removal: entry.remove };
+  return entry === undefined ? null : { kind: 'deleted', entry };
 }

@@ -5,6 +5,7 @@
  */
 import { formatIpAddress } from '../../../model/network/ip-address.ts';
 import { readAttributes } from '../../../system/netlink.ts';
+import { tableName } from '../../plan/routes.ts';
 import type { ForwardingEntry } from '../../plan/types.ts';
 
 export const FAMILIES = { ip: 2, ip6: 10 } as const;
@@ -16,7 +17,6 @@ export const NTF_PROXY = 8;
 const NUD_STATIC = 0xc0;
 
 const [RTA_DST, RTA_OIF, RTA_GATEWAY, RTA_TABLE] = [1, 4, 5, 15];
-const [RT_TABLE_MAIN, RT_TABLE_LOCAL] = [254, 255];
 const RTN_LOCAL = 2;
 const [NDA_DST, NDA_LLADDR] = [1, 2];
 
@@ -40,10 +40,6 @@ export function routeRecord(body: Buffer, deviceName: DeviceName): Record<string
     table: tableName(attributes.get(RTA_TABLE)?.readUInt32LE(0) ?? body.readUInt8(4)),
     ...(body[7] === RTN_LOCAL ? { type: 'local' } : {}),
   };
-}
-
-export function tableName(table: number): string {
-  return table === RT_TABLE_MAIN ? 'main' : table === RT_TABLE_LOCAL ? 'local' : String(table);
 }
 
 /** One that is gone has no hardware address any more. */

@@ -27,9 +27,9 @@ import {
   neighbourRecord,
   NTF_PROXY,
   routeRecord,
-  tableName,
 } from './records.ts';
-import { ownEntries, ROUTE_PROTOCOL } from '../../plan/routes.ts';
+import { MAIN_TABLE, ROUTE_PROTOCOL, tableName } from '../../plan/routes.ts';
+import { ownEntries } from '../routing-records.ts';
 import type { ForwardingEntry, ObservedDevice, ObservedRoute } from '../../plan/types.ts';
 import { iprouteView } from '../iproute/view.ts';
 
@@ -45,7 +45,6 @@ const [IFLA_ADDRESS, IFLA_IFNAME, IFLA_MTU, IFLA_MASTER, IFLA_LINKINFO, IFLA_IFA
 const [INFO_KIND, INFO_DATA, INFO_SLAVE_KIND, INFO_SLAVE_DATA] = [1, 2, 4, 5];
 const [VXLAN_ID, VXLAN_LOCAL, VXLAN_LEARNING, VXLAN_PORT, VXLAN_LOCAL6] = [1, 4, 7, 15, 17];
 const BRPORT_HAIRPIN = 4;
-const RT_TABLE_MAIN = 254;
 const NUD_PERMANENT = 0x80;
 const [FRA_IIFNAME, FRA_PRIORITY, FRA_FWMARK, FRA_TABLE, FRA_FWMASK, FRA_PROTOCOL] = [3, 6, 10, 15, 16, 21];
 
@@ -214,7 +213,7 @@ function listRoutes(
 }
 
 function readRoutes(socket: NetlinkSocket): ObservedRoute[] {
-  return listRoutes(socket, readAllLinks(socket), 'ip', RT_TABLE_MAIN, 0).map(
+  return listRoutes(socket, readAllLinks(socket), 'ip', MAIN_TABLE, 0).map(
     ({ dst = '', dev = '', gateway = '' }) => ({
       prefix: dst === 'default' ? '' : dst.includes('/') ? dst : `${dst}/32`,
       device: dev,

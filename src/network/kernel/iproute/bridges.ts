@@ -4,15 +4,20 @@
  * Owns the bridges whose alias starts with `swarmd-net`; the alias says what an engine would keep in labels.
  * Invariants: nothing else is listed or removed; a bridge that has devices of tasks is in use and stays.
  */
-import { SwarmdError } from '../../base/errors.ts';
-import type { CommandRunner } from './commands.ts';
-import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../engine-networks.ts';
-import { number, parseList, record, text } from '../plan/json.ts';
+import { SwarmdError } from '../../../base/errors.ts';
+import type { CommandRunner } from '../commands.ts';
+import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../../engine-networks.ts';
+import { type KernelExecutor, throwIfFailed } from '../executor.ts';
+import { gatewayAddresses } from '../../plan/networks.ts';
+import type { KernelOperation } from '../../plan/operations.ts';
+import { number, parseList, record, text } from '../../plan/json.ts';
 
 const MARK = 'swarmd-net';
 
 /** Bridges made with `ip`. */
-export function kernelNetworks(commands: CommandRunner): EngineNetworks {
+export function kernelNetworks(commands: CommandRunner, executor: KernelExecutor): EngineNetworks {
+  const apply = async (operation: KernelOperation, signal: AbortSignal): Promise<void> =>
+    throwIfFailed(await executor.execute([operation], signal));
   const run = async (signal: AbortSignal, ...argv: string[]): Promise<string> => {
     const result = await commands(argv, { signal });
     if (result.exitCode === 0) return result.stdout;
@@ -27,12 +32,12 @@ export function kernelNetworks(commands: CommandRunner): EngineNetworks {
           `network ${spec.name} needs a container engine for its driver ${driver}`,
         );
       }
-      await run(signal, 'ip', 'link', 'add', bridge, 'type', 'bridge');
+      await apply({ kind: 'add-bridge', device: bridge }, signal);
       try {
-        for (const argv of setup(spec)) await run(signal, ...argv);
+        for (const operation of setup(spec)) await apply(operation, signal);
       } catch (error) {
         // Half a bridge would be taken for a network.
-        await run(signal, 'ip', 'link', 'del', 'dev', bridge);
+        await apply({ kind: 'delete-link', device: bridge }, signal);
         throw error;
       }
     },
@@ -51,29 +56,24 @@ export function kernelNetworks(commands: CommandRunner): EngineNetworks {
       if (!parseList(bridges).some((link) => link['ifname'] === engineId)) return 'removed';
       const ports = parseList(await run(signal, 'ip', '-j', '-d', 'link', 'show', 'master', engineId));
       if (ports.some((port) => record(port['linkinfo'])['info_kind'] !== 'vxlan')) return 'in-use';
-      await run(signal, 'ip', 'link', 'del', 'dev', engineId);
+      await apply({ kind: 'delete-link', device: engineId }, signal);
       return 'removed';
     },
   };
 }
 
 /** The commands that make a new bridge the network `spec`. */
-function setup(spec: EngineNetworkSpec): readonly (readonly string[])[] {
+function setup(spec: EngineNetworkSpec): KernelOperation[] {
   const { bridge, nodeId, networkId, name, subnet, subnet6 = '-', gateway6 } = spec;
   const reach = spec.internal ? 'internal' : 'open';
-  const length = (cidr: string): string => cidr.slice(cidr.indexOf('/'));
   const alias = [MARK, nodeId, networkId, name, subnet, subnet6, reach].join(' ');
+  const enable = (key: string): KernelOperation => ({ kind: 'set-sysctl', key, value: '1' });
   return [
-    ['ip', 'link', 'set', 'dev', bridge, 'mtu', String(spec.mtu), 'alias', alias],
-    ['ip', 'addr', 'add', `${spec.gateway}${length(subnet)}`, 'dev', bridge],
-    ...(gateway6 === undefined
-      ? []
-      : [
-          ['ip', '-6', 'addr', 'add', `${gateway6}${length(subnet6)}`, 'dev', bridge, 'nodad'],
-          ['sysctl', '-qw', 'net.ipv6.conf.all.forwarding=1'],
-        ]),
-    ['sysctl', '-qw', 'net.ipv4.ip_forward=1'],
-    ['ip', 'link', 'set', 'dev', bridge, 'up'],
+    { kind: 'set-link', device: bridge, mtu: spec.mtu, alias },
+    ...gatewayAddresses(spec),
+    ...(gateway6 === undefined ? [] : [enable('net.ipv6.conf.all.forwarding')]),
+    enable('net.ipv4.ip_forward'),
+    { kind: 'set-link', device: bridge, up: true },
   ];
 }
 

@@ -2,6 +2,7 @@
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './kernel/commands.ts';
+import { type KernelExecutor, throwIfFailed } from './kernel/executor.ts';
 import type { EngineNetworks } from './engine-networks.ts';
 import { ENGINE_CHAINS } from './plan/engine-rules.ts';
 import type { NetworkStep } from './plan/types.ts';
@@ -9,6 +10,7 @@ import type { NetworkStep } from './plan/types.ts';
 export interface StepDependencies {
   readonly engine: EngineNetworks | null;
   readonly commands: CommandRunner;
+  readonly executor: KernelExecutor;
   readonly logger: Logger;
 }
 
@@ -27,7 +29,7 @@ export async function applySteps(
     try {
       await applyStep(step, deps, signal);
     } catch (error) {
-      if (step.kind === 'run' && step.optional === true) note(step.argv, error, deps);
+      if (step.kind === 'kernel' && step.optional === true) logIgnored(error, deps);
       else failures.set(step.networkId, toSwarmdError(error, 'RUNTIME'));
     }
   }
@@ -40,8 +42,8 @@ async function applyStep(step: NetworkStep, deps: StepDependencies, signal: Abor
       return await createNetwork(step, deps, signal);
     case 'remove-network':
       return await removeNetwork(step, deps, signal);
-    case 'run':
-      return await run(step.argv, step.input, deps, signal);
+    case 'kernel':
+      return throwIfFailed(await deps.executor.execute(step.operations, signal));
     case 'blocked':
       throw new SwarmdError('FAILED_PRECONDITION', step.message);
   }
@@ -50,7 +52,7 @@ async function applyStep(step: NetworkStep, deps: StepDependencies, signal: Abor
 /** An engine that fails may leave the bridge it made, and its subnet would be taken on this node for ever. */
 async function createNetwork(
   { spec, isBridgeNew }: Step<'create-network'>,
-  { engine, commands, logger }: StepDependencies,
+  { engine, commands, executor, logger }: StepDependencies,
   signal: AbortSignal,
 ): Promise<void> {
   try {
@@ -66,7 +68,8 @@ async function createNetwork(
   } catch (error) {
     // One that did not answer may be making it still.
     const isRefused = error instanceof SwarmdError && error.code === 'RUNTIME';
-    if (isRefused && isBridgeNew) await commands(['ip', 'link', 'del', 'dev', spec.bridge], { signal });
+    if (isRefused && isBridgeNew)
+      await executor.execute([{ kind: 'delete-link', device: spec.bridge }], signal);
     throw error;
   }
   logger.info('task network made', { network: spec.name, subnet: spec.subnet });
@@ -85,7 +88,7 @@ async function createEngineChains(
 }
 
 async function removeNetwork(
-  { engineId, name, afterwards }: Step<'remove-network'>,
+  { engineId, name, devices }: Step<'remove-network'>,
   deps: StepDependencies,
   signal: AbortSignal,
 ): Promise<void> {
@@ -97,22 +100,14 @@ async function removeNetwork(
     );
   }
   deps.logger.info('task network removed', { network: name });
-  for (const argv of afterwards) {
-    await run(argv, undefined, deps, signal).catch((error: unknown) => note(argv, error, deps));
+  for (const device of devices) {
+    await deps.executor
+      .execute([{ kind: 'delete-link', device }], signal)
+      .then(throwIfFailed)
+      .catch((error: unknown) => logIgnored(error, deps));
   }
 }
 
-async function run(
-  argv: readonly string[],
-  input: string | undefined,
-  { commands }: StepDependencies,
-  signal: AbortSignal,
-): Promise<void> {
-  const { exitCode, stderr } = await commands(argv, { signal, ...(input === undefined ? {} : { input }) });
-  if (exitCode === 0) return;
-  throw new SwarmdError('RUNTIME', `"${argv.join(' ')}" failed: ${stderr}`, { details: { exitCode } });
-}
-
-function note(argv: readonly string[], error: unknown, { logger }: StepDependencies): void {
-  logger.debug('a network command failed', { command: argv.join(' '), error: errorMessage(error) });
+function logIgnored(error: unknown, { logger }: StepDependencies): void {
+  logger.debug('an optional network operation failed', { error: errorMessage(error) });
 }

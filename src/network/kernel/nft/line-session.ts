@@ -6,8 +6,8 @@
  * after the other; what is awaited always ends.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
-import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
-import { SYSTEM_ENVIRONMENT } from './commands.ts';
+import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
+import { SYSTEM_ENVIRONMENT } from '../commands.ts';
 
 const ANSWER_TIMEOUT_MS = 20_000;
 

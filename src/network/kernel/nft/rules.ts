@@ -6,23 +6,33 @@
  * them; after a failure, and where the kernel differs from what was applied, everything is loaded anew.
  */
 import { createHash } from 'node:crypto';
-import { SwarmdError } from '../../base/errors.ts';
-import type { CommandRunner } from './commands.ts';
-import { parseList, record, text } from '../plan/json.ts';
+import type { CommandRunner } from '../commands.ts';
+import { parseList, record, text } from '../../plan/json.ts';
 import type { NftSession } from './session.ts';
-import type { KernelView } from './view.ts';
-import { diffTable, dropTable, loadTable, type NftTable } from '../plan/nft.ts';
-import { type RouteEntry, routingBatches } from '../plan/routes.ts';
-import { lostTargets, type RulePlan, TABLE } from '../plan/services.ts';
+import type { KernelView } from '../view.ts';
+import { type KernelExecutor, throwIfFailed } from '../executor.ts';
+import type { NftTable } from '../../plan/nft.ts';
+import type { RoutingEntry } from '../../plan/operations.ts';
+import { diffRouting } from '../../plan/routes.ts';
+import { diffTable, dropTable, loadTable } from './script.ts';
+import { lostTargets, type RulePlan, TABLE } from '../../plan/services.ts';
 
 const FAMILIES = ['ip', 'ip6', 'bridge'] as const;
 type Family = NftTable['family'];
 
 const NO_PLAN: RulePlan = { tables: [], routes: new Map(), targets: new Set() };
 
+export interface KernelRulesDependencies {
+  readonly nft: NftSession;
+  readonly executor: KernelExecutor;
+  readonly commands: CommandRunner;
+  readonly view: KernelView;
+}
+
 /** The rules of one node. Calls must not overlap. */
 export class KernelRules {
   readonly #nft: NftSession;
+  readonly #executor: KernelExecutor;
   readonly #commands: CommandRunner;
   readonly #view: KernelView;
   /** What is in the kernel as far as is known; null: look there. */
@@ -34,14 +44,15 @@ export class KernelRules {
   /** The generation of nftables in which the tables are known to be as applied; null: look at them. */
   #generation: number | null = null;
 
-  constructor(nft: NftSession, commands: CommandRunner, view: KernelView) {
+  constructor({ nft, executor, commands, view }: KernelRulesDependencies) {
+    this.#executor = executor;
     this.#nft = nft;
     this.#commands = commands;
     this.#view = view;
   }
 
   /** Routing entries as they were applied; none while that is not known. */
-  get routes(): readonly RouteEntry[] {
+  get routes(): readonly RoutingEntry[] {
     return [...(this.#applied?.routes.values() ?? [])];
   }
 
@@ -50,24 +61,16 @@ export class KernelRules {
     const before = this.#applied;
     this.#applied = null;
     const known = before?.routes ?? (await this.#view.ownRouting(signal));
-    await this.#route(known, plan.routes, signal, 'add');
+    const both = new Map([...known, ...plan.routes]);
+    const failures = await this.#executor.execute(diffRouting(known, both), signal);
+    // An entry that already exists, or whose device is gone, is not an error.
+    throwIfFailed(failures.filter(({ code }) => code === 'OTHER'));
     const generation = this.#view.generation();
     let transactions = 0;
-    const scripts: { family: Family; wanted: NftTable | undefined; script: string }[] = [];
     for (const family of FAMILIES) {
       const wanted = plan.tables.find((table) => table.family === family);
       const current = before?.tables.find((table) => table.family === family) ?? null;
-      const loaded = wanted === undefined ? undefined : await this.#nft.loadMuch?.(wanted, current);
-      transactions += loaded?.transactions ?? 0;
-      if (loaded?.table !== current) this.#forget(family);
-      const isAbsent = before !== null && current === null;
-      scripts.push({
-        family,
-        wanted,
-        script: tableScript(family, loaded?.table ?? current, isAbsent, wanted),
-      });
-    }
-    for (const { family, wanted, script } of scripts) {
+      const script = tableScript(family, current, before !== null && current === null, wanted);
       if (script === '') continue;
       this.#forget(family);
       try {
@@ -83,7 +86,7 @@ export class KernelRules {
       const own = generation + transactions;
       this.#generation = this.#view.generation() === own ? own : null;
     }
-    await this.#route(known, plan.routes, signal, 'remove');
+    await this.#executor.execute(diffRouting(both, plan.routes), signal);
     this.#applied = plan;
     return lostTargets(before ?? NO_PLAN, plan);
   }
@@ -105,32 +108,6 @@ export class KernelRules {
   async removeAll(signal: AbortSignal): Promise<void> {
     this.#applied = null;
     await this.apply(NO_PLAN, signal);
-  }
-
-  /** Adds what is missing, or removes what is too much. */
-  async #route(
-    before: ReadonlyMap<string, RouteEntry>,
-    after: ReadonlyMap<string, RouteEntry>,
-    signal: AbortSignal,
-    part: 'add' | 'remove',
-  ): Promise<void> {
-    const both = new Map([...before, ...after]);
-    const batches = part === 'add' ? routingBatches(before, both) : routingBatches(both, after);
-    for (const family of ['-4', '-6'] as const) {
-      if (batches[family] === '') continue;
-      const argv = ['ip', family, '-force', '-batch', '-'];
-      const { exitCode, stderr } = await this.#commands(argv, { signal, input: batches[family] });
-      // An entry that is there already, or went with its device, is as wanted.
-      const failed = stderr
-        .split('\n')
-        .filter(
-          (line) =>
-            !/^Command failed|File exists|No such (process|file|device)|Cannot find device/.test(line),
-        );
-      if (exitCode !== 0 && part === 'add' && failed.some((line) => line !== '')) {
-        throw new SwarmdError('RUNTIME', `"${argv.join(' ')}" failed: ${failed.join('; ').slice(0, 2_000)}`);
-      }
-    }
   }
 
   /** The table is not what it was. */

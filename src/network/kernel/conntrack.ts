@@ -5,10 +5,10 @@
  * client's datagrams belong to that as long as the client sends any, so these are dropped again and again until the task
  * has ended; an address that is a target again is left alone.
  */
-import type { Clock, Timer } from '../../../base/clock.ts';
-import { errorMessage } from '../../../base/errors.ts';
-import type { Logger } from '../../../base/log.ts';
-import type { CommandRunner } from '../commands.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { errorMessage } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { CommandRunner } from './commands.ts';
 
 /** Looks for connections that a former target began come after 1 s, 2 s more, 4 s more, and so on up to this; ms. */
 const FIRST_LOOK_MS = 1_000;
