@@ -1,4 +1,4 @@
-/** PURE: which part of the default address pool a new cluster takes, so that its networks hide nothing of its machines. */
+/** Chooses the part of the default address pool that a new cluster uses, so that its networks shadow no host route. */
 import {
   blockSize,
   formatBlock,
@@ -8,7 +8,7 @@ import {
   parseIpv4,
 } from '../manager/allocator/ipv4.ts';
 
-/** A pool is never made smaller than this: 256 networks of 256 addresses. */
+/** The smallest pool: 256 networks of 256 addresses. */
 const PREFIX_MAX = 16;
 
 /** The block of `prefixLength` that an address lies in. */
@@ -18,9 +18,9 @@ function blockAround(address: number, prefixLength: number): Ipv4Block {
 }
 
 /**
- * The largest part of `pool` in which no interface of the machine is, so also none of the neighbours that it reaches
- * through routers. `interfaces`: addresses with the length of their network, as 10.0.0.5/24; others than IPv4 are
- * ignored. A machine whose network is the whole pool keeps clear of its own address at least.
+ * The largest block of `pool` that overlaps no network of this machine. Taking one large block also tends to avoid
+ * nearby routed networks. If the machine's network covers the whole pool, only its own address is avoided.
+ * @param interfaces addresses in CIDR form, such as 10.0.0.5/24. Only IPv4 ones count.
  */
 export function nonOverlappingPool(pool: string, interfaces: readonly string[]): string {
   const whole = parseBlock(pool);

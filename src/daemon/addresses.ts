@@ -1,4 +1,4 @@
-/** The node's own addresses: how others reach it, and ports to listen on. */
+/** The node's advertised address and listening ports. */
 import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
@@ -9,8 +9,8 @@ import { nonOverlappingPool } from './address-pool.ts';
 const LOCAL_INTERFACES = /^(docker|br-|veth|sw\d|vx\d|virbr|cni|flannel)/;
 
 /**
- * The address other nodes should use: the one given (an interface name is looked up), the listen address, the only
- * address of this machine, or loopback when there is none. Throws INVALID_ARGUMENT when several would do.
+ * The address to advertise: the given address or interface, else the listen address, else this machine's only address,
+ * else loopback. Throws INVALID_ARGUMENT if the choice is ambiguous.
  */
 export function resolveAdvertiseHost(given: string, listenHost: string): string {
   const interfaces = networkInterfaces();
@@ -38,13 +38,13 @@ export function resolveAdvertiseHost(given: string, listenHost: string): string 
   const list = found.map(({ name, address }) => `${address} on ${name}`).join(', ');
   throw new SwarmdError(
     'INVALID_ARGUMENT',
-    `this machine has several addresses (${list}); say which one the other nodes reach with --advertise-addr`,
+    `this machine has several addresses (${list}); choose the one that other nodes can reach with --advertise-addr`,
   );
 }
 
 /**
- * The address pool of a new cluster: the one given; of the default one, what is clear of this machine's networks and
- * of `address`, by which other nodes reach it.
+ * A new cluster's address pool. A custom pool is used as given; the default one is narrowed to avoid this machine's
+ * networks and its advertised `address`.
  */
 export function defaultAddressPool(given: readonly string[], address: string): readonly string[] {
   if (given.join() !== defaultClusterSpec.defaultAddressPool.join()) return given;
@@ -53,7 +53,7 @@ export function defaultAddressPool(given: readonly string[], address: string): r
   return given.map((pool) => nonOverlappingPool(pool, used));
 }
 
-/** `port`, or a free one when it is 0. Throws PORT_IN_USE when it is taken. */
+/** Checks that `port` is free, or picks a free one if it is 0. Throws PORT_IN_USE. */
 export function reservePort(host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();

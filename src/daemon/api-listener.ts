@@ -1,9 +1,9 @@
 /**
- * The API over TCP, for clients with a certificate.
+ * The API over TCP with mutual TLS.
  *
- * Data owned: the listener and its certificate. Invariants: without certificates given, those of the cluster are used
- * and renewed long before they end; a cluster that cannot issue one now is asked again, the node runs on meanwhile.
- * Clients of a root that the cluster no longer trusts are disconnected at once, even if no new certificate can be had.
+ * Unless certificate files are configured, the cluster issues the certificate, which is renewed long before it expires.
+ * A failed request is retried while the node keeps running. Clients of a root that the cluster no longer trusts are
+ * disconnected at once, even if no new certificate is available.
  */
 import { readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -15,7 +15,7 @@ import type { ApiResult } from '../model/api.ts';
 import { API_CLIENT_UNIT } from '../pki/api-certificate.ts';
 import type { ApiAddress } from './types.ts';
 
-/** How often a certificate of the cluster is replaced. */
+/** How often a cluster-issued certificate is replaced. */
 const RENEW_MS = 24 * 3_600_000;
 const RETRY_MS = 5_000;
 
@@ -44,7 +44,7 @@ export class ApiListener {
     this.#options = options;
   }
 
-  /** Listens with the certificates given, or as soon as the cluster has issued one. */
+  /** Listens now with the configured certificates, or as soon as the cluster has issued one. */
   async start(): Promise<void> {
     const { files } = this.#options.address;
     if (files === undefined) this.#running = this.#serveAsMember();
@@ -124,7 +124,7 @@ async function readCredentials({ cert, key, ca }: NonNullable<ApiAddress['files'
   } catch (cause) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `the certificates of the API cannot be read: ${errorMessage(cause)}`,
+      `failed to read the API certificates: ${errorMessage(cause)}`,
       { cause },
     );
   }

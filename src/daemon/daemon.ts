@@ -1,9 +1,11 @@
 /**
- * The composition root: one data folder, the API, and at most one membership of a cluster at a time.
+ * The composition root: one data directory, the API, and membership of at most one cluster at a time. It starts the
+ * directory lock, the member and the HTTP server in that order, and stops them in reverse.
  *
- * Start order: folder lock, member, HTTP. Stop order is the reverse.
- * Invariants: the API is the same one whatever cluster the node is in; entering and leaving happen one after another; a
- * failed start leaves nothing running, and no half-made membership.
+ * Invariants:
+ * - The same API server stays up when the node joins or leaves a cluster.
+ * - Joins and leaves are serialized.
+ * - A failed start leaves nothing running and no partial membership.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,7 +39,7 @@ import { version } from '../system/program.ts';
 const clock = systemClock();
 const random = systemRandom();
 
-/** Starts a daemon. Rejects with a SwarmdError that says what to do; then nothing of it is left running. */
+/** Starts a daemon. On failure it rejects with a SwarmdError that gives advice, and leaves nothing running. */
 export async function startNode(options: NodeOptions, mode: StartMode): Promise<RunningNode> {
   const log = createLogger({
     level: options.logLevel,
@@ -60,9 +62,9 @@ export async function startNode(options: NodeOptions, mode: StartMode): Promise<
 const IS_LOCKED =
   'Swarm is encrypted and needs to be unlocked before it can be used. Give its key to "swarmd swarm unlock" or "docker swarm unlock"';
 const NOT_A_MEMBER =
-  'This node is not part of a swarm: make one with "swarmd init", or enter one with "swarmd join"; "docker swarm" works too';
+  'This node is not part of a swarm: create one with "swarmd init", or join one with "swarmd join"; "docker swarm" works too';
 
-/** What a daemon in no cluster has to tell of one. */
+/** The cluster metrics of a daemon that is not in a cluster. */
 const NO_MEMBER = { swarm_node_manager: 0 };
 
 class Daemon implements RunningNode {
@@ -74,7 +76,7 @@ class Daemon implements RunningNode {
   readonly #end: (exitCode: number) => void;
   readonly #events = new EventFeed();
   #member: Member | null = null;
-  /** The folder is that of a manager whose keys need the unlock key. */
+  /** The data directory belongs to a manager that is waiting for its unlock key. */
   #isLocked = false;
   #http: HttpServer | null = null;
   #api: ApiListener | null = null;
@@ -84,7 +86,7 @@ class Daemon implements RunningNode {
     async (signal) => (await this.#member?.figures(signal)) ?? NO_MEMBER,
   );
   readonly #metrics: MetricsListener | null;
-  /** Entering and leaving, one after another. */
+  /** The queue that serializes joins and leaves. */
   #change: Promise<unknown> = Promise.resolve();
   #starting: Promise<void> | null = null;
   #stopping: Promise<void> | null = null;
@@ -144,11 +146,11 @@ class Daemon implements RunningNode {
       if (mode.kind === 'init' || mode.kind === 'join') await removeIdentity(this.#options.dataDir);
       throw error;
     }
-    if (this.#isLocked) this.#log.warn('the keys of this manager are locked: it waits for the unlock key');
+    if (this.#isLocked) this.#log.warn('this manager is locked; waiting for the unlock key');
     else if (isAlone) this.#log.info('the daemon is up, in no cluster', { socket: this.socketPath });
   }
 
-  /** Whether the folder is that of a member whose keys can be read. */
+  /** Whether the data directory belongs to a member whose keys are readable. */
   async #isMember(): Promise<boolean> {
     try {
       return (await readIdentity(this.#options.dataDir)) !== null;
@@ -178,7 +180,7 @@ class Daemon implements RunningNode {
     try {
       await Promise.race([started, failed.promise]);
     } catch (error) {
-      // What it starts must be there to be stopped.
+      // Let the start finish, so that `stop` sees everything that it started.
       await started.catch(() => {});
       await member.stop();
       if (membership.isNew) await removeIdentity(options.dataDir);
@@ -205,7 +207,7 @@ class Daemon implements RunningNode {
     };
   }
 
-  /** With the cluster's certificates there is a listener only in a cluster. */
+  /** A listener that uses cluster-issued certificates exists only while the node is in a cluster. */
   async #serveOnTcp(): Promise<void> {
     const { api: address } = this.#options;
     if (address === undefined || (address.files === undefined && this.#member === null)) return;
@@ -265,17 +267,20 @@ class Daemon implements RunningNode {
     };
   }
 
-  /** Runs what changes the membership after whatever changes it now. */
+  /** Runs a membership change after those already queued. */
   #next<T>(change: () => Promise<T>): Promise<T> {
     const done = this.#change.then(async () => {
       if (this.#stopping === null) return await change();
-      throw new SwarmdError('UNAVAILABLE', 'the daemon is stopping; ask again when it is back');
+      throw new SwarmdError('UNAVAILABLE', 'the daemon is stopping; try again when it is back');
     });
     this.#change = done.catch(() => {});
     return done;
   }
 
-  /** Enters a cluster by the first entry that somebody answers at. `isForced`: goes on with the one it is in, alone. */
+  /**
+   * Creates or joins a cluster with the first of `requests` that succeeds. `isForced` continues the current cluster
+   * with this node as its only manager.
+   */
   #changeTo(isForced: boolean, entries: readonly MembershipRequest[]): Promise<InfoView> {
     return this.#next(async () => {
       const before = this.#member;
@@ -294,7 +299,7 @@ class Daemon implements RunningNode {
       }
       if (before !== null) await this.#withdraw(before, () => before.stop());
       await this.#enterOneOf(entries, before?.unlockKey ?? null);
-      // The listener may be the one that carries this answer.
+      // Deferred, because the listener may be carrying this response.
       setImmediate(() => this.#restartTcp());
       return this.#info();
     });
@@ -313,7 +318,7 @@ class Daemon implements RunningNode {
   async #enterOneOf(entries: readonly MembershipRequest[], unlockKey: string | null): Promise<void> {
     let failure: unknown = new SwarmdError(
       'INVALID_ARGUMENT',
-      'no manager is named; give the address of one',
+      'no manager specified; give the address of one',
     );
     for (const entry of entries) {
       try {
@@ -328,7 +333,7 @@ class Daemon implements RunningNode {
     throw failure;
   }
 
-  /** Without its keys a manager can only give up: the others remove it. */
+  /** A locked manager cannot remove itself from the cluster; the other managers must do that. */
   async #leaveLocked({ force, stay }: ApiParams<'node.leave'>): Promise<null> {
     if (!force) {
       throw new SwarmdError(
@@ -352,14 +357,14 @@ class Daemon implements RunningNode {
       setImmediate(() => this.#restartTcp());
       return null;
     }
-    // The caller gets its answer before the daemon goes.
+    // Respond to the caller before the daemon exits.
     setImmediate(() => {
       this.#stopping ??= this.#leaveAndStop(member).finally(() => this.#end(0));
     });
     return null;
   }
 
-  /** Ends the membership; whoever asks meanwhile hears that there is none. */
+  /** Ends the membership. Requests that arrive meanwhile already see a node without a cluster. */
   async #withdraw(member: Member, end: () => Promise<void>): Promise<void> {
     if (this.#member === member) this.#member = null;
     await end();
@@ -373,18 +378,18 @@ class Daemon implements RunningNode {
       await this.#serveOnTcp();
     }).catch((error: unknown) => {
       if (this.#stopping === null)
-        this.#log.error('the API is not served on TCP any more', { error: errorMessage(error) });
+        this.#log.error('failed to restart the TCP API listener', { error: errorMessage(error) });
     });
   }
 
   async #leaveAndStop(member: Member): Promise<void> {
     await member.leave();
     await this.#stop({});
-    // A folder that is left for good is left empty.
+    // A node that leaves for good leaves its data directory empty.
     await rm(join(this.#options.dataDir, 'daemon.json'), { force: true });
   }
 
-  /** The log is lost to this process: end at once rather than answer from a state that may not last. */
+  /** Exits at once after a fatal error, rather than serve a state that may not be durable. */
   #fail(error: Error): void {
     const why = isDuplicate(error) ? 'another one runs as its node' : 'its manager cannot continue';
     this.#log.error(`the daemon exits: ${why}`, { error: errorMessage(error) });
@@ -394,13 +399,13 @@ class Daemon implements RunningNode {
 
   async #stop(options: StopOptions): Promise<void> {
     const steps: [string, () => Promise<unknown> | undefined][] = [
-      // The log may fail while the listeners are being made, which would then keep the process for ever.
+      // The log may fail while listeners are still being created, and they would keep the process alive.
       ['start', () => this.#starting?.catch(() => {})],
       ['api', () => this.#api?.stop()],
       ['http', () => this.#http?.close()],
-      ['change of the cluster', () => this.#change],
+      ['membership change', () => this.#change],
       ['member', () => this.#member?.stop(options)],
-      ['socket for tasks', () => this.#taskApi.close()],
+      ['task API socket', () => this.#taskApi.close()],
       ['metrics', () => this.#metrics?.stop()],
       ['lock', () => this.#lock.release()],
     ];
@@ -408,7 +413,7 @@ class Daemon implements RunningNode {
       try {
         await close();
       } catch (error) {
-        this.#log.warn('a part did not end cleanly', { part, error: errorMessage(error) });
+        this.#log.warn('component did not stop cleanly', { part, error: errorMessage(error) });
       }
     }
   }

@@ -1,4 +1,4 @@
-/** What this node says of itself: the machine, and what its runtimes add. */
+/** Builds the node's description from the machine and its runtimes. */
 import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
 import type { Clock } from '../base/clock.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
@@ -8,22 +8,22 @@ import type { NetworkCapabilities } from '../network/capabilities.ts';
 import type { Runtime } from '../worker/types.ts';
 import { version } from '../system/program.ts';
 
-/** Docker's names of the architectures that Node names otherwise. */
+/** Docker's names for the architectures that Node.js names differently. */
 const architectures: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', ia32: 'i386' };
-/** A runtime that does not answer in this time counts as silent until the next look. */
+/** A runtime that does not respond within this time counts as failed for this poll. */
 const DESCRIBE_TIMEOUT_MS = 2_000;
 /**
- * A runtime stays in the description this long after its first failure: an engine that restarts or hangs for a
- * moment, and a daemon that was stalled, must not cost the node its tasks.
+ * How long a failing runtime stays in the description. An engine that restarts or hangs briefly, or a stalled daemon,
+ * must not cost the node its tasks.
  */
 export const RUNTIME_GRACE_MS = 15_000;
-/** The warning of a node whose engine answered once and does not any more. */
+/** The warning for a node whose engine has stopped responding. */
 export const ENGINE_LOST =
-  'its container engine does not answer any more, so that containers cannot run there; start the engine again';
+  'its container engine has stopped responding, so containers cannot run there; restart the engine';
 
 /**
- * Makes a function that asks every runtime and puts the description together. It never rejects and takes no longer
- * than its time-out.
+ * Returns a function that queries every runtime and builds the description. It never rejects, and returns within its
+ * timeout.
  */
 export function nodeDescriber(
   runtimes: readonly Runtime[],
@@ -72,7 +72,7 @@ export function nodeDescriber(
       runsPods: true,
       runsEarlySidecars: true,
       ...(isEnginePending ? { isEnginePending } : {}),
-      // While its engine is away a node has no task networks, whatever the kernel could do.
+      // While its engine is unavailable a node has no task networks, whatever its kernel supports.
       networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : rung.rung,
       serviceRung: serviceRung(rung),
       ...(rung.wireguard === null ? {} : { wireguardKey: rung.wireguard.publicKey }),
@@ -92,7 +92,7 @@ export function nodeDescriber(
   };
 }
 
-/** How services are reached on the rung, in the words of the node's description. */
+/** How services are reached with these capabilities, in the form of the node's description. */
 function serviceRung({
   features,
   missing,

@@ -1,4 +1,4 @@
-/** What the API's calls to make or enter a cluster mean, with the daemon's own options where they say nothing. */
+/** Turns the API's init and join parameters into start options, using the daemon's own options as defaults. */
 import { SwarmdError } from '../base/errors.ts';
 import type { Result } from '../base/result.ts';
 import type { ApiParams, EnterParams } from '../model/api.ts';
@@ -7,7 +7,7 @@ import { defaultPort, type HostPort, parseEndpoint } from '../rpc/address.ts';
 import { resolveAdvertiseHost } from './addresses.ts';
 import type { NodeOptions, StartMode } from './types.ts';
 
-/** One way into a cluster. */
+/** One attempt to create or join a cluster. */
 export interface MembershipRequest {
   readonly options: NodeOptions;
   readonly mode: StartMode;
@@ -28,7 +28,7 @@ function placed(
   if (known === undefined) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `"${availability}" is no availability; give ${availabilities.join(', ')}`,
+      `invalid availability "${availability}": must be one of ${availabilities.join(', ')}`,
     );
   }
   return {
@@ -45,7 +45,7 @@ function listenAt({ host, port }: HostPort): HostPort {
   return { host: host === '' ? '0.0.0.0' : resolveAdvertiseHost(host, host), port };
 }
 
-/** Throws INVALID_ARGUMENT for what is no address, state or setting. */
+/** Throws INVALID_ARGUMENT for an invalid address, availability or setting. */
 export function initRequest(
   options: NodeOptions,
   params: ApiParams<'node.init'>,
@@ -57,12 +57,12 @@ export function initRequest(
   return [{ options: { ...place, ...settings }, mode: { kind: 'init' } }];
 }
 
-/** The node stays what it is, but for the addresses given. */
+/** The node keeps its identity, except for any addresses given. */
 function forcedEntry(options: NodeOptions, params: ApiParams<'node.init'>): MembershipRequest {
   if (params.spec !== null) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      'a cluster that is forced keeps its settings; change them afterwards with cluster.update',
+      'a forced new cluster keeps its settings; change them afterwards with cluster.update',
     );
   }
   const { listen, advertise, dataPathAddress } = placed(options, params);
@@ -74,7 +74,7 @@ function forcedEntry(options: NodeOptions, params: ApiParams<'node.init'>): Memb
   return { options: { ...options, move }, mode: { kind: 'force-new-cluster' } };
 }
 
-/** An entry for each manager named. Throws INVALID_ARGUMENT for what is no address or state. */
+/** One request for each manager given. Throws INVALID_ARGUMENT for an invalid address or availability. */
 export function joinRequest(
   options: NodeOptions,
   params: ApiParams<'node.join'>,

@@ -6,8 +6,8 @@ import type { Manager } from '../manager/manager.ts';
 const LEAVE_GROUP_MS = 30_000;
 
 /**
- * Throws FAILED_PRECONDITION without `force`. A manager that is partitioned from the others can still be made to leave: they
- * remove it when they are back.
+ * Throws FAILED_PRECONDITION without `force`. A manager that is partitioned from the others still leaves, and must then
+ * be removed on their side.
  */
 export async function leaveRaftCluster(
   manager: Manager,

@@ -1,16 +1,16 @@
-/** What a node that is no manager asks of the managers. */
+/** A worker's calls to the managers. */
 import { SwarmdError, type ErrorCode } from '../base/errors.ts';
 import type { ManagerPeer } from '../model/session/messages.ts';
 import { useFirstReachable } from '../rpc/first-reachable.ts';
 import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
 
-/** Of connections on which managers ask nothing. */
+/** For connections on which this node serves nothing. */
 export const NO_HANDLERS: RpcHandlers = { calls: {}, streams: {}, notifications: {} };
 
-/** Refusals after which another manager may do better. */
+/** Errors after which the next manager is tried. */
 const NEXT: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'TIMEOUT', 'NO_LEADER']);
 
-/** Calls `method` at the first of `addresses` that answers. */
+/** Calls `method` on the first of `addresses` that responds. */
 export async function callManagers(
   addresses: readonly string[],
   connect: (address: string, signal: AbortSignal) => Promise<RpcConnection>,
@@ -23,7 +23,7 @@ export async function callManagers(
   return await useFirstReachable(addresses, connect, signal, call, isRetryable);
 }
 
-/** What a worker says to who asks it for the cluster's state. */
+/** The error that a worker returns for API calls that need a manager. */
 export function notAManager(managers: readonly ManagerPeer[]): SwarmdError {
   return new SwarmdError(
     'NOT_A_MANAGER',

@@ -32,7 +32,7 @@ import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
 import type { NodeOptions } from './types.ts';
 import type { WorkerAssembly } from './worker-assembly.ts';
 
-/** Time for one connection of `swarmd doctor` to a manager, milliseconds. */
+/** Timeout of one `swarmd doctor` connection to a manager. */
 export const CONNECT_PROBE_MS = 4_000;
 /** About 7 s: time for a peer to build a new network, and for WireGuard to repeat a lost handshake after 5 s. */
 const OVERLAY_ATTEMPTS = 21;
@@ -140,7 +140,7 @@ function subnetOf(address: string, netmask: string, cidr: string): string {
     : `${formatIpAddress({ version: 4, value })}${cidr.slice(cidr.indexOf('/'))}`;
 }
 
-/** Connects as a node would. A manager then asks for the consensus port and connects to that as well. */
+/** Connects as a node would. A manager then also looks up the Raft port and connects to it. */
 async function probeManager(
   { credentials: own, identity, log }: DoctorParts,
   { nodeId, address }: ExamineRequest['managers'][number],

@@ -1,4 +1,4 @@
-/** What a member says of itself: for `swarmd info`, and in figures. */
+/** A member's status for `swarmd info`, and its metrics. */
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Manager } from '../manager/manager.ts';
 import { clusterLevel } from '../manager/state/feature-levels.ts';
@@ -10,11 +10,11 @@ import type { RpcCounters } from '../rpc/counters.ts';
 import type { Credentials, Identity } from './identity/identity.ts';
 import type { WorkerAssembly } from './worker-assembly.ts';
 
-/** The parts of a member, as far as they are there. */
+/** A member's components; null for those that are not running. */
 export interface MemberParts {
   readonly identity: Identity;
   readonly credentials: Credentials;
-  /** host:port other nodes reach. */
+  /** The advertised host:port. */
   readonly advertised: string;
   readonly managers: readonly ManagerPeer[];
   readonly counters: RpcCounters;
@@ -57,7 +57,7 @@ export function memberInfo(parts: MemberParts): Omit<InfoView, 'version' | 'data
   };
 }
 
-/** What the member measures; without what does not answer before the signal aborts. */
+/** The member's metrics. Components that do not respond before `signal` aborts are omitted. */
 export async function memberMetrics(parts: MemberParts, signal: AbortSignal): Promise<MetricValues> {
   const { identity, counters, manager, worker } = parts;
   const { certificatePem, rootPem } = parts.credentials;
@@ -70,7 +70,7 @@ export async function memberMetrics(parts: MemberParts, signal: AbortSignal): Pr
     swarm_node_manager: manager === null ? 0 : 1,
     swarmd_certificate_expiry_timestamp_seconds: [
       ...expiry(certificatePem, 'node'),
-      // While the root is replaced there are two.
+      // During a root rotation `rootPem` holds two roots.
       ...expiry(signingRootOf(certificatePem, rootPem) ?? rootPem, 'root'),
     ],
     swarmd_rpc_refused_total: [

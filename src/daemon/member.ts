@@ -1,8 +1,9 @@
 /**
- * A member of a cluster, made out of its parts and ended in order.
+ * A cluster member: assembles and owns the RPC server, the manager and the worker. It starts the server and the
+ * manager, saves the identity, and starts the worker; it stops them in reverse.
  *
- * Start order: node-to-node server, manager, identity, worker. Stop order is the reverse.
- * Invariant: a member whose log cannot be written any more says so once, and never answers from a state that may not last.
+ * Invariant: a member whose log can no longer be written reports that once, and never serves a state that may not be
+ * durable.
  */
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -52,7 +53,7 @@ import { authorityOf, CertificateRenewal } from './identity/renewal.ts';
 import type { NodeOptions, StopOptions } from './types.ts';
 import { WorkerAssembly } from './worker-assembly.ts';
 
-/** Handlers that are filled in while the node is put together. */
+/** Handlers that are added and removed as the node's role changes. */
 interface OpenHandlers extends RpcHandlers {
   readonly calls: Record<string, RpcHandlers['calls'][string]>;
   readonly streams: Record<string, RpcHandlers['streams'][string]>;
@@ -64,13 +65,13 @@ const LOG_KEY_BYTES = 32;
 const clock = systemClock();
 const random = systemRandom();
 
-/** What a member needs of the daemon it is part of. */
+/** What a member needs from its daemon. */
 export interface MemberDependencies {
   readonly log: Logger;
-  /** Where what happens in the cluster is told. */
+  /** Receives the cluster's events. */
   readonly events: EventFeed;
   readonly taskApi: TaskApi;
-  /** The log is lost to this process, or another daemon runs as its node: it must end. */
+  /** Called when the log has failed or another daemon runs as this node. The daemon must exit. */
   onFatal(error: Error): void;
   /** The leader sent the roots that the cluster trusts, as PEM. */
   onTrust?(rootsPem: string): void;
@@ -91,13 +92,13 @@ export class Member {
   #identity: Identity;
   #credentials: Credentials;
   #lock: KeyLock;
-  /** The unlock key that the cluster's state last named. */
+  /** The last unlock key seen in the cluster's state. */
   #wantedKey: string | null;
   #saving: Promise<void> = Promise.resolve();
   #authority: { readonly of: Credentials; readonly digest: string | null } | null = null;
-  /** Digest of the root that certificates should come from, as last told. */
+  /** Digest of the signing root that the leader last announced. */
   #trusted = '';
-  /** Changes of role and of trust, one after another. */
+  /** The queue that serializes changes of role, trust and lock. */
   #roleChange: Promise<void> = Promise.resolve();
   #managers: readonly ManagerPeer[] = [];
   #server: RpcServer | null = null;
@@ -143,7 +144,7 @@ export class Member {
     });
   }
 
-  /** Changes what the folder says of this node, one change after another. It holds once it is durable. */
+  /** Writes a change to the identity files, after earlier ones. It takes effect in memory only once it is durable. */
   #save(change: Partial<Known>): Promise<void> {
     const saved = this.#saving.then(async () => {
       const next = { identity: this.#identity, credentials: this.#credentials, lock: this.#lock, ...change };
@@ -160,7 +161,7 @@ export class Member {
     await this.#save({ credentials });
     this.#server?.setCredentials(credentials);
     this.#consensus?.setCredentials(credentials);
-    // What was opened with the old certificate may show a role that is none any more.
+    // Connections opened with the old certificate may present an outdated role.
     this.#pool.releaseAll();
   }
 
@@ -212,7 +213,7 @@ export class Member {
     this.#log.info('node is up', { node: this.nodeId, role: this.role, address: this.advertised });
   }
 
-  /** Ends the member; tasks keep running unless the options say otherwise. */
+  /** Stops the member. Tasks keep running unless `options` say otherwise. */
   stop(options: StopOptions = {}): Promise<void> {
     this.#stopping ??= this.#stop(options);
     return this.#stopping;
@@ -223,7 +224,7 @@ export class Member {
     return this.#identity.advertise.host;
   }
 
-  /** What its keys are locked with; null: they are not. */
+  /** Null if the keys are not locked. */
   get unlockKey(): string | null {
     return this.#lock.unlockKey;
   }
@@ -282,20 +283,20 @@ export class Member {
     return this.#consensus.node;
   }
 
-  /** Where the consensus threads of other managers reach this one's. */
+  /** Returns this manager's Raft port to another manager. */
   async #consensusEndpoint(peer: PeerIdentity | null): Promise<{ readonly port: number }> {
     if (peer?.role !== 'manager')
       throw new SwarmdError('PERMISSION_DENIED', 'only managers take part in consensus');
     if (this.#consensus !== null) return { port: this.#consensus.port };
-    throw new SwarmdError('UNAVAILABLE', 'consensus does not run here yet; try again');
+    throw new SwarmdError('UNAVAILABLE', 'Raft is not running on this node yet; try again');
   }
 
-  /** The cluster locks its managers, does so with another key, or no more: the keys on disk follow, and the log. */
+  /** Applies a change of the cluster's autolock setting or unlock key to the key file and the log. */
   #followLock(manager: Manager): void {
     const [cluster] = manager.stateMachine.store.all('cluster');
     if (cluster === undefined || (cluster.unlockKey ?? null) === this.#wantedKey) return;
     this.#wantedKey = cluster.unlockKey ?? null;
-    // A manager that starts goes through states long past: none of them may open what is locked.
+    // A starting manager replays old states, and those must not unlock its keys.
     void manager.untilCurrent().then((isCurrent) => {
       if (isCurrent) this.#setLock(manager);
     });
@@ -309,24 +310,24 @@ export class Member {
         if (this.#stopping !== null || this.#manager !== manager || unlockKey === this.#lock.unlockKey)
           return;
         const { logKeys } = this.#lock;
-        // A key that was readable on this disk seals nothing.
+        // A key that was stored unencrypted on this disk protects nothing, so add a new one.
         const fresh = this.#lock.unlockKey === null ? [randomBytes(LOG_KEY_BYTES).toString('base64')] : [];
         await this.#save({ lock: { unlockKey, logKeys: [...fresh, ...logKeys] } });
         this.#consensus?.setKeys(logKeysOf(this.#lock));
-        this.#log.info(unlockKey === null ? 'the keys are locked no more' : 'the keys are locked');
+        this.#log.info(unlockKey === null ? 'the keys are no longer locked' : 'the keys are locked');
       })
       .catch((error: unknown) => {
         this.#wantedKey = this.#lock.unlockKey;
-        this.#log.error('the keys could not be locked as the cluster asks', { error: errorMessage(error) });
+        this.#log.error('failed to apply the autolock setting to the keys', { error: errorMessage(error) });
       });
   }
 
-  /** The cluster made this node a manager, or a worker. One change at a time; a failed one is told again by each session. */
+  /** Applies a promotion or demotion. Every new session repeats the role, which retries a failed change. */
   #onRole(role: 'manager' | 'worker', raftId: number): void {
     this.#roleChange = this.#roleChange
       .then(async () => {
         if (this.#stopping !== null || role === this.role) return;
-        this.#log.info('the role of this node changes', { to: role });
+        this.#log.info('the role of this node is changing', { to: role });
         await this.#renewal.renewAs({ role });
         await (role === 'manager' ? this.#promote(raftId) : this.#demote());
         this.#log.info('the role of this node changed', { to: role });
@@ -341,14 +342,14 @@ export class Member {
   }
 
   #certificateAuthority(): string | null {
-    // Reading certificates costs more than the description it goes into, which is made every second.
+    // Cached, because parsing certificates costs more than the rest of the description, which is built every second.
     if (this.#authority?.of !== this.#credentials) {
       this.#authority = { of: this.#credentials, digest: authorityOf(this.#credentials) };
     }
     return this.#authority.digest;
   }
 
-  /** The cluster trusts other roots, or signs with another one: both are followed, until the next word of it. */
+  /** Stores the cluster's trusted roots, and renews the certificate until it comes from the current signing root. */
   #onTrust(rootsPem: string, authority: string): void {
     this.#trusted = authority;
     this.#dependencies.onTrust?.(rootsPem);
@@ -380,7 +381,7 @@ export class Member {
   }
 
   async #promote(raftId: number): Promise<void> {
-    // What an earlier life as a manager left belongs to another member.
+    // A log left from an earlier time as a manager belongs to another Raft member.
     await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
     await this.#save({ identity: { ...this.#identity, role: 'manager', raftId, raftStart: 'join' } });
     await this.#startManager({ kind: 'join' });
@@ -404,7 +405,7 @@ export class Member {
     await rm(join(this.#options.dataDir, 'raft'), { recursive: true, force: true });
   }
 
-  /** The worker of a manager asks its own manager first: it knows the leader. */
+  /** A manager's worker tries its own manager first, which knows the leader. */
   #ownManagerFirst(): Membership['identity'] {
     const identity = this.#identity;
     if (identity.role !== 'manager') return identity;
@@ -435,7 +436,7 @@ export class Member {
     return memberInfo(this.#parts());
   }
 
-  /** What it measures; without what does not answer before the signal aborts. */
+  /** The member's metrics. Components that do not respond before `signal` aborts are omitted. */
   figures(signal: AbortSignal): Promise<MetricValues> {
     return memberMetrics(this.#parts(), signal);
   }
@@ -460,12 +461,12 @@ export class Member {
     };
   }
 
-  /** Takes this node out of the group of managers, where it is in one. Throws FAILED_PRECONDITION without `force`. */
+  /** Removes a manager from the Raft cluster. Throws FAILED_PRECONDITION on a manager without `force`. */
   async prepareToLeave(force: boolean): Promise<void> {
     if (this.#manager !== null) await leaveRaftCluster(this.#manager, this.nodeId, force, this.#log);
   }
 
-  /** Stops tasks and member for good; nothing of it is left in the folder. */
+  /** Stops the tasks and the member for good, and removes its data. */
   leave(): Promise<void> {
     this.#stopping ??= this.#leaveAndStop();
     return this.#stopping;
@@ -491,7 +492,7 @@ export class Member {
       try {
         await close();
       } catch (error) {
-        this.#log.warn('a part did not end cleanly', { part, error: errorMessage(error) });
+        this.#log.warn('component did not stop cleanly', { part, error: errorMessage(error) });
       }
     }
   }

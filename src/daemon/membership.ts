@@ -1,8 +1,8 @@
 /**
- * How a node becomes a member: by making a cluster, by joining one, or by what its data folder says.
+ * How a node becomes a member: by creating a cluster, by joining one, or by resuming from its data directory.
  *
- * Invariant: nothing is written that says "member" before the cluster says so; what a failed attempt left is
- * removed by the next one.
+ * Invariant: the identity is written only after the cluster has accepted the node; the next attempt removes whatever a
+ * failed one left.
  */
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.ts';
@@ -38,11 +38,13 @@ import type { KeyLock } from './identity/key-file.ts';
 import { rejectNewerData } from './data-dir/newer-data.ts';
 import type { NodeOptions, StartMode } from './types.ts';
 
-/** A node that knows who it is. `isNew`: its identity is not written yet; `isMoved`: its addresses are not. */
+/**
+ * A node's identity, ready to start. `isNew` and `isMoved` mean that the identity or its addresses are not saved yet.
+ */
 export interface Membership {
   readonly identity: Identity;
   readonly credentials: Credentials;
-  /** Absent: its keys are not locked. */
+  /** Absent if the keys are not locked. */
   readonly lock?: KeyLock;
   readonly start: ManagerOptions['start'];
   readonly isNew: boolean;
@@ -51,14 +53,14 @@ export interface Membership {
 
 const JOIN_TIMEOUT_MS = 20_000;
 
-/** Finds or makes the node's membership. Every refusal says which command to use instead. */
+/** Loads or creates the node's membership. Every error names the command to use instead. */
 export async function becomeMember(
   options: NodeOptions,
   mode: StartMode,
   dependencies: {
     readonly random: Random;
     readonly log: Logger;
-    /** Opens the keys in the folder, where they are locked. */
+    /** Needed if the stored keys are locked. */
     readonly unlockKey?: string | null;
   },
 ): Promise<Membership> {
@@ -75,11 +77,11 @@ export async function becomeMember(
     if (known !== null) return resumed(options, known, { kind: known.identity.raftStart ?? 'resume' });
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `the data folder ${options.dataDir} belongs to no cluster any more: make one with "swarmd init", or join one with "swarmd join"`,
+      `the data directory ${options.dataDir} no longer belongs to a cluster: create one with "swarmd init", or join one with "swarmd join"`,
     );
   }
   if (known !== null && mode.kind === 'join' && hasExpired(known, now.nowMs)) {
-    now.log.warn('the certificate of this node has ended: it joins as a new node', {
+    now.log.warn('the certificate of this node has expired; joining as a new node', {
       before: known.identity.nodeId,
     });
     await abandonMembership(options, now.log);
@@ -100,12 +102,12 @@ function resumed(options: NodeOptions, known: Known, start: Membership['start'])
   return { ...known, identity, start, isNew: false, isMoved: identity !== known.identity };
 }
 
-/** The manager that goes on alone. Its folder must say that it is one. */
+/** The membership for a forced new cluster. The data directory must belong to a manager. */
 async function survivor(options: NodeOptions, known: Known | null, log: Logger): Promise<Membership> {
   if (known === null) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `the data folder ${options.dataDir} belongs to no cluster, so there is none to force: run "swarmd init" without --force-new-cluster to make one, or name the folder of a manager with --data-dir`,
+      `the data directory ${options.dataDir} belongs to no cluster, so there is none to force: run "swarmd init" without --force-new-cluster to create one, or give the directory of a manager with --data-dir`,
     );
   }
   if (known.identity.role === 'manager') {
@@ -137,7 +139,7 @@ async function makeCluster(options: NodeOptions, random: Random): Promise<Member
     nowMs,
   });
   if (!certificate.ok)
-    throw new SwarmdError('INTERNAL', `the first certificate is refused: ${certificate.reason}`);
+    throw new SwarmdError('INTERNAL', `failed to issue the first certificate: ${certificate.reason}`);
   const advertise = { host: advertiseHost, port: options.advertise.port || listenPort };
   const dataPathAddress = options.dataPathAddress || advertiseHost;
   const spec = { ...defaultClusterSpec, ...options.clusterSpec };

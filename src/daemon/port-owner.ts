@@ -1,9 +1,9 @@
-/** Which process listens on a TCP port of this machine, as far as this one may see. */
+/** Finds the process that listens on a local TCP port, as far as /proc reveals it. */
 import { readdir, readFile, readlink } from 'node:fs/promises';
 
 const LISTEN_STATE = '0A';
 
-/** The sockets that listen on a port, by the text of /proc/net/tcp or tcp6. */
+/** The sockets that listen on `port`, parsed from the text of /proc/net/tcp or tcp6. */
 export function listeningSockets(table: string, port: number): string[] {
   return table.split('\n').flatMap((line) => {
     const [, local = '', , state, , , , , , inode] = line.trim().split(/\s+/);
@@ -13,7 +13,7 @@ export function listeningSockets(table: string, port: number): string[] {
   });
 }
 
-/** `NAME (process PID)`; null where that cannot be told: without root, of other users' processes. */
+/** Returns `NAME (process PID)`, or null if unknown. Without root, other users' processes are not visible. */
 export async function portOwner(port: number): Promise<string | null> {
   const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readText(`/proc/net/${name}`)));
   const sockets = new Set(listeningSockets(tables.join('\n'), port));

@@ -1,6 +1,6 @@
 /**
- * A second socket of the API, for containers. It has the owner and mode of the engine's socket, so that whoever may use
- * that one in a container may use this one. It exists only once a container needs it.
+ * A second API socket, for containers, created when the first one needs it. It has the owner and mode of the engine's
+ * socket, so that any container user who may use that one may use this one.
  */
 import { chmod, chown, type FileHandle, open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,7 +20,9 @@ export class TaskApiSocket implements TaskApi {
   #listener: Promise<Listener> | null = null;
   #isClosed = false;
 
-  /** @param started resolves when the daemon knows its cluster; until then it would claim to be in none, so calls wait. */
+  /**
+   * @param started resolves once the daemon knows its cluster. Calls wait for it, or they would see a node without one.
+   */
   constructor(dataDir: string, http: HttpServerOptions, started: () => Promise<unknown>) {
     const { endpoint } = http;
     const call: typeof endpoint.call = async (method, params, signal) => {
@@ -68,7 +70,7 @@ export class TaskApiSocket implements TaskApi {
     if (engineHost?.startsWith('unix://') !== true) return;
     const engine = await stat(engineHost.slice('unix://'.length)).catch(() => null);
     if (engine === null) return;
-    // A daemon that is not root stays the owner. Where it cannot give the group either, the mode must not widen access.
+    // A non-root daemon stays the owner. If it cannot set the group either, the mode must not widen access.
     const owner = process.getuid?.() === 0 ? engine.uid : -1;
     await chown(path, owner, engine.gid).then(
       () => chmod(path, engine.mode & 0o777),

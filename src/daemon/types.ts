@@ -1,7 +1,7 @@
 /**
- * How a daemon is started: the contract between the CLI and the composition root.
+ * The contract between the CLI and the daemon: start options and the handle of a running node.
  *
- * Invariant: a data folder belongs to one node of one cluster and one process at a time.
+ * Invariant: a data directory belongs to one node of one cluster, and to one process at a time.
  */
 import type { GenericResources } from '../model/placement/generic-resources.ts';
 import type { LogLevel } from '../base/log.ts';
@@ -13,34 +13,34 @@ export interface NodeOptions {
   readonly dataDir: string;
   /** Where node-to-node traffic is accepted. Default 0.0.0.0:2377. Port 0: any free one. */
   readonly listen: { readonly host: string; readonly port: number };
-  /** How other nodes reach this one; '' : found from the interfaces. `port` 0: the listen port. */
+  /** How other nodes reach this one. An empty host is detected from the interfaces; port 0 means the listen port. */
   readonly advertise: { readonly host: string; readonly port: number };
-  /** Address of the data plane (VXLAN, process ports); '' : the advertised one. */
+  /** Address of the data plane (VXLAN, process ports); '' means the advertised address. */
   readonly dataPathAddress: string;
-  /** Unix socket of the HTTP API. Default: swarmd.sock in the data folder. */
+  /** Unix socket of the HTTP API. Default: swarmd.sock in the data directory. */
   readonly socketPath: string;
-  /** Where the API is served on TCP with TLS, too; absent: nowhere. */
+  /** An additional TLS listener for the API. */
   readonly api?: ApiAddress;
-  /** Where metrics are served to whoever asks; absent: on the socket alone. */
+  /** An unauthenticated listener for metrics. Without it they are served only on the API. */
   readonly metrics?: MetricsAddress;
-  /** host:port to answer DNS on besides the networks' gateways; null: none. */
+  /** Where to serve DNS in addition to the networks' gateways; null for nowhere else. */
   readonly dns: { readonly host: string; readonly port: number } | null;
   /** Engine socket, such as unix:///var/run/docker.sock; null: no Docker runtime. */
   readonly engineHost: string | null;
-  /** Runtimes to offer; an engine that does not answer is left out with a warning. */
+  /** Runtimes to offer. An engine that does not respond is omitted, with a warning. */
   readonly runtimes: readonly RuntimeKind[];
-  /** Labels for the node's spec when it is made (init). */
+  /** Labels for the node's spec (init only). */
   readonly labels: Readonly<Record<string, string>>;
   readonly availability: 'active' | 'pause' | 'drain';
-  /** Offered besides what the engine says. */
+  /** Resources offered in addition to those that the engine reports. */
   readonly genericResources?: GenericResources;
   /** Settings of the new cluster that differ from the defaults (init only). */
   readonly clusterSpec?: Partial<ClusterSpec>;
-  /** Addresses given to a node that is a member already (resume, force-new-cluster): it takes these from now on. */
+  /** New addresses for a node that is already a member (resume, force-new-cluster). */
   readonly move?: AddressChange;
   /**
-   * How long images that were pulled for tasks, and named volumes of services that are gone, are kept once nothing needs
-   * them; null: for ever. Absent: a week, and for ever.
+   * Retention of unused images that were pulled for tasks (default: a week), and of the named volumes of removed
+   * services (default: forever). Null means forever.
    */
   readonly keep?: { readonly imageMs?: number | null; readonly volumeMs?: number | null };
   /** The daemon runs as a systemd service that delegates its cgroup to it. */
@@ -54,7 +54,7 @@ export interface ApiAddress {
   readonly host: string;
   /** 0: any free one. */
   readonly port: number;
-  /** Certificate, key and the authority of clients, as PEM files; absent: the cluster's own. */
+  /** Paths of the PEM certificate, key and client CA. If absent, the cluster issues them. */
   readonly files?: { readonly cert: string; readonly key: string; readonly ca: string };
 }
 
@@ -63,18 +63,18 @@ export interface MetricsAddress {
   readonly host: string;
   /** 1 .. 65535. */
   readonly port: number;
-  /** The daemon was started with it before: it may begin without. */
+  /** Whether the daemon has used this address before, in which case a failure to bind does not prevent its start. */
   readonly isKnown: boolean;
 }
 
-/** Other addresses for a member; what is absent stays, as does a port that is 0. */
+/** New addresses for a member. An absent field or port 0 keeps the current value. */
 export interface AddressChange {
   readonly listen?: NodeOptions['listen'];
   readonly advertise?: NodeOptions['advertise'];
   readonly dataPathAddress?: string;
 }
 
-/** What to start from. */
+/** How the daemon starts. */
 export type StartMode =
   | { readonly kind: 'init' }
   | {
@@ -82,29 +82,31 @@ export type StartMode =
       readonly token: string;
       readonly remote: { readonly host: string; readonly port: number };
     }
-  /** From the identity in the data folder; without one the daemon runs in no cluster until it is told to make or enter one. */
+  /**
+   * Uses the identity in the data directory. Without one, the daemon runs in no cluster until an init or join request.
+   */
   | { readonly kind: 'resume' }
-  /** From the identity of a manager, which goes on as the only one: the others are lost for good. */
+  /** Uses a manager's identity and makes it the only manager, after the others were lost for good. */
   | { readonly kind: 'force-new-cluster' };
 
-/** A started daemon. What its cluster gives it changes when it leaves that, or enters one. */
+/** A running daemon. Its cluster-related fields change when it joins or leaves a cluster. */
 export interface RunningNode {
-  /** '' in no cluster, as the others. */
+  /** Empty outside a cluster, as are `clusterId` and `advertised`. */
   readonly nodeId: string;
   readonly clusterId: string;
   readonly role: 'manager' | 'worker' | 'none';
   readonly socketPath: string;
-  /** host:port other nodes reach. */
+  /** The advertised host:port. */
   readonly advertised: string;
-  /** Resolves when the daemon has ended, with its exit code. */
+  /** Resolves with the exit code once the daemon has stopped. */
   readonly ended: Promise<number>;
-  /** Ends the daemon in order; tasks keep running unless the options say otherwise. */
+  /** Stops the daemon gracefully. Tasks keep running unless `options` say otherwise. */
   stop(options?: StopOptions): Promise<void>;
 }
 
 export interface StopOptions {
-  /** Tasks end with the daemon, and come back at its next start. */
+  /** Stop the tasks too. They return at the daemon's next start. */
   readonly stopTasks?: boolean;
-  /** The daemon will be back at once: its tasks are not to be replaced elsewhere (ADR 27). */
+  /** The daemon will restart at once, so its tasks must not be replaced elsewhere (ADR 27). */
   readonly restarts?: boolean;
 }

@@ -1,8 +1,10 @@
 /**
- * The worker half of a node, put together: runtimes, task networks, the data plane and the agent that feeds them.
+ * Assembles the worker half of a node: runtimes, task networks, the data plane, and the agent that drives them.
  *
- * Data owned: one of each. Invariants: started and stopped in dependency order; routing reaches networks before the data
- * plane, which needs their addresses; stopping leaves tasks, their networks and the data-plane process up.
+ * Invariants:
+ * - Components start and stop in dependency order.
+ * - Routing updates reach the networks before the data plane, which needs their addresses.
+ * - Stopping leaves tasks, their networks and the data-plane process running.
  */
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -63,10 +65,9 @@ export interface WorkerAssemblyDependencies {
   certificateAuthority(): string | null;
 }
 
-/** Time tasks get to stop when the node leaves, milliseconds. */
+/** Time for tasks to stop when the node leaves. */
 const LEAVE_TIMEOUT_MS = 60_000;
 
-/** Runtimes, networks, names and ports of one node. */
 export class WorkerAssembly {
   readonly vxlanProbe: VxlanProbe;
   readonly #dependencies: WorkerAssemblyDependencies;
@@ -83,12 +84,12 @@ export class WorkerAssembly {
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   /** Whether the agent has started: until then, its routing state is the one that it read from the disk. */
   #isStarted = false;
-  /** Whether the networks have followed a routing state, so that it is known whether virtual IPs work. */
+  /** Whether the networks have applied a routing state, so that it is known whether virtual IPs work. */
   #hasNetworks = false;
   /** Whether the engine has responded since the start. */
   #hadEngine = false;
 
-  /** Makes the parts and finds the network rung; starts nothing yet. */
+  /** Detects the network capabilities and creates the components, without starting them. */
   static async create(
     options: NodeOptions,
     identity: Identity,
@@ -103,12 +104,12 @@ export class WorkerAssembly {
     const { signal } = new AbortController();
     const rung = await detectCapabilities(facts, commands, signal);
     if (rung.rung !== 'overlay' && hasEngine) {
-      dependencies.log.warn('task networks stay on this node: published ports lead through its address', {
+      dependencies.log.warn('overlay networking is unavailable: task networks are local to this node, and published ports use its address', {
         reason: rung.reason,
       });
     }
     if (rung.missing.length > 0) {
-      dependencies.log.info('the kernel lacks something for services', { missing: rung.missing });
+      dependencies.log.info('the kernel lacks features used for service networking', { missing: rung.missing });
     }
     const wireguard = rung.rung === 'overlay' ? await Wireguard.detect(commands, signal) : null;
     return new WorkerAssembly(options, identity, dependencies, environment, { ...rung, wireguard });
@@ -188,7 +189,7 @@ export class WorkerAssembly {
         clock,
         logger: log.child({ part: 'network' }),
         foreignPorts: () => new Set(this.#dataPlane.status.foreignPorts),
-        // A new gateway address is one more to answer on, and virtual addresses may have begun to work.
+        // DNS may have a new gateway address to listen on, and virtual IPs may have started working.
         onChange: () => void this.#configureDns(),
       },
     );
@@ -303,7 +304,7 @@ export class WorkerAssembly {
       );
   }
 
-  /** Ends the worker; tasks keep running unless `stopTasks`. */
+  /** Stops the worker. Tasks keep running unless `stopTasks` is set. */
   async stop({ stopTasks = false, restarts = false }: StopOptions): Promise<void> {
     if (!stopTasks && needsRecorder(this.#agent.tasks())) {
       await this.#startRecorder().catch((error: unknown) => {
@@ -336,7 +337,7 @@ export class WorkerAssembly {
     this.#dependencies.log.warn('tasks could not be stopped', { node: this.#identity.nodeId, tasks: left });
   }
 
-  /** What this half of the node measures; without tasks whose runtime does not answer before the signal aborts. */
+  /** The worker's metrics. Tasks whose runtime does not respond before `signal` aborts are omitted. */
   async figures(signal: AbortSignal): Promise<MetricValues> {
     return {
       ...(await taskMetrics(this.#agent.tasks(), this.#runtimes, signal)),
@@ -346,11 +347,11 @@ export class WorkerAssembly {
     };
   }
 
-  /** What the parts of this node could not do; managers and users see it in the node's description. */
+  /** The components' current failures, which managers and users see in the node's description. */
   #warnings(): string[] {
     const inKernel = this.#networks.virtualIps;
     const failed = [
-      // What the proxy does not carry does no harm where the kernel does.
+      // The proxy's lack of SCTP does not matter if the kernel balances the port.
       ...this.#dataPlane.status.failures.map(({ error, protocol }) =>
         inKernel && protocol === 'sctp' ? '' : error,
       ),
@@ -363,7 +364,7 @@ export class WorkerAssembly {
     return failed.filter((error) => error !== '').sort((a, b) => (a < b ? -1 : 1));
   }
 
-  /** Resolves when the data plane and the kernel both follow. */
+  /** Resolves when both the data plane and the kernel have applied the routing state. */
   async #route(routing: RoutingState): Promise<void> {
     this.#routing = routing;
     this.#networks.update(routing);
@@ -378,7 +379,7 @@ export class WorkerAssembly {
     await served;
   }
 
-  /** Names lead to virtual IPs where these work. An adopted data plane keeps its settings until that is known. */
+  /** Names resolve to virtual IPs if those work. An adopted data plane keeps its settings until that is known. */
   #configureDns(): Promise<void> {
     if (!this.#hasNetworks) return this.#dataPlane.sync();
     return this.#dataPlane.configureDns(this.#resolvers.facts(this.#routing));

@@ -1,10 +1,13 @@
 /**
- * The leader's looks at what tasks use, for services that find their number of tasks by it.
+ * The autoscaler's driver: the leader polls the resource usage of the tasks of autoscaled services.
  *
- * Data owned: the last figures of such tasks, and the looks of this term. Nothing of it is state: a new leader looks for as
- * long as a service wants before it takes tasks away.
- * Invariants: without such services there is no timer, and no node is asked; a node is asked for a few tasks at a time; a change
- * is made of the service as it is then, by one entry of the log.
+ * Samples and their history are kept in memory for one term only, so a new leader observes a full window before it
+ * scales down.
+ *
+ * Invariants:
+ * - Without autoscaled services there is no timer and no request.
+ * - A node is queried for a few tasks at a time.
+ * - Each scaling step is one log entry, computed from the latest version of the service.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
@@ -38,7 +41,7 @@ export interface AutoscalerDependencies {
   readonly log: Logger;
 }
 
-/** Tasks that a node is asked about at once: its engine has other things to do. */
+/** Tasks per stats request, to bound the load on the node's engine. */
 const ASKED_AT_ONCE = 16;
 
 interface Known {
@@ -49,7 +52,7 @@ interface Known {
 /** Scales services for one term of leadership. */
 export class Autoscaler {
   readonly #dependencies: AutoscalerDependencies;
-  /** What is known of each service that scales itself; null before the first look. */
+  /** The state of each autoscaled service; null before its first evaluation. */
   readonly #services = new Map<ServiceId, Known | null>();
   #samples: ReadonlyMap<string, Sample> = new Map();
   readonly #abort = new AbortController();
@@ -71,7 +74,7 @@ export class Autoscaler {
     else if (before === 0) this.#lookIn(0);
   }
 
-  /** How services stood at the last look; without those that there was none at. */
+  /** The result of each service's last evaluation. Services that have not been evaluated are omitted. */
   views(): ReadonlyMap<ServiceId, AutoscaleView> {
     return new Map([...this.#services].flatMap(([id, known]) => (known === null ? [] : [[id, known.view]])));
   }
@@ -113,7 +116,7 @@ export class Autoscaler {
     if (this.#services.size === 0) this.#samples = new Map();
   }
 
-  /** Figures of the tasks that do their work; the last ones of those that say none now. */
+  /** Samples the running tasks. A task for which no stats arrive keeps its previous sample. */
   async #sample(tasks: readonly Task[]): Promise<ReadonlyMap<string, Sample>> {
     const samples = new Map<string, Sample>();
     const asked = tasks.filter((task) => isActive(task) && isUp(task));
@@ -126,7 +129,7 @@ export class Autoscaler {
     return samples;
   }
 
-  /** Adds what the node of the tasks says of them, until it says nothing. */
+  /** Adds the stats of one node's tasks to `samples`, stopping at the first failed request. */
   async #ask(tasks: readonly Task[], samples: Map<string, Sample>): Promise<void> {
     const { clock, log } = this.#dependencies;
     const nodeId = tasks[0]?.nodeId as NodeId;
@@ -137,11 +140,11 @@ export class Autoscaler {
         for (const stats of answer) samples.set(stats.taskId, { stats, heardMs: clock.monotonicMs() });
       }
     } catch (error) {
-      log.debug('a node does not say what its tasks use', { node: nodeId, error: errorMessage(error) });
+      log.debug('failed to get task stats from node', { node: nodeId, error: errorMessage(error) });
     }
   }
 
-  /** Never rejects: what fails is tried again at the next look. */
+  /** Never rejects: a failure is retried at the next poll. */
   async #scale(id: ServiceId, uses: readonly TaskUsage[]): Promise<void> {
     const { view, proposer, random, clock, log } = this.#dependencies;
     const context = { view, proposer, random, nowMs: () => clock.nowMs() };
@@ -162,10 +165,10 @@ export class Autoscaler {
     try {
       await commitLatest(context, build, this.#abort.signal);
       if (found.known !== null && this.#services.has(id)) this.#services.set(id, found.known);
-      if (found.change !== null) log.info('a service was scaled by what its tasks use', found.change);
+      if (found.change !== null) log.info('service autoscaled', found.change);
     } catch (error) {
       if (this.#abort.signal.aborted) return;
-      log.warn('a service could not be scaled', { service: id, error: errorMessage(error) });
+      log.warn('failed to autoscale service', { service: id, error: errorMessage(error) });
     }
   }
 }

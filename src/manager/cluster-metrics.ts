@@ -1,4 +1,4 @@
-/** PURE: what the state says in figures. One pass over the tasks, and nothing kept between two looks. */
+/** Computes cluster metrics from the state. Nothing is kept between scrapes. */
 import type { AutoscaleView } from '../model/api.ts';
 import type { ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
@@ -10,13 +10,13 @@ import { filterReasons, filtersIn } from '../model/status-texts.ts';
 import type { StateView } from './state/view.ts';
 import { waitingTasks } from './state/waiting-tasks.ts';
 
-/** Services of which figures are told, the oldest first; of more only sums are. */
+/** Limit on services with per-service metrics, oldest first. The rest appear only in totals. */
 export const MEASURED_SERVICES_MAX = 2_000;
 
 const nodeStates = ['unknown', 'down', 'ready', 'disconnected'] as const;
 const availabilities = ['active', 'pause', 'drain'] as const;
 
-/** Counts what `keyOf` gives; `keys` are told also where there is nothing of the kind. */
+/** Counts the items by `keyOf`. Each of `keys` is present in the result, even with a count of zero. */
 function countBy<T>(
   items: Iterable<T>,
   keys: readonly string[],
@@ -34,7 +34,7 @@ function samplesOf(counts: ReadonlyMap<string, number>): Sample[] {
   return Array.from(counts, ([key, count]) => [count, key]);
 }
 
-/** What every manager tells of its copy of the state, as Docker's managers do. */
+/** The Docker-compatible metrics that every manager reports from its own copy of the state. */
 export function stateMetrics(view: StateView): MetricValues {
   return {
     swarm_manager_nodes: samplesOf(countBy(view.all('node'), nodeStates, ({ status }) => status.state)),
@@ -50,7 +50,7 @@ export function stateMetrics(view: StateView): MetricValues {
 
 type Autoscaling = ReadonlyMap<ServiceId, AutoscaleView>;
 
-/** What the leader alone tells. `failures`: tasks that failed, by id of their service. */
+/** The metrics that only the leader reports. `failures` counts failed tasks by service id. */
 export function clusterMetrics(
   view: StateView,
   failures: ReadonlyMap<string, number>,
@@ -95,7 +95,7 @@ function serviceFigures(view: StateView, failures: ReadonlyMap<string, number>):
   const failedRuns: Sample[] = [];
   let leftOut = 0;
   for (const service of view.all('service')) {
-    // One on its way out has given up its name, and another may have it by now.
+    // A service that is being deleted has released its name, which another service may have taken.
     if (service.pendingDelete) continue;
     if (desired.length === MEASURED_SERVICES_MAX) {
       leftOut++;
@@ -124,7 +124,7 @@ function serviceFigures(view: StateView, failures: ReadonlyMap<string, number>):
   };
 }
 
-/** The bounds of services that scale themselves, and the tasks that they need. */
+/** The replica limits of autoscaled services, and the number of tasks that they need. */
 function autoscaleFigures(view: StateView, autoscaling: Autoscaling): MetricValues {
   const min: Sample[] = [];
   const max: Sample[] = [];
@@ -148,11 +148,11 @@ function isPaused({ updateStatus }: Service): boolean {
 }
 
 interface Progress {
-  /** Wanted tasks that wait for the managers. */
+  /** Desired tasks that are not yet assigned to a node. */
   readonly waiting: number;
-  /** Those that their nodes are busy with. */
+  /** Desired tasks that are assigned but not yet running. */
   readonly starting: number;
-  /** Tasks that ended well, and that the restart policy does not start again. */
+  /** Tasks that completed successfully and that the restart policy will not restart. */
   readonly done: number;
 }
 
@@ -169,13 +169,13 @@ function progressOf({ specVersion }: Service, tasks: Iterable<Task>): Progress {
   return { waiting, starting, done };
 }
 
-/** Tasks that are to run at this time: a job that is done lacks none. */
+/** The number of tasks that should be running now; zero for a completed job. */
 function wantedNow(
   { spec: { mode }, scheduleStatus }: Service,
   { desired, completed }: ReturnType<typeof taskCountsOf>,
   done: number,
 ): number {
-  // Between its runs a job on a schedule has none.
+  // A scheduled job needs no tasks between runs.
   if (scheduleStatus !== undefined && !isRunning(scheduleStatus)) return 0;
   switch (mode.kind) {
     case 'replicated':

@@ -1,9 +1,10 @@
 /**
- * The leader's control loop: a change or a wake-up lets every planner plan, and the result is proposed.
+ * The leader's control loop: after a change or a deadline, it runs every planner and proposes the result.
  *
- * Invariants: one turn at a time; planners of a turn see one another's effect; a turn looks only at what changed since
- * the last one, and the state is read again until nothing is left to do; no timer is state (deadlines come back from
- * the planners).
+ * Invariants:
+ * - Iterations do not overlap, and each planner sees the effects of the planners before it.
+ * - An iteration examines only what changed since the last one. The loop repeats until nothing is left to do.
+ * - Timers hold no state: the planners recompute their deadlines from the store.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
@@ -23,22 +24,23 @@ export interface ControlLoopDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** Wall clock of the last leader minus the monotonic clock here, as far as it was heard; null: it was not. */
+  /** The previous leader's wall clock minus the local monotonic clock; null if unknown. */
   readonly lastClockOffsetMs: number | null;
 }
 
-/** Wait after a proposal that could not be made, before planning again, milliseconds. */
+/** Delay before planning again after a proposal failed. */
 const RETRY_MS = 100;
-/** Plans refused in a row before the next one waits: a plan that is always refused must not fill the log. */
+/** Consecutive rejected plans before a delay, so that a plan that is always rejected cannot fill the log. */
 const REFUSALS_MAX = 10;
-/** How far wall clock and monotonic clock may part between two turns before it is a jump, milliseconds. */
+/**
+ * Drift between the wall clock and the monotonic clock, from one iteration to the next, that counts as a clock jump.
+ */
 const JUMP_MS = 1_000;
 /**
- * Longest sleep, milliseconds. What is due at a time of the day is late by no more where the wall clock is set, or the
- * machine sleeps, meanwhile.
+ * Longest sleep. It bounds how late a wall-clock deadline fires if the clock is set or the machine suspends meanwhile.
  */
 const SLEEP_MAX_MS = 60_000;
-/** Wait after a defect (a planner that threw, a plan that is refused here or too large), milliseconds. */
+/** Delay after a bug: a planner threw, or a plan is too large or rejected repeatedly. */
 const DEFECT_RETRY_MS = 1_000;
 
 /** Runs planners on the leader until stopped. */
@@ -48,7 +50,7 @@ export class ControlLoop {
   #wakeTimer: Timer | null = null;
   #dirty = true;
   #refusals = 0;
-  /** Wall clock minus monotonic clock at the last turn, whoever led. */
+  /** Wall clock minus monotonic clock at the last iteration, which may have been the previous leader's. */
   #clockOffsetMs: number | null;
   #steadySinceMs = Number.NEGATIVE_INFINITY;
   #wake: (() => void) | null = null;
@@ -63,14 +65,14 @@ export class ControlLoop {
     this.#running ??= this.#run();
   }
 
-  /** Plans soon. Cheap: many wake-ups before a turn count as one. */
+  /** Schedules an iteration. Calls made before it starts are coalesced. */
   wake(): void {
     this.#dirty = true;
     this.#wake?.();
   }
 
   async stop(): Promise<void> {
-    this.#abort.abort(new Error('the control loop stops'));
+    this.#abort.abort(new Error('the control loop is stopping'));
     this.wake();
     await this.#running;
   }
@@ -80,7 +82,7 @@ export class ControlLoop {
     while (!signal.aborted) {
       if (!this.#dirty) await this.#idle();
       if (signal.aborted) break;
-      // Everything that arrives in this event-loop turn is planned together.
+      // Yield, so that everything that arrives in this event loop iteration is planned together.
       await new Promise((resolve) => setImmediate(resolve));
       this.#dirty = false;
       this.#wakeTimer?.cancel();
@@ -110,7 +112,7 @@ export class ControlLoop {
     this.#wakeTimer = this.#dependencies.clock.setTimer(delayMs, () => this.wake());
   }
 
-  /** Plans at `wakeAt` by the wall clock, or as soon as that is seen to have jumped. */
+  /** Schedules an iteration at wall-clock time `wakeAt`, or as soon as a clock jump is detected. */
   #wakeAt(wakeAt: number): void {
     const { clock } = this.#dependencies;
     const leftMs = Math.max(1, wakeAt - clock.nowMs());
@@ -126,7 +128,7 @@ export class ControlLoop {
     const nowMs = clock.nowMs();
     const attention = store.derived(dirtySetOf);
     if (this.#hasJumped(nowMs)) {
-      // Wake-up times of before may be days away.
+      // Deadlines computed before the jump may be days away.
       attention.lookAtEverything();
       this.#steadySinceMs = nowMs;
     }
@@ -151,12 +153,12 @@ export class ControlLoop {
       this.#refusals = 0;
       return;
     }
-    // A refusal means the state moved on: plan again at once. Otherwise the log is not available.
+    // A rejection means that the state changed, so plan again at once. Other failures mean that the log is unavailable.
     if (failed.kind === 'refused') {
       log.debug('plan refused', { refusal: failed.refusal });
       this.#refusals += 1;
       if (this.#refusals % REFUSALS_MAX !== 0) return;
-      log.warn('plans are refused again and again', { refusal: failed.refusal, times: this.#refusals });
+      log.warn('plans are being rejected repeatedly', { refusal: failed.refusal, times: this.#refusals });
       this.#dirty = false;
       this.#wakeAfter(DEFECT_RETRY_MS);
       return;
@@ -167,20 +169,20 @@ export class ControlLoop {
     this.#wakeAfter(failed.kind === 'too-large' ? DEFECT_RETRY_MS : RETRY_MS);
   }
 
-  /** Whether the wall clock was set, or the machine slept, since the last turn. */
+  /** Whether the wall clock was set, or the machine was suspended, since the last iteration. */
   #hasJumped(nowMs: number): boolean {
     const offMs = this.#movedBy(nowMs);
     this.#clockOffsetMs = nowMs - this.#dependencies.clock.monotonicMs();
     return offMs > JUMP_MS;
   }
 
-  /** How far the wall clock has moved against the monotonic one since the last turn. */
+  /** How far the wall clock has drifted from the monotonic clock since the last iteration. */
   #movedBy(nowMs: number): number {
     const offset = nowMs - this.#dependencies.clock.monotonicMs();
     return this.#clockOffsetMs === null ? 0 : Math.abs(offset - this.#clockOffsetMs);
   }
 
-  /** Lets every planner plan on what those before it planned. */
+  /** Runs the planners in order, each on the tentative result of those before it. */
   #plan(nowMs: number, attention: DirtySet, apply: Step, conclude: Step): void {
     const { store, planners, random, log } = this.#dependencies;
     const scope = attention.begin(nowMs);
@@ -197,7 +199,7 @@ export class ControlLoop {
         const refusal = plan.actions.length === 0 ? null : step(plan.actions);
         if (refusal !== null) log.error('plan does not apply', { planner: planner.name, refusal });
       } catch (error) {
-        // One object that one planner cannot cope with must not stop the work of all the others.
+        // An object that breaks one planner must not stop the others.
         this.#logDefect('a planner failed', error, { planner: planner.name });
         attention.wake([['', nowMs + DEFECT_RETRY_MS]]);
         isWhole = false;

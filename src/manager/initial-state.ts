@@ -10,7 +10,7 @@ import { createUnlockKey } from '../pki/unlock-key.ts';
 import { unknownDescription } from './membership/join.ts';
 import type { Action } from './state/actions.ts';
 
-/** What is known of the first node and its cluster. */
+/** The settings of a new cluster and its first node. */
 export interface InitialNode {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
@@ -24,13 +24,13 @@ export interface InitialNode {
   readonly rootKeyPem: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly availability: ClusterNode['spec']['availability'];
-  /** What differs from the defaults. */
+  /** Overrides of the default cluster spec. */
   readonly spec: Partial<ClusterSpec>;
 }
 
 const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 
-/** Cluster, first node and ingress network. */
+/** Creates the cluster, its first node and the ingress network. */
 export function initialActions(first: InitialNode, random: Random): Action[] {
   const cluster: Cluster = {
     id: first.clusterId,

@@ -1,10 +1,6 @@
-/**
- * Runs calls in the order they came, side by side where they cannot get into each other's way.
- *
- * Invariants: two calls that claim the same never run at once; nobody overtakes, so each gets its turn.
- */
+/** A FIFO lock by key: calls with disjoint keys run concurrently. No call overtakes another, so none starves. */
 
-/** What no other call may hold meanwhile, by names of the caller's choice; 'all': nothing else may run. */
+/** The keys that a call holds exclusively. `'all'` excludes every other call. */
 export type Claims = readonly string[] | 'all';
 
 interface Waiting {
@@ -12,18 +8,17 @@ interface Waiting {
   readonly start: () => void;
 }
 
-/** Calls that run at once at most: those under way all wait for the log, which takes only so many. */
+/** Concurrency limit. Running calls all wait for the Raft log, which admits only so many proposals. */
 const RUNNING_MAX = 128;
 
-/** The queue of one manager. */
 export class KeyedLock {
-  /** What the calls under way claim, and how many they are. */
+  /** The keys held by running calls. */
   readonly #held = new Set<string>();
   #running = 0;
   #isAllHeld = false;
   readonly #waiting: Waiting[] = [];
 
-  /** Runs `task` in its turn; settles as it does. */
+  /** Runs `task` under the lock, and returns its result. */
   async run<T>(claims: Claims, task: () => Promise<T>): Promise<T> {
     await new Promise<void>((start) => {
       this.#waiting.push({ claims, start });

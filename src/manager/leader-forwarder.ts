@@ -1,9 +1,10 @@
 /**
- * Finds the leader for a caller, and goes on looking while a leader is being elected.
+ * Routes calls to the leader, and waits for one during an election.
  *
- * Data owned: the callers that wait. Invariants: a call waits at most `LEADER_WAIT_MS` for a leader; one whose leader
- * is lost under it is made again at the next one, for `CALL_RETRY_MS`; nothing is left behind by a call that ended (no
- * timer, no listener).
+ * Invariants:
+ * - A call waits at most `LEADER_WAIT_MS` for a leader.
+ * - A call that loses its leader is retried on the next one, for up to `CALL_RETRY_MS`.
+ * - A finished call leaves no timer or listener behind.
  */
 import type { Clock } from '../base/clock.ts';
 import { type ErrorCode, SwarmdError } from '../base/errors.ts';
@@ -12,33 +13,32 @@ import type { RpcConnection } from '../rpc/types.ts';
 
 export interface LeaderForwarderDependencies {
   readonly clock: Clock;
-  /** Who leads, as far as known here: this manager itself only once it is ready to. */
+  /** The known leader. This manager counts as leader only once it is ready to serve. */
   leader(): RaftMember | 'self' | null;
-  /** Why a call cannot be served while there is no leader. */
+  /** The error for a call that finds no leader. */
   noLeader(): SwarmdError;
   connect(member: RaftMember, signal: AbortSignal): Promise<RpcConnection>;
 }
 
-/** How long a call waits for a leader before it gives up, milliseconds. */
+/** How long a call waits for a leader. */
 export const LEADER_WAIT_MS = 5_000;
-/** How long after its beginning a call whose leader was lost is still made again, milliseconds. */
+/** How long after its start a call that lost its leader is still retried. */
 export const CALL_RETRY_MS = 20_000;
-/** Wait before the same leader is asked again that was none any more, or could not be reached, milliseconds. */
+/** Delay before retrying the same leader after it was unreachable or denied being leader. */
 const ASK_AGAIN_MS = 100;
 
 /**
- * What to do at the leader: by this manager itself, or over a connection to the one that leads. Doing it twice must be
- * as good as once: a read, or a change with a key.
+ * A call to run on the leader, locally or over a connection. It must be idempotent: a read, or a change with an
+ * idempotency key.
  */
 export interface AtLeader<T> {
   here(): Promise<T>;
   there(connection: RpcConnection): Promise<T>;
 }
 
-/** What a call ends with whose leader stopped, stepped down or was cut off in the middle of it. */
+/** The errors of a call during which the leader stopped, stepped down or was partitioned. */
 const LEADER_LOST: ReadonlySet<ErrorCode> = new Set(['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED']);
 
-/** Calls that the leader serves. */
 export class LeaderForwarder {
   readonly #dependencies: LeaderForwarderDependencies;
   readonly #waiting = new Set<() => void>();
@@ -48,12 +48,12 @@ export class LeaderForwarder {
     this.#dependencies = dependencies;
   }
 
-  /** Callers waiting for a leader now. */
+  /** The number of callers waiting for a leader. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
-  /** Who leads may have changed. */
+  /** Wakes the waiting callers, because the leader may have changed. */
   notify(): void {
     for (const wake of [...this.#waiting]) wake();
   }
@@ -82,9 +82,9 @@ export class LeaderForwarder {
   }
 
   /**
-   * Runs a call at the leader. Rejects with what the call does, NO_LEADER after {@link LEADER_WAIT_MS} without a leader,
-   * or CANCELLED by `signal`. Where a leader was lost under the call and no other one said what became of it, it rejects
-   * with that loss: NO_LEADER would say that nothing was done.
+   * Runs a call on the leader. Rejects with the call's own error, with NO_LEADER after {@link LEADER_WAIT_MS} without a
+   * leader, or with CANCELLED. If a leader was lost during the call and no retry settled the outcome, rejects with that
+   * original error, because NO_LEADER would imply that nothing was done.
    */
   async atLeader<T>(signal: AbortSignal, call: AtLeader<T>): Promise<T> {
     const { clock } = this.#dependencies;
@@ -111,7 +111,9 @@ export class LeaderForwarder {
     }
   }
 
-  /** Runs `work` with a signal that also aborts once `leader` no longer leads: a dead leader is not waited for. */
+  /**
+   * Runs `work` with a signal that also aborts when `leader` loses leadership, so that nothing waits for a dead leader.
+   */
   async whileLeads<T>(
     leader: RaftMember,
     signal: AbortSignal,
@@ -133,7 +135,7 @@ export class LeaderForwarder {
     }
   }
 
-  /** Resolves when somebody else than `leader` leads, or nobody, and after {@link ASK_AGAIN_MS} in any case. */
+  /** Resolves when `leader` is no longer the leader, or after {@link RETRY_DELAY_MS} at the latest. */
   async #anotherLeader(leader: string | null, signal: AbortSignal): Promise<void> {
     const enough = new AbortController();
     const end = (): void => enough.abort();
@@ -149,7 +151,7 @@ export class LeaderForwarder {
     return leader === null || leader === 'self' ? leader : leader.nodeId;
   }
 
-  /** The leader, connected to; looked for again and again for `waitMs`. */
+  /** Connects to the leader, retrying for `waitMs`. */
   async #reach(signal: AbortSignal, waitMs: number): Promise<RpcConnection | 'self'> {
     const { clock, connect } = this.#dependencies;
     if (this.#dependencies.leader() === 'self' && !signal.aborted && !this.#stop.signal.aborted)
@@ -179,7 +181,7 @@ export class LeaderForwarder {
   async #await(signal: AbortSignal, giveUp: AbortSignal): Promise<RaftMember | 'self'> {
     for (;;) {
       if (this.#stop.signal.aborted)
-        throw new SwarmdError('UNAVAILABLE', 'the daemon is stopping; ask another manager');
+        throw new SwarmdError('UNAVAILABLE', 'the daemon is stopping; try another manager');
       if (signal.aborted) throw new SwarmdError('CANCELLED', 'the call was cancelled');
       const leader = this.#dependencies.leader();
       if (leader !== null) return leader;

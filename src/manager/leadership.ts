@@ -1,8 +1,8 @@
 /**
- * What only the leader runs: the control loop, the dispatcher, looks at what tasks use, and the upkeep of the consensus group.
+ * Everything that only the leader runs: the control loop, the dispatcher, the autoscaler and Raft membership changes.
  *
- * Data owned: one of each for this term. Invariant: built after the leader has applied everything committed before
- * its term, and stopped when leadership ends; nothing here survives a term, everything comes back from the state.
+ * It is created once the leader has applied all entries committed before its term, and stopped when leadership ends.
+ * Nothing here outlives a term; the next leader rebuilds it from the state.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
@@ -25,12 +25,12 @@ import type { RpcConnection } from '../rpc/types.ts';
 import { StateChecks } from './state-checks.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 
-/** The part of the consensus driver the leader works on. */
+/** The part of the Raft node that the leader uses to change membership. */
 export interface RaftCluster {
   status(): RaftStatus;
   addMember(member: RaftMember, signal: AbortSignal): Promise<void>;
   removeMember(id: number, signal: AbortSignal): Promise<void>;
-  /** Resolves once another voter leads. */
+  /** Resolves once another voter is the leader. */
   transferLeadership(to: number | null, signal: AbortSignal): Promise<void>;
 }
 
@@ -40,7 +40,7 @@ export interface LeadershipDependencies {
   readonly group: RaftCluster;
   /** The node of this manager. */
   readonly ownNode: NodeId;
-  /** Whether a member is being removed on purpose. */
+  /** Whether a member's removal is in progress. */
   isLeaving(raftId: number): boolean;
   readonly clock: Clock;
   readonly random: Random;
@@ -52,16 +52,16 @@ export interface LeadershipDependencies {
   readonly isListening?: ListenProbe;
 }
 
-/** Wait before a manager that could not be added is tried again, milliseconds. */
+/** Delay before retrying a manager that could not be added. */
 const MEMBERSHIP_RETRY_MS = 1_000;
-/** Time for one manager to come up and catch up before the next one gets its turn, milliseconds. */
+/** Time for one manager to start and catch up before the next one is tried. */
 const MEMBERSHIP_ATTEMPT_MS = 10_000;
 
 /** One term of leadership. */
 export class Leadership {
   readonly dispatcher: DispatcherServer;
   readonly autoscaler: Autoscaler;
-  /** The term of the log it belongs to. */
+  /** The Raft term. */
   readonly term: number;
   readonly #dependencies: LeadershipDependencies;
   readonly #loop: ControlLoop;
@@ -73,7 +73,7 @@ export class Leadership {
   /** The state changed while managers were being added. */
   #addAgain = false;
   #retry: Timer | null = null;
-  /** The group as it was last looked at. */
+  /** The last seen Raft membership, as JSON. */
   #group = '';
   #rotating: Promise<void> | null = null;
 
@@ -88,7 +88,7 @@ export class Leadership {
     this.autoscaler = new Autoscaler({ ...dependencies, view: store, connectionOf });
     this.#raiser = new LevelRaiser(dependencies);
     this.#unsubscribe = stateMachine.subscribe((changes) => {
-      // A leader never takes a snapshot from another; were it to, its term is over.
+      // A leader never installs a snapshot; if this manager does, its term has ended.
       if (changes !== null) {
         this.dispatcher.changed(changes);
         this.autoscaler.changed(changes);
@@ -109,8 +109,8 @@ export class Leadership {
   }
 
   /**
-   * The consensus group may be another one. What an earlier leader began takes effect with the first entry of this term,
-   * and is seen here after leadership began: a removal, say, whose node is still in the state.
+   * Call when the Raft membership may have changed. A change that an earlier leader began commits with this term's
+   * first entry, so it can appear after leadership began: for example a removal whose node is still in the state.
    */
   groupChanged(): void {
     const group = JSON.stringify(this.#dependencies.group.status().members);
@@ -119,7 +119,7 @@ export class Leadership {
     this.#addManagers();
   }
 
-  /** Aborts when this term of leadership is over. */
+  /** Aborts when this term of leadership ends. */
   get ended(): AbortSignal {
     return this.#abort.signal;
   }
@@ -138,7 +138,9 @@ export class Leadership {
     await this.#rotating;
   }
 
-  /** Ends a rotation of the root once the last node has renewed: the next change of a node tries again. */
+  /**
+   * Completes a root CA rotation once every node has renewed its certificate. The next node change retries a failure.
+   */
   #finishRotation(): void {
     if (this.#rotating !== null || this.#abort.signal.aborted) return;
     const { stateMachine, proposer, random, clock, log } = this.#dependencies;
@@ -149,14 +151,14 @@ export class Leadership {
       })
       .catch((error: unknown) => {
         if (this.#abort.signal.aborted) return;
-        log.warn('the rotation of the root could not be ended', { error: errorMessage(error) });
+        log.warn('failed to complete the root CA rotation', { error: errorMessage(error) });
       })
       .finally(() => {
         this.#rotating = null;
       });
   }
 
-  /** Brings every manager that the state knows into the consensus group, one at a time. */
+  /** Adds every manager in the state to the Raft cluster, one at a time. */
   #addManagers(): void {
     if (this.#abort.signal.aborted) return;
     if (this.#adding !== null) {
@@ -173,7 +175,7 @@ export class Leadership {
     });
   }
 
-  /** Never rejects. One that does not come up holds up the others for one attempt at most. */
+  /** Never rejects. A manager that does not start delays the others by one attempt at most. */
   async #addMissing(): Promise<void> {
     const { log, clock } = this.#dependencies;
     const tried = new Set<number>();
@@ -192,11 +194,11 @@ export class Leadership {
       tried.add(next.id);
       const { nodeId: node, address } = next;
       try {
-        log.info('adding a manager to the consensus group', { node, address });
+        log.info('adding manager to the Raft cluster', { node, address });
         await this.#add(next);
       } catch (error) {
         if (this.#abort.signal.aborted) return;
-        log.warn('a manager could not be added to the consensus group', {
+        log.warn('failed to add manager to the Raft cluster', {
           node,
           address,
           error: errorMessage(error),
@@ -211,16 +213,13 @@ export class Leadership {
     try {
       await retireForceRemoved(context, group.status().expelled, this.#abort.signal);
     } catch (error) {
-      // Adding one of them is refused, and then this is tried again.
+      // Raft refuses to add a force-removed member, and that failure schedules a retry of this too.
       if (!this.#abort.signal.aborted)
-        log.warn('managers that were left behind are still listed', { error: errorMessage(error) });
+        log.warn('failed to demote force-removed managers', { error: errorMessage(error) });
     }
   }
 
-  /**
-   * A leader that went in the midst of a demotion left a manager whose spec says worker. False when some of that is
-   * still to be done.
-   */
+  /** Completes demotions that an earlier leader began: managers whose spec says worker. False if any remains. */
   async #finishDemotions(): Promise<boolean> {
     const { group, stateMachine, proposer, random, clock, log, isLeaving } = this.#dependencies;
     const { store } = stateMachine;
@@ -228,7 +227,7 @@ export class Leadership {
     for (const node of [...store.all('node')]) {
       if (node.manager === undefined) continue;
       if (isLeaving(node.manager.raftId)) {
-        // Somebody is at it, and may fail: it is to be brought back then, or its demotion to be finished.
+        // A removal is in progress. If it fails, the member must be added back or its demotion completed.
         isDone = false;
         continue;
       }
@@ -243,19 +242,19 @@ export class Leadership {
       try {
         // A leader is demoted by its successor.
         if (node.manager.raftId === group.status().memberId) {
-          // The others were lost in the midst of it: the cluster goes on with this manager, so it stays one.
+          // The other managers were lost during the demotion, so this one must stay a manager.
           if (!(await this.#handOver())) await keepAsManager(context, node.id, this.#abort.signal);
         } else await finishDemotion(context, node.id, this.#abort.signal);
       } catch (error) {
         if (this.#abort.signal.aborted) return false;
         isDone = false;
-        log.warn('a demotion could not be finished', { node: node.id, error: errorMessage(error) });
+        log.warn('failed to complete demotion', { node: node.id, error: errorMessage(error) });
       }
     }
     return isDone;
   }
 
-  /** Gives up leadership; false where there is nobody to take it. */
+  /** Transfers leadership; false if there is no other voter. */
   async #handOver(): Promise<boolean> {
     const { group } = this.#dependencies;
     const { members, memberId } = group.status();
@@ -280,7 +279,7 @@ export class Leadership {
     }
   }
 
-  /** Managers of the state that have no vote yet, or another address than the group knows. */
+  /** Managers in the state that are not voters yet, or whose address in the Raft membership is outdated. */
   #missing(): RaftMember[] {
     const { group, stateMachine, isLeaving } = this.#dependencies;
     const voters = new Map<number, string>();

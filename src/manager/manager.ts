@@ -1,9 +1,9 @@
 /**
- * A manager: one replica of the state, the API, and, while it leads, the control loop and the dispatcher.
+ * A manager: a Raft node with its replica of the state, the API and, while it leads, the control loop and the
+ * dispatcher.
  *
- * Data owned: the consensus node and the store of this replica.
- * Invariants: every change goes through the log; a manager that does not lead forwards to the one that does, once
- * (a forwarded call is never forwarded again), but reads its own replica for what that can answer.
+ * Invariants: every change goes through the log. A follower serves reads from its own replica and forwards other calls
+ * to the leader; a forwarded call is never forwarded again.
  */
 import { join } from 'node:path';
 import { type Clock, sleep } from '../base/clock.ts';
@@ -45,16 +45,16 @@ import { TaskAccess } from './task-access.ts';
 export interface ManagerOptions {
   readonly dataDir: string;
   readonly self: RaftMember;
-  /** Init: the first objects of a new cluster. Join: an empty member that waits to be added. */
+  /** `init` writes a new cluster's first objects. `join` starts an empty member that waits to be added. */
   readonly start:
     | { readonly kind: 'init'; readonly actions: readonly Action[] }
     | { readonly kind: 'join' }
     | { readonly kind: 'resume' }
-    /** As the only manager from now on: the others are lost. */
+    /** Continue as the only manager, after the others were lost. */
     | { readonly kind: 'force-new-cluster' };
 }
 
-/** Opens this manager's member of the consensus group; owns what it is stored on. */
+/** Opens this manager's Raft node, which owns its storage. */
 export type OpenRaft = (
   options: Omit<RaftNodeOptions, 'storage'>,
   dependencies: RaftNodeDependencies,
@@ -65,26 +65,26 @@ export interface ManagerDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** The log cannot be written any more: the daemon must end. */
+  /** Called when the log can no longer be written. The daemon must exit. */
   onFatal(error: Error): void;
-  /** In this thread, on LevelDB in the data folder, unless another way is given. */
+  /** Default: in this thread, on LevelDB in the data directory. */
   readonly openRaft?: OpenRaft;
-  /** Told which nodes were removed from the cluster, now and whenever that changes. */
+  /** Receives the ids of the nodes removed from the cluster, at startup and on every change. */
   readonly onBlocked?: (nodeIds: readonly string[]) => void;
-  /** Heartbeats of nodes that the leader wants a second, at most. */
+  /** Overrides the leader's default heartbeat budget. */
   readonly beatsASecond?: number;
-  /** By TCP, unless the simulator gives its own. */
+  /** Default: a TCP probe. The simulator supplies its own. */
   readonly isListening?: ListenProbe;
 }
 
-/** Time for the only voter of a new cluster to elect itself and take the first entry, milliseconds. */
+/** Time for a new cluster's only voter to elect itself and commit the first entry. */
 const BOOTSTRAP_MS = 30_000;
-/** Wait before leadership that could not be taken up is tried again, milliseconds. */
+/** Delay before retrying a failed ReadIndex request. */
 const LEAD_RETRY_MS = 100;
 
 export class Manager {
   readonly stateMachine: StoreStateMachine;
-  /** Output of tasks and channels to them. */
+  /** Task logs and channels. */
   readonly tasks: TaskAccess;
   readonly metrics: ManagerMetrics;
   readonly #options: ManagerOptions;
@@ -102,7 +102,7 @@ export class Manager {
   readonly #blocked: BlockedNodes;
   readonly #leaving = new PendingRemovals();
   readonly #writes = new KeyedLock();
-  /** Wall clock of the leader minus the monotonic clock here, when its last entry came. */
+  /** The leader's wall clock minus the local monotonic clock, as of its last entry. */
   #leaderClockMs: number | null = null;
 
   private constructor(options: ManagerOptions, dependencies: ManagerDependencies) {
@@ -138,7 +138,9 @@ export class Manager {
     });
   }
 
-  /** Opens the log and takes part in consensus. Throws LOCKED, CORRUPT or RESOURCE_EXHAUSTED about the folder. */
+  /**
+   * Opens the log and starts the Raft node. Throws LOCKED, CORRUPT or RESOURCE_EXHAUSTED for data directory problems.
+   */
   static async open(options: ManagerOptions, dependencies: ManagerDependencies): Promise<Manager> {
     const manager = new Manager(options, dependencies);
     await manager.#open();
@@ -236,12 +238,12 @@ export class Manager {
     // The only voter elects itself at once.
     while (this.#raft.status().role !== 'leader') {
       if (signal.aborted)
-        throw new SwarmdError('TIMEOUT', 'the new cluster elected no leader; look at the log, and try again');
+        throw new SwarmdError('TIMEOUT', 'the new cluster elected no leader; check the log and try again');
       await this.#calls.changed(signal);
     }
     const result = await this.#proposer.propose(actions, signal);
     if (result.kind !== 'applied') {
-      throw new SwarmdError('INTERNAL', `the new cluster's first entry was not taken (${result.kind})`);
+      throw new SwarmdError('INTERNAL', `the new cluster's first entry was not committed (${result.kind})`);
     }
   }
 
@@ -249,16 +251,16 @@ export class Manager {
     return this.#raft.status();
   }
 
-  /** Frames of other managers that were dropped. */
+  /** The number of Raft frames that were dropped. */
   refusedFrames(): number {
     const { malformed, expelled, misaddressed, uninvited } = this.#raft.refusedFrames();
     return malformed + expelled + misaddressed + uninvited;
   }
 
-  /** Serves one API call: here when leading or when it only reads, else by the leader. */
+  /** Serves an API call: locally if this manager leads or the call is a read, otherwise on the leader. */
   async call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
-    // With a key of its own a change can be made again when its leader is lost.
+    // An idempotency key makes it safe to retry a change after a leader failure.
     const keyed = withKey(method, params, () => newId(this.#dependencies.random));
     const here = (): Promise<unknown> => this.#callHere(method, keyed, signal);
     const there = (connection: RpcConnection): Promise<unknown> =>
@@ -268,7 +270,7 @@ export class Manager {
     return await this.#calls.atLeader(signal, { here, there: isRead(method) ? here : there });
   }
 
-  /** What this manager serves to other nodes. */
+  /** The RPC methods that this manager serves to other nodes. */
   handlers(): RpcHandlers {
     return nodeRpcHandlers({
       blocked: this.#blocked,
@@ -284,13 +286,15 @@ export class Manager {
     });
   }
 
-  /** The state, at least as new as every change acknowledged before this call. */
+  /** A checkpoint that includes every change acknowledged before this call. */
   async checkpoint(signal: AbortSignal): Promise<SnapshotInPieces> {
     await this.#raft.readIndex(signal);
     return takeCheckpoint(this.stateMachine, this.#raft.status());
   }
 
-  /** Waits, for a leader too, until the state is as new as every change acknowledged before. False: it stops first. */
+  /**
+   * Waits, through elections, until the replica has every change acknowledged so far. False if the manager stops first.
+   */
   async untilCurrent(): Promise<boolean> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
@@ -304,19 +308,19 @@ export class Manager {
     return false;
   }
 
-  /** Takes this manager out of the consensus group, handing over leadership first. */
+  /** Removes this manager from the Raft cluster, transferring leadership first. */
   async leaveGroup(signal: AbortSignal): Promise<void> {
     const { self } = this.#options;
     if (this.#raft.status().leaderId === self.id) await this.#raft.transferLeadership(null, signal);
     await this.call('node.remove', { ref: self.nodeId, force: true }, signal);
   }
 
-  /** Whether a peer may connect: not when its node was removed. */
+  /** Rejects connections from nodes that were removed. */
   admit(peer: PeerIdentity): Result<PeerIdentity> {
     return this.#blocked.has(peer.nodeId) ? refuse(REMOVED_NODE) : ok(peer);
   }
 
-  /** Hands over leadership if it can, ends everything and closes the log. Safe to call twice. */
+  /** Transfers leadership if possible, stops everything and closes the log. Idempotent. */
   stop(): Promise<void> {
     this.#stopping ??= this.#end();
     return this.#stopping;
@@ -329,7 +333,7 @@ export class Manager {
     const status = this.#raft.status();
     if (status.role === 'leader' && status.members.filter((member) => member.voter).length > 1) {
       await this.#raft.transferLeadership(null, AbortSignal.timeout(2_000)).catch((error: unknown) => {
-        this.#dependencies.log.warn('leadership was not handed over', { error: errorMessage(error) });
+        this.#dependencies.log.warn('failed to transfer leadership', { error: errorMessage(error) });
       });
     }
     await this.#announcer?.stop();
@@ -341,16 +345,16 @@ export class Manager {
 
   #onStatus(): void {
     this.#calls.notify();
-    // Until the first entry of a new cluster is there, there is nothing to lead.
+    // Leader duties start only after a new cluster's first entry is committed.
     if (!this.#opened || this.#stop.signal.aborted) return;
     this.#changing = this.#changing
       .then(() => this.#takeUp())
       .catch((error: unknown) => {
-        this.#dependencies.log.error('leadership could not be taken up', { error: errorMessage(error) });
+        this.#dependencies.log.error('failed to start leading', { error: errorMessage(error) });
       });
   }
 
-  /** Makes what only the leader runs agree with who leads now. Runs once more after every change of that. */
+  /** Starts or stops the leader's components to match the Raft role. Runs after every status change. */
   async #takeUp(): Promise<void> {
     const { term } = this.#raft.status();
     if (this.#leadership !== null && !this.#leads(this.#leadership.term)) {
@@ -378,7 +382,7 @@ export class Manager {
     return status.role === 'leader' && status.term === term && !this.#stop.signal.aborted;
   }
 
-  /** Everything committed before this term is applied once a read of this term is answered. False: the term is over. */
+  /** Waits for a ReadIndex in this term, which implies that all earlier entries are applied. False if the term ends. */
   async #catchUp(term: number): Promise<boolean> {
     const { clock, log } = this.#dependencies;
     while (this.#leads(term)) {
@@ -412,17 +416,17 @@ export class Manager {
 
   async #callHere(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
-    // What is read below is at least as new as anything acknowledged before this call.
+    // ReadIndex makes the call linearizable: it sees everything acknowledged before it.
     await this.#raft.readIndex(signal);
     return await runMethod(this.#apiContext(), method, params, signal);
   }
 
-  /** Takes a watch of a worker; false: it is not one that this manager asked for. */
+  /** Accepts a worker's keepalive connection. False if this manager did not offer the token. */
   watch(token: string, watch: KeepaliveConnection): boolean {
     return this.#leadership?.dispatcher.watch(token, watch) ?? false;
   }
 
-  /** The dispatcher of this term; a worker that asks another manager is told where the leader is. */
+  /** The dispatcher of this term. On a follower, throws an error with the leader's address. */
   #dispatcher(): DispatcherServer {
     const leadership = this.#leadership;
     if (leadership !== null) return leadership.dispatcher;

@@ -1,9 +1,8 @@
 /**
- * What a manager measures.
+ * A manager's metrics. Counters are updated as events happen; everything else is computed at scrape time from the state
+ * and the Raft driver.
  *
- * Data owned: plain counters, raised where things happen. Everything else is computed when somebody asks, from the
- * state and from the consensus driver. Invariant: what is counted of the cluster is counted by its leader alone, so that
- * sums over all managers count nothing twice.
+ * Invariant: only the leader counts cluster-wide events, so that a sum over all managers counts nothing twice.
  */
 import type { Clock } from '../base/clock.ts';
 import { DurationHistogram } from '../base/duration-stats.ts';
@@ -20,16 +19,15 @@ export interface ManagerMetricsDependencies {
   readonly clock: Clock;
   readonly stateMachine: StoreStateMachine;
   status(): RaftStatus;
-  /** What the consensus driver measured; null when it does not answer in time. */
+  /** The Raft driver's metrics; null if it does not respond in time. */
   measure(signal: AbortSignal): Promise<RaftMetrics | null>;
-  /** What this manager runs while it leads; else null. */
+  /** The leader's components; null on a follower. */
   leadership(): {
     readonly dispatcher: { readonly sessionCount: number };
     readonly autoscaler: { views(): ReadonlyMap<ServiceId, AutoscaleView> };
   } | null;
 }
 
-/** Counts, and computes the rest when asked. */
 export class ManagerMetrics {
   readonly #dependencies: ManagerMetricsDependencies;
   readonly #transactions = new DurationHistogram();
@@ -48,13 +46,13 @@ export class ManagerMetrics {
     });
   }
 
-  /** A change that was proposed here is done, after `tookMs`. */
+  /** Records the outcome and duration of a local proposal. */
   proposed(outcome: ProposeOutcome['kind'], tookMs: number): void {
     this.#outcomes[outcome]++;
     if (outcome === 'committed') this.#transactions.note(tookMs);
   }
 
-  /** The group may have another leader. */
+  /** Counts leader changes. */
   groupChanged({ leaderId }: RaftStatus): void {
     if (leaderId === null || leaderId === this.#leaderId) return;
     this.#leaderId = leaderId;
@@ -79,7 +77,7 @@ export class ManagerMetrics {
     }
   }
 
-  /** Everything as it is now; without what the driver does not say before the signal aborts. */
+  /** The current values. The Raft driver's are omitted if it does not respond before `signal` aborts. */
   async figures(signal: AbortSignal): Promise<MetricValues> {
     const { measure, status, leadership, stateMachine } = this.#dependencies;
     const measured = await measure(signal);

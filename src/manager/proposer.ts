@@ -1,4 +1,4 @@
-/** Proposes batches to the log and says how they ended. Invariant: every call ends with exactly one outcome. */
+/** Proposes batches to the Raft log. Every call ends with exactly one outcome. */
 import { assertNever } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import type { ProposeOutcome, RefusalReason } from '../raft/types.ts';
@@ -13,12 +13,14 @@ import { encodeBatch } from './state/codec.ts';
 import { proposalRefusal } from './state/feature-levels.ts';
 import type { StoreStateMachine } from './state-machine.ts';
 
-/** The part of the consensus driver a proposer needs. */
+/** The part of the Raft node that a proposer needs. */
 export interface LogWriter {
   propose(data: Uint8Array, signal: AbortSignal): Promise<ProposeOutcome>;
 }
 
-/** A {@link Proposer} over the log; the leader's clock stamps each batch. `onOutcome` is told how each ended, and after what time. */
+/**
+ * A {@link Proposer} that stamps each batch with the leader's clock. `onOutcome` receives each outcome and its latency.
+ */
 export function logProposer(
   log: LogWriter,
   clock: Clock,
@@ -50,7 +52,10 @@ export function logProposer(
   };
 }
 
-/** Refuses what the cluster's feature level does not allow yet. The level never falls, so a check before the log suffices. */
+/**
+ * Rejects what the cluster's feature level does not allow. The level never falls, so checking before proposing
+ * suffices.
+ */
 export function levelChecked(
   proposer: Proposer,
   { store, features }: Pick<StoreStateMachine, 'store' | 'features'>,
@@ -72,7 +77,7 @@ function refusedProposal(reason: RefusalReason, bytes: number): ProposeResult {
     case 'too-large':
       return { kind: 'too-large', bytes };
     case 'busy':
-      return { kind: 'unavailable', reason: 'the log takes no more changes for now; try again later' };
+      return { kind: 'unavailable', reason: 'too many changes are pending; try again later' };
     default:
       return assertNever(reason);
   }

@@ -1,16 +1,15 @@
 /**
- * Connections that workers made to this manager, for the channels it carries to their tasks.
+ * Connections that workers open to this manager, to carry channels to their tasks.
  *
- * Data owned: the newest connection of each worker, and how many channels use each.
- * Invariants: they are the workers' own business with this manager, whoever leads; one that carries no channel for
- * {@link LINK_IDLE_MS} is closed, but never while a channel is being opened.
+ * They do not depend on which manager leads. A connection without channels is closed after {@link LINK_IDLE_MS}, but
+ * never while a channel is being opened.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ChannelRequest } from '../model/task-io.ts';
 import type { RpcConnection, RpcContext, RpcStream } from '../rpc/types.ts';
 
-/** How long a worker's connection is kept for the next channel, milliseconds. */
+/** How long an idle connection is kept for the next channel. */
 export const LINK_IDLE_MS = 30_000;
 
 interface Link {
@@ -28,7 +27,7 @@ export class ReverseConnections {
     this.#clock = clock;
   }
 
-  /** A worker connected to carry channels. */
+  /** Registers a worker's connection. */
   accept({ connection }: RpcContext): Promise<null> {
     const nodeId = connection.peer?.nodeId;
     if (nodeId === undefined) throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed');
@@ -43,8 +42,8 @@ export class ReverseConnections {
   }
 
   /**
-   * Opens a channel. `summon` has the worker of the task connect, unless it believes that it is connected; when that is
-   * not so, it is asked to connect anew.
+   * Opens a channel. `requestLink` makes the task's worker connect, unless the worker believes that it is connected
+   * already. If it is mistaken, a second request forces a new connection.
    */
   async open(
     summon: (isNew: boolean) => Promise<{ readonly nodeId: string; readonly request: ChannelRequest }>,
@@ -63,7 +62,7 @@ export class ReverseConnections {
     throw new SwarmdError('UNAVAILABLE', "the connection of the task's node was lost; try again");
   }
 
-  /** Closes all of them. */
+  /** Closes all connections. */
   stop(): void {
     for (const { connection } of [...this.#links.values()]) connection.close('the manager is stopping');
   }

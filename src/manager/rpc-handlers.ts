@@ -1,7 +1,7 @@
 /**
- * What a manager serves to other nodes, and which of them may ask for it.
+ * The RPC methods that a manager serves to other nodes, and their authorization.
  *
- * Invariant: a node that was removed from the cluster is refused everything, whatever its certificate says.
+ * Invariant: a node that was removed from the cluster is denied everything, even with a valid certificate.
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { JoinRequest } from '../model/session/messages.ts';
@@ -25,10 +25,10 @@ import { OWN_CONTAINERS_METHOD, ownContainersCall } from './container-attachment
 import { RELAY_TO_LEADER, RELAY_TO_NODE, type SessionRelay, unwrapRelayed } from './session-relay.ts';
 import type { TaskAccess } from './task-access.ts';
 
-/** Notification method of consensus messages. */
+/** The notification method that carries Raft messages. */
 export const RAFT_METHOD = 'raft';
 
-/** What the calls of other nodes need of their manager. */
+/** The parts of the manager that the handlers use. */
 export interface Serving {
   readonly blocked: BlockedNodes;
   readonly calls: LeaderForwarder;
@@ -37,16 +37,16 @@ export interface Serving {
   readonly raft: { receive(frame: Uint8Array): void; refuseFrame(): void };
   api(): NodeApiContext;
   announcement(): AnnouncementContext;
-  /** Serves an API call wherever it has to be. */
+  /** Serves an API call, forwarding it to the leader if necessary. */
   call(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
-  /** Serves one that another manager passed on. */
+  /** Serves an API call that another manager forwarded. */
   callHere(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
-  /** The dispatcher of this term. Throws where the leader is when it is not here. */
+  /** The dispatcher of this term. On a follower, throws an error with the leader's address. */
   dispatcher(): DispatcherServer;
 }
 
 export function nodeRpcHandlers(own: Serving): RpcHandlers {
-  /** The node id of the manager that calls. */
+  /** Requires the caller to be a manager, and returns its node id. */
   const requireManager = ({ connection: { peer } }: RpcContext): string => {
     if (peer?.role !== 'manager') throw new SwarmdError('PERMISSION_DENIED', 'only managers may do this');
     own.blocked.refuse(peer);
@@ -94,7 +94,7 @@ export function nodeRpcHandlers(own: Serving): RpcHandlers {
       [ANNOUNCE_FORWARDED_METHOD]: (params, context) => {
         requireManager(context);
         const { nodeId } = (params ?? {}) as { readonly nodeId?: unknown };
-        // Passed on once: a leader that is none any more just notes it.
+        // Forwarded only once: a former leader just records the address.
         const here = { ...own.announcement(), tellLeader: async () => {} };
         return takeAnnouncement(here, parseAnnouncement(nodeId, params), context.signal);
       },

@@ -1,9 +1,9 @@
 /**
- * Sessions of nodes that reach a follower but not the leader. The follower passes the session and its calls to the leader,
- * and the leader's calls (logs, stats) back to the node, over its own connection to the leader.
+ * Relays the sessions of nodes that can reach a follower but not the leader. Over its own connection to the leader, the
+ * follower passes on the session and its calls, and passes the leader's calls (logs, stats) back to the node.
  *
- * Data owned: the sessions that this manager relays. Invariants: a session is relayed only at the node's request, over one hop,
- * and only while the leader that the node named leads; only a manager may act for another node.
+ * Invariants: a session is relayed only at the node's request, over one hop, and only while the leader that the node
+ * named is in office. Only a manager may act for another node.
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { LIVENESS_METHOD, type RelayRequest } from '../model/session/reconnect.ts';
@@ -67,7 +67,7 @@ export class SessionRelay {
       });
       return true;
     } catch (error) {
-      // Usually the node could not reach the leader because it is dead, and its successor is the one to ask.
+      // Usually the node could not reach the leader because it is dead, so redirect the node to its successor.
       if (!isOpen && !context.signal.aborted && !this.#follows(leader)) return false;
       throw error;
     } finally {
@@ -80,7 +80,7 @@ export class SessionRelay {
     return leader !== 'self' && leader?.nodeId === nodeId;
   }
 
-  /** Passes a node's liveness notice to the leader. False if this manager knows of no other that leads. */
+  /** Passes a node's liveness notice to the leader. False if this manager is the leader or knows of none. */
   async passNotice(params: unknown, context: RpcContext): Promise<boolean> {
     const { calls, connect } = this.#dependencies;
     const leader = this.#dependencies.leader();
@@ -129,7 +129,9 @@ export class SessionRelay {
   }
 }
 
-/** At the leader: what a manager relayed, with the context that it would have had if the node had sent it directly. */
+/**
+ * On the leader: unwraps a relayed request, with the context that it would have had if the node had sent it directly.
+ */
 export function unwrapRelayed(
   envelope: unknown,
   { connection: relay, signal }: RpcContext,

@@ -1,8 +1,8 @@
 /**
- * Compares the replicas: now and then the leader has every manager take the digest of a part of its state, and tells
- * what its own was the time before.
+ * Detects diverged replicas. Periodically the leader proposes an entry that makes every manager hash one slice of its
+ * state, and that carries the leader's digest from the previous check for comparison.
  *
- * Invariants: a cluster that does not change is compared once, and then costs nothing; one check at a time.
+ * Invariants: one check runs at a time; an idle cluster is checked once in full and then costs nothing.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorMessage } from '../base/errors.ts';
@@ -11,7 +11,7 @@ import type { Proposer } from './state/actions.ts';
 import { SLICES } from './state/digest.ts';
 import type { Store } from './state/store.ts';
 
-/** Time between two comparisons, milliseconds. */
+/** Time between two checks. */
 export const CHECK_INTERVAL_MS = 10_000;
 
 export interface StateCheckDependencies {
@@ -21,14 +21,14 @@ export interface StateCheckDependencies {
   readonly log: Logger;
 }
 
-/** The comparisons of one term of leadership. */
+/** Proposes the checks for one term of leadership. */
 export class StateChecks {
   readonly #dependencies: StateCheckDependencies;
   readonly #abort = new AbortController();
   #timer: Timer | null = null;
   #running: Promise<void> | null = null;
   #slice = 0;
-  /** Parts to compare until all have been since the last change. */
+  /** Checks remaining until every slice has been compared since the last change. */
   #left = 0;
   #seenIndex = -1;
 
@@ -52,7 +52,7 @@ export class StateChecks {
 
   async #check(): Promise<void> {
     const { store, proposer, log } = this.#dependencies;
-    // The last part of a round is compared by the first check of the next one, or by one more.
+    // One extra check is needed to carry the digest of the last slice.
     if (store.index !== this.#seenIndex) this.#left = SLICES + 1;
     if (this.#left === 0) return;
     const action = { kind: 'check', slice: this.#slice, before: store.checked } as const;
@@ -63,7 +63,7 @@ export class StateChecks {
       this.#left -= 1;
       this.#slice = (this.#slice + 1) % SLICES;
     } catch (error) {
-      if (!this.#abort.signal.aborted) log.debug('replicas not compared', { error: errorMessage(error) });
+      if (!this.#abort.signal.aborted) log.debug('failed to propose a state check', { error: errorMessage(error) });
     }
   }
 }

@@ -1,8 +1,8 @@
 /**
- * The replicated store as the log's state machine.
+ * The Raft state machine: applies log entries to this replica's store.
  *
- * Data owned: the store of this replica. Invariants: listeners hear of every applied batch, in order, after it; once the
- * cluster's feature level is beyond this program, nothing more is applied or written to a snapshot.
+ * Invariants: listeners are notified after every applied batch, in order. Once the cluster's feature level exceeds what
+ * this program supports, nothing more is applied or written to a snapshot.
  */
 import { AssertionError } from '../base/assert.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
@@ -15,13 +15,13 @@ import { clusterLevel, type FeatureTable, featureTable, rejectNewerLevel } from 
 import { payloadLength, payloadsLength } from './state/payload-length.ts';
 import { Store } from './state/store.ts';
 
-/** Hears of applied batches; `changes` is null when the whole state was replaced by a snapshot. */
+/** Called after each applied batch. `changes` is null if a snapshot replaced the whole state. */
 export type ChangeListener = (changes: readonly Change[] | null) => void;
 
-/** Most that configs and secrets may take in a state that is handed out, bytes: base64 makes a third more of it. */
+/** Limit on the total size of configs and secrets in an exported state. Base64 encoding adds a third to it. */
 export const CHECKPOINT_BYTES_MAX = 180 * 1024 * 1024;
 
-/** A copy of the state with its place in the log. RESOURCE_EXHAUSTED over {@link CHECKPOINT_BYTES_MAX}. */
+/** A copy of the state with its log position. Throws RESOURCE_EXHAUSTED above {@link CHECKPOINT_BYTES_MAX}. */
 export function takeCheckpoint(
   { store }: StoreStateMachine,
   { appliedIndex, term, members }: RaftStatus,
@@ -33,7 +33,7 @@ export function takeCheckpoint(
   if (bytes > CHECKPOINT_BYTES_MAX) {
     throw new SwarmdError(
       'RESOURCE_EXHAUSTED',
-      `configs and secrets take ${bytes} bytes of the state, over the limit of ${CHECKPOINT_BYTES_MAX}; stop a manager and copy its data folder instead`,
+      `configs and secrets take ${bytes} bytes of the state, over the limit of ${CHECKPOINT_BYTES_MAX}; stop a manager and copy its data directory instead`,
     );
   }
   return {
@@ -51,7 +51,7 @@ export class StoreStateMachine {
   readonly features: FeatureTable;
   /** @see StateMachine.removedBytes */
   removedBytes = 0;
-  /** When the last entry was made, by the clock of its leader, wall-clock milliseconds; null: none was applied. */
+  /** The leader's wall-clock timestamp on the last applied entry; null before the first. */
   lastEntryAt: number | null = null;
   readonly #log: Logger;
   readonly #listeners = new Set<ChangeListener>();
@@ -118,10 +118,10 @@ export class StoreStateMachine {
       try {
         listener(changes);
       } catch (error) {
-        // The state is right; whoever looks at it is not. That must not look like a broken log.
+        // The state is correct and only the listener failed, which must not be mistaken for a corrupt log.
         if (error instanceof AssertionError) throw error;
         const stack = error instanceof Error ? error.stack : undefined;
-        this.#log.error('a listener of the state failed', { error: errorMessage(error), stack });
+        this.#log.error('state listener failed', { error: errorMessage(error), stack });
       }
     }
   }

@@ -1,9 +1,9 @@
 /**
- * The way from any manager to the tasks of any node. Output comes through the leader, to which every worker is connected;
- * for channels the leader has the task's worker connect to the manager that was asked.
+ * Gives any manager access to the tasks of any node. Logs flow through the leader, to which every worker is connected.
+ * For a channel, the leader makes the task's worker connect to the manager that received the request.
  *
- * Invariants: output that is followed outlives a change of leader, with nothing lost and nothing twice; a channel lives as
- * long as the manager it was asked of and the task's node, whoever leads.
+ * Invariants: followed logs survive a leader change without losing or repeating lines; a channel lasts as long as its
+ * manager and the task's node, whichever manager leads.
  */
 import { type Clock, sleep } from '../base/clock.ts';
 import { type ErrorCode, SwarmdError } from '../base/errors.ts';
@@ -24,33 +24,31 @@ export interface TaskAccessDependencies {
   readonly calls: LeaderForwarder;
   /** `host:port` of this manager, where workers reach it. */
   readonly address: string;
-  /** What this manager runs while it leads. */
+  /** The leader's components; null on a follower. */
   leadership(): Leadership | null;
   noLeader(): SwarmdError;
 }
 
-/** Wait before output is asked for again at the next leader, milliseconds. */
+/** Delay before resuming a log stream on the next leader. */
 const RESUME_WAIT_MS = 200;
-/** Tries in a row without a line before a reader is told; each waits for a leader by itself, too. */
+/** Consecutive attempts without output before the error reaches the reader. Each attempt also waits for a leader. */
 const RESUME_TRIES_MAX = 25;
-/** Time a worker has to connect to the manager that wants to reach a task of its, milliseconds. */
+/** Time for a worker to open its reverse connection. */
 const LINK_WAIT_MS = 10_000;
 const passing: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_LEADER'];
 
-/** A manager wants to reach a task. */
+/** A manager's request for a reverse connection from the worker of the task `ref`. */
 interface LinkWish extends LinkRequest {
   readonly ref: string;
 }
 
-/** The task's worker is connected to the manager that wished for it. */
+/** The response once that worker has connected. */
 interface Linked {
   readonly taskId: TaskId;
   readonly nodeId: NodeId;
 }
 
-/** Output of tasks and channels to them, for one manager. */
 export class TaskAccess {
-  /** Connections that workers made to this manager. */
   readonly links: ReverseConnections;
   readonly #dependencies: TaskAccessDependencies;
 
@@ -59,7 +57,7 @@ export class TaskAccess {
     this.links = new ReverseConnections(dependencies.clock);
   }
 
-  /** Output of a service or task, wherever its tasks are. */
+  /** The logs of a service or task, from all nodes involved. */
   async *serviceLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncGenerator<ServiceLogBatch> {
     const after: Record<string, string> = { ...params.after };
     for (let tries = 1; ; tries++) {
@@ -89,7 +87,7 @@ export class TaskAccess {
     });
   }
 
-  /** A channel to a task. What its runtime refuses surfaces in the channel. */
+  /** Opens a channel to a task. Errors from its runtime surface in the channel. */
   async openChannel({ ref, purpose }: TaskChannelParams, signal: AbortSignal): Promise<TaskChannel> {
     const { calls, address, stateMachine } = this.#dependencies;
     const summon = async (isNew: boolean) => {
@@ -106,13 +104,13 @@ export class TaskAccess {
     return (await this.links.open(summon, signal)) as unknown as TaskChannel;
   }
 
-  /** Another manager asks this one, as the leader, for output. */
+  /** On the leader: serves another manager's request for logs. */
   async streamLogs(params: unknown, stream: RpcStream, { signal }: RpcContext): Promise<void> {
     for await (const batch of this.#logsHere(params as ServiceLogsParams, signal))
       await stream.write(batch, signal);
   }
 
-  /** Another manager asks this one, as the leader, for a way to a task. */
+  /** On the leader: serves another manager's request for a reverse connection. */
   linkTask(params: unknown, { signal }: RpcContext): Promise<Linked> {
     return this.#linkHere(params as LinkWish, signal);
   }
@@ -123,7 +121,7 @@ export class TaskAccess {
     return leadership;
   }
 
-  /** The output until it ends or this term of leadership does. */
+  /** Streams logs until they end or this term of leadership does. */
   async *#logsHere(params: ServiceLogsParams, signal: AbortSignal): AsyncGenerator<ServiceLogBatch> {
     const { stateMachine, clock } = this.#dependencies;
     const { dispatcher, ended } = this.#leadership();
@@ -135,19 +133,19 @@ export class TaskAccess {
     };
     yield* serviceLogs(sources, params, AbortSignal.any([signal, ended]));
     if (ended.aborted && !signal.aborted)
-      throw new SwarmdError('UNAVAILABLE', 'the leader changed while logs were read; ask for them again');
+      throw new SwarmdError('UNAVAILABLE', 'the leader changed while logs were being read; try again');
   }
 
-  /** Has the worker of a task connect to the manager that wants to reach it. */
+  /** Makes the task's worker connect to the requesting manager. */
   async #linkHere({ ref, address, isNew }: LinkWish, signal: AbortSignal): Promise<Linked> {
     const { store } = this.#dependencies.stateMachine;
     const { dispatcher } = this.#leadership();
     const { id: taskId, nodeId, ...task } = findReachableTask(store, ref);
-    if (nodeId === '') throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is on no node yet`);
+    if (nodeId === '') throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is not assigned to a node yet`);
     const connection = dispatcher.connectionOf(nodeId);
     if (connection === null) {
       const { hostname } = originOf(store, { id: taskId, nodeId, ...task });
-      // A node that is up is on its way to this leader.
+      // A ready node is about to reconnect to this leader, so a retry may succeed.
       const isUp = store.get('node', nodeId)?.status.state === 'ready';
       const code = isUp ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
       throw new SwarmdError(code, `task ${taskId} is on node ${hostname}, which is not connected`);

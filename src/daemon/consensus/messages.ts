@@ -1,27 +1,27 @@
-/** What the daemon and its consensus thread say to each other. */
+/** The messages between the daemon and its consensus thread. */
 import type { LogFields, LogLevel } from '../../base/log.ts';
 import type { packError, PackedMessages } from '../../raft/transport/thread-port.ts';
 import type { LogKeys } from '../../raft/storage/encryption.ts';
 import type { RaftNodeOptions } from '../../raft/types.ts';
 import type { ServerCredentials } from '../../rpc/types.ts';
 
-/** How a thread begins. */
+/** The thread's startup settings. */
 export interface ConsensusSettings {
-  /** Folder of the log. */
+  /** Directory of the Raft log. */
   readonly folder: string;
   readonly options: Omit<RaftNodeOptions, 'storage'>;
-  /** Where it listens for the threads of other managers; the first free one of `ports`, 0 being any. */
+  /** The thread listens for peers on this host, on the first free port in `ports`; 0 means any port. */
   readonly host: string;
   readonly ports: readonly number[];
   readonly credentials: ServerCredentials;
-  /** Absent: nothing was ever sealed. */
+  /** Absent if the log was never encrypted. */
   readonly keys?: LogKeys;
 }
 
 export type ToConsensus =
   | { readonly kind: 'raft'; readonly packed: PackedMessages }
   | { readonly kind: 'credentials'; readonly credentials: ServerCredentials }
-  /** The log is to be sealed with these from now on. */
+  /** Changes the log's encryption keys. */
   | { readonly kind: 'keys'; readonly keys: LogKeys }
   /** Nodes that were removed from the cluster. */
   | { readonly kind: 'blocked'; readonly nodeIds: readonly string[] };

@@ -1,11 +1,11 @@
 /**
- * How consensus reaches its peers: straight from thread to thread where the network allows it, else through the
- * port that every manager has.
+ * The consensus thread's outgoing connections: directly to each peer's Raft port if the network allows, otherwise
+ * through its RPC port.
  *
- * Data owned: the connections out of the consensus thread.
- * Invariants: a frame is sent at most once; a peer is believed by its certificate, on either way; what cannot be
- * sent now is lost (consensus repeats itself); every member is connected to before there is anything to send, since an
- * election must not wait for handshakes.
+ * Invariants:
+ * - A frame is sent at most once. One that cannot be sent now is dropped, since Raft retransmits.
+ * - Peers are authenticated by certificate on both paths.
+ * - Connections are opened eagerly, so that an election does not wait for handshakes.
  */
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
@@ -19,12 +19,12 @@ import { isPortClosed } from '../../rpc/port-probe.ts';
 import type { ClientCredentials, RpcConnection } from '../../rpc/types.ts';
 import { tcpKeepaliveLimits } from '../../rpc/tcp-keepalive.ts';
 
-/** Notification with a frame of consensus. */
+/** The notification method that carries a Raft frame. */
 export const RAFT_METHOD = 'raft';
-/** Call that tells where a manager's consensus thread listens: `{ port }`. */
+/** The RPC method that returns a manager's Raft port, as `{ port }`. */
 export const ENDPOINT_METHOD = 'raft.endpoint';
 
-/** Bound of one attempt, milliseconds. */
+/** Timeout of one connection attempt. */
 const ATTEMPT_MS = 3_000;
 
 export interface PeerLinksOptions {
@@ -32,14 +32,14 @@ export interface PeerLinksOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** The process of a member ended without a word. */
+  /** Called when a member's process has died. */
   readonly onEnded?: (memberId: number) => void;
 }
 
 interface Link {
   readonly to: RaftMember;
   readonly stop: AbortController;
-  /** Where its thread listens, while a connection to it stands. */
+  /** The peer's Raft address, while a direct connection is open. */
   straight: string | null;
   readonly backoff: Backoff;
   isWarned: boolean;
@@ -48,9 +48,9 @@ interface Link {
 /** The connections of one consensus thread. */
 export class PeerLinks {
   readonly #options: PeerLinksOptions;
-  /** By the address of the manager. */
+  /** Connections to RPC ports. */
   readonly #managers: ConnectionPool;
-  /** By the address of its thread. */
+  /** Connections to Raft ports. */
   readonly #threads: ConnectionPool;
   readonly #links = new Map<number, Link>();
 
@@ -58,7 +58,7 @@ export class PeerLinks {
     this.#options = options;
     const pool = { ...options, handlers: { calls: {}, streams: {}, notifications: {} } };
     this.#managers = new ConnectionPool(pool);
-    // Consensus says itself when a process hangs.
+    // TCP keepalive suffices: Raft detects a hung process itself.
     this.#threads = new ConnectionPool({ ...pool, limits: tcpKeepaliveLimits() });
   }
 
@@ -74,7 +74,7 @@ export class PeerLinks {
     for (const member of wanted.values()) this.#link(member);
   }
 
-  /** A manager connected to this one, so it can be reached (again): that is not put off. */
+  /** Cuts the backoff short for a manager that has just connected to this one, and so is likely reachable. */
   heard(nodeId: string): void {
     for (const { to, straight, backoff } of this.#links.values()) {
       if (to.nodeId !== nodeId || straight !== null) continue;
@@ -104,7 +104,7 @@ export class PeerLinks {
     void this.#keep(link);
   }
 
-  /** Connects, waits for the loss, and again, until the member is one no more. */
+  /** Keeps the link connected, reconnecting with backoff, until the member is removed. */
   async #keep(link: Link): Promise<void> {
     const { backoff, stop } = link;
     while (!stop.signal.aborted) {
@@ -120,16 +120,13 @@ export class PeerLinks {
     }
   }
 
-  /** A process that was killed says nothing any more, but its machine does. */
+  /** Detects a killed process: its machine refuses connections to the port. */
   async #lookWhy({ to, straight, stop }: Link): Promise<void> {
     const { clock, onEnded } = this.#options;
     if (straight !== null && (await isPortClosed(straight, clock, stop.signal))) onEnded?.(to.id);
   }
 
-  /**
-   * Asks the manager where its thread listens, and connects there; frames go that way from then on. Null where that
-   * cannot be had now.
-   */
+  /** Looks up the peer's Raft port and connects to it; frames then take that path. Null on failure. */
   async #open(link: Link): Promise<RpcConnection | null> {
     const { address, nodeId } = link.to;
     const signal = AbortSignal.any([link.stop.signal, AbortSignal.timeout(ATTEMPT_MS)]);
@@ -148,7 +145,7 @@ export class PeerLinks {
       if (straight !== null && !link.isWarned && !signal.aborted) {
         link.isWarned = true;
         this.#options.log.warn(
-          'consensus cannot reach a manager straight and goes through its main port; let managers reach this address of one another',
+          'raft port of a peer is unreachable; falling back to its RPC port. Open this port between managers',
           { to: nodeId, address: straight, error: errorMessage(error) },
         );
       }
@@ -163,7 +160,7 @@ export class PeerLinks {
     this.#managers.release(link.to.address);
   }
 
-  /** Opens every connection anew, with the credentials of now. */
+  /** Reopens every connection with the current credentials. */
   renew(): void {
     this.#managers.releaseAll();
     this.#threads.releaseAll();
@@ -181,6 +178,6 @@ function threadAddress(address: string, port: unknown): string {
   const parsed = parseAddress(address);
   if (!parsed.ok) throw new Error(parsed.reason);
   if (!Number.isInteger(port) || (port as number) < 1 || (port as number) > 65_535)
-    throw new Error('the manager does not tell where its consensus listens; it may run another version');
+    throw new Error('the manager did not report its Raft port; it may run another version');
   return formatAddress(parsed.value.host, port as number);
 }

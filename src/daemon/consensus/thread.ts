@@ -1,7 +1,6 @@
 /**
- * The daemon's side of its consensus thread: starts it, and gives the manager its node.
- *
- * Invariant: a thread that ends without being asked to is fatal to the daemon.
+ * The daemon's side of the consensus thread: starts it, and exposes it to the manager as a Raft node. An unexpected
+ * exit of the thread is fatal to the daemon.
  */
 import type { Worker } from 'node:worker_threads';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
@@ -15,7 +14,7 @@ import type { ServerCredentials } from '../../rpc/types.ts';
 import { startThread } from '../../system/program.ts';
 import type { ConsensusSettings, FromConsensus, ToConsensus } from './messages.ts';
 
-/** Megabytes of JavaScript objects the thread may hold; its entries are outside of that. */
+/** The thread's heap limit. Log entries are held outside the heap. */
 const HEAP_MB_MAX = 512;
 
 /** A running consensus thread. */
@@ -61,11 +60,11 @@ export class ConsensusThread {
     this.#worker.on('message', (message: FromConsensus) => this.#onMessage(message));
     this.#worker.on('error', (error: unknown) => this.#onEnd(toSwarmdError(error)));
     this.#worker.on('exit', (code) => {
-      this.#onEnd(new SwarmdError('INTERNAL', `the consensus thread ended with code ${code}`));
+      this.#onEnd(new SwarmdError('INTERNAL', `the consensus thread exited with code ${code}`));
     });
   }
 
-  /** Where it listens for the threads of other managers. */
+  /** The Raft port, on which the thread listens for peers. */
   get port(): number {
     return this.#port;
   }
@@ -74,12 +73,12 @@ export class ConsensusThread {
     this.#tell({ kind: 'credentials', credentials });
   }
 
-  /** Has the log sealed with these keys, or no more. */
+  /** Changes the log's encryption keys, or turns encryption off. */
   setKeys(keys: LogKeys): void {
     this.#tell({ kind: 'keys', keys });
   }
 
-  /** Has it listen no more to nodes that were removed from the cluster. */
+  /** Makes the thread reject the nodes that were removed from the cluster. */
   block(nodeIds: readonly string[]): void {
     this.#tell({ kind: 'blocked', nodeIds });
   }

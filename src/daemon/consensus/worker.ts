@@ -1,8 +1,6 @@
 /**
- * The consensus thread of a manager: driver, log and connections to peers, with an event loop and a heap of their
- * own, so that nothing the daemon does keeps a heartbeat waiting.
- *
- * Data owned: the log's folder, the port for peers. Ends itself after a `stop`.
+ * The entry point of a manager's consensus thread: the Raft driver, its log and its peer connections. It has its own
+ * event loop and heap, so that nothing the daemon does can delay a heartbeat. It exits after a `stop` message.
  */
 import { readlinkSync } from 'node:fs';
 import { setPriority } from 'node:os';
@@ -24,18 +22,18 @@ import { tcpKeepaliveLimits } from '../../rpc/tcp-keepalive.ts';
 import type { ConsensusSettings, FromConsensus, ToConsensus } from './messages.ts';
 import { PeerLinks, RAFT_METHOD } from './peer-links.ts';
 
-/** Scheduling priority of the thread, as of `nice`: heartbeats go first when the machine is busy. */
+/** The thread's nice value, so that heartbeats go first on a busy machine. */
 const NICE = -10;
 
 const clock = systemClock();
 
-/** Asks for the priority; only root gets it, and only where Linux names threads. */
+/** Tries to raise the thread's priority, which needs root and /proc/thread-self. */
 function prefer(log: Logger): void {
   try {
     const thread = Number(readlinkSync('/proc/thread-self').split('/').at(-1));
     setPriority(thread, NICE);
   } catch (error) {
-    log.debug('consensus runs at the usual priority', { error: errorMessage(error) });
+    log.debug('consensus thread runs at normal priority', { error: errorMessage(error) });
   }
 }
 
@@ -80,7 +78,7 @@ async function listenForPeers(
       if (!(error instanceof SwarmdError) || error.code !== 'PORT_IN_USE') throw error;
     }
   }
-  throw new SwarmdError('PORT_IN_USE', `consensus finds no free port on ${host}`);
+  throw new SwarmdError('PORT_IN_USE', `no free Raft port on ${host}`);
 }
 
 async function run(settings: ConsensusSettings, tell: (message: FromConsensus) => void): Promise<void> {
@@ -141,14 +139,14 @@ async function run(settings: ConsensusSettings, tell: (message: FromConsensus) =
   const end = async (last: FromDriver): Promise<void> => {
     await close();
     batch.post(last);
-    // The batch leaves at the end of this turn; with its port closed nothing keeps the thread.
+    // The batch is sent at the end of this event loop iteration. Closing the port then lets the thread exit.
     setImmediate(() => port.close());
   };
   const seal = (keys: LogKeys): void => {
     storage?.setKeys(keys).then(
-      () => log.info(keys.isSealing ? 'the log is encrypted' : 'the log is encrypted no more'),
-      // A disk that fails ends the member with its next write.
-      (error: unknown) => log.error('the log could not be encrypted', { error: errorMessage(error) }),
+      () => log.info(keys.isSealing ? 'the log is encrypted' : 'the log is no longer encrypted'),
+      // If the disk is failing, the next log write stops the member.
+      (error: unknown) => log.error('failed to encrypt the log', { error: errorMessage(error) }),
     );
   };
   port.on('message', (message: ToConsensus) => {
@@ -180,7 +178,7 @@ async function run(settings: ConsensusSettings, tell: (message: FromConsensus) =
     throw error;
   }
   for (const message of early) driver.take(message);
-  // It may have ended while what it held was being encrypted.
+  // The previous run may have stopped partway through encrypting the log.
   if (settings.keys?.isSealing === true) seal(settings.keys);
   tell({ kind: 'opened', port: server.address.port });
 }

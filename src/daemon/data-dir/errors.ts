@@ -1,7 +1,6 @@
-/** What a failed file operation in the data folder means to the operator. */
+/** Translates file system errors in the data directory into advice for the operator. */
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
 
-/** Wraps a system error about the data folder with what to do. */
 export function dataDirError(dataDir: string, error: unknown): SwarmdError {
   if (error instanceof SwarmdError) return error;
   const cause = { cause: error };
@@ -10,7 +9,7 @@ export function dataDirError(dataDir: string, error: unknown): SwarmdError {
     case 'EDQUOT':
       return new SwarmdError(
         'RESOURCE_EXHAUSTED',
-        `no space is left for the data folder ${dataDir}; free some and start again`,
+        `no space is left for the data directory ${dataDir}; free some and start again`,
         cause,
       );
     case 'EACCES':
@@ -18,7 +17,7 @@ export function dataDirError(dataDir: string, error: unknown): SwarmdError {
     case 'EROFS':
       return new SwarmdError(
         'PERMISSION_DENIED',
-        `the data folder ${dataDir} cannot be written; run as its owner, or choose another with --data-dir`,
+        `the data directory ${dataDir} cannot be written; run as its owner, or choose another with --data-dir`,
         cause,
       );
     case 'ENOENT':
@@ -26,13 +25,13 @@ export function dataDirError(dataDir: string, error: unknown): SwarmdError {
     case 'EEXIST':
       return new SwarmdError(
         'INVALID_ARGUMENT',
-        `the data folder ${dataDir} cannot be made there, or is not a folder; choose another with --data-dir`,
+        `the data directory ${dataDir} cannot be created, or is not a directory; choose another with --data-dir`,
         cause,
       );
     default:
       return new SwarmdError(
         'INTERNAL',
-        `the data folder ${dataDir} cannot be used: ${errorMessage(error)}`,
+        `the data directory ${dataDir} cannot be used: ${errorMessage(error)}`,
         cause,
       );
   }

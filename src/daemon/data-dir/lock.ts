@@ -22,15 +22,18 @@ export interface DataDirLock {
   release(): Promise<void>;
 }
 
-/** Makes the names of files in the making unique in this process. */
+/** Makes temporary file names unique within this process. */
 let attempts = 0;
 
-/** Attempts against others that take over the same stale lock at the same time. */
+/** Limit on attempts while other processes compete for the same stale lock. */
 const ATTEMPTS_MAX = 50;
-/** Wait while another process removes a stale lock, milliseconds. */
+/** Delay while another process removes a stale lock. */
 const GUARD_WAIT_MS = 10;
 
-/** Makes the data folder (mode 0700; tasks of other users make it 0711) and locks it. Throws LOCKED while another process has it. */
+/**
+ * Creates the data directory and locks it. Its mode is 0700, or 0711 once tasks run as other users. Throws LOCKED while
+ * another process holds the lock.
+ */
 export async function lockDataDir(dataDir: string): Promise<DataDirLock> {
   const path = join(dataDir, 'swarmd.pid');
   const own = `${path}.${process.pid}.${attempts++}`;
@@ -49,7 +52,7 @@ export async function lockDataDir(dataDir: string): Promise<DataDirLock> {
   let released: Promise<void> | null = null;
   return {
     release: () => {
-      // Once only: afterwards the file may be another's.
+      // Remove the file only once: afterwards it may belong to another process.
       released ??= rm(path, { force: true }).finally(() => close(held));
       return released;
     },
@@ -77,7 +80,7 @@ async function acquire(dataDir: string, own: string, path: string, held: Held): 
     if (owner !== null) {
       throw new SwarmdError(
         'LOCKED',
-        `the data folder ${dataDir} is in use by another swarmd daemon (pid ${owner}); stop that one, or choose another folder with --data-dir`,
+        `the data directory ${dataDir} is in use by another swarmd daemon (pid ${owner}); stop that one, or choose another directory with --data-dir`,
         { details: { pid: owner } },
       );
     }
@@ -90,7 +93,7 @@ async function acquire(dataDir: string, own: string, path: string, held: Held): 
   );
 }
 
-/** A link appears whole or not at all, so nobody ever reads half a lock. */
+/** A hard link appears atomically, so no process ever reads a partly written lock. */
 function linkIfAbsent(own: string, path: string): Promise<boolean> {
   return link(own, path).then(
     () => true,
@@ -157,7 +160,7 @@ async function runsAsOwnerOf(pid: string, file: Stats): Promise<boolean> {
 /** When a process started, in clock ticks since boot; '' if it does not exist or is a zombie. */
 async function startTime(pid: string): Promise<string> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '');
-  // The second field is the program's name in parentheses and may hold anything; then the state, threads (20th), start (22nd).
+  // Field 2 is the command in parentheses and may contain anything. Then come state (3), threads (20), start time (22).
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   // Its files stay open until its last thread has ended.
   const isOver = fields[0] === 'Z' && Number(fields[17]) <= 1;

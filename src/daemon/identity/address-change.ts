@@ -1,4 +1,4 @@
-/** The identity of a node that returns with other addresses. */
+/** Updates the identity of a node that restarts with different addresses. */
 import { resolveAdvertiseHost } from '../addresses.ts';
 import type { Identity } from './identity.ts';
 import type { AddressChange } from '../types.ts';
@@ -6,9 +6,9 @@ import type { AddressChange } from '../types.ts';
 const EVERYWHERE: readonly string[] = ['', '0.0.0.0', '::'];
 
 /**
- * `identity` with the addresses that were given; the same object when nothing changes. A port that is 0 is the one
- * recorded. What followed another address (the advertised port that of the listener, the address of the data path the
- * advertised one) follows it again.
+ * `identity` with the given addresses, or the same object if nothing changes. Port 0 keeps the recorded port. A value
+ * that tracked another keeps doing so: the advertised port follows the listen port, and the data path address follows
+ * the advertised address.
  */
 export function movedIdentity(identity: Identity, move: AddressChange): Identity {
   const listen =

@@ -22,7 +22,7 @@ import { readManagers } from '../../worker/store.ts';
 import { NO_HANDLERS } from '../manager-client.ts';
 import type { Known } from './identity.ts';
 
-/** Longest delay of a start while nobody responds, milliseconds: with the recorded address, and with another one. */
+/** The longest that the check delays a start if no peer responds: at the recorded address, and at a new one. */
 export const DUPLICATE_CHECK_MS = 1_500;
 export const DUPLICATE_CHECK_MOVED_MS = 2 * HOLDER_PROBE_MS;
 
@@ -31,7 +31,7 @@ export const DUPLICATE_EXIT_CODE = 125;
 
 const instance = randomUUID();
 
-/** `handlers` and the calls by which the leader tells two daemons of one node apart. */
+/** Adds to `handlers` the calls that let the leader distinguish two daemons running as one node. */
 export function withIdentityCalls(
   handlers: RpcHandlers,
   nodeId: string,
@@ -47,7 +47,7 @@ export function withIdentityCalls(
   return { ...handlers, calls: { ...handlers.calls, ...calls } };
 }
 
-/** Throws ALREADY_EXISTS when the node is running elsewhere: at its recorded address, or as the leader knows. */
+/** Throws ALREADY_EXISTS if the node is running elsewhere: at its recorded address, or according to the leader. */
 export async function rejectCopy(
   dataDir: string,
   known: Known,

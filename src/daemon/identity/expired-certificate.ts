@@ -1,8 +1,8 @@
 /**
- * A new certificate for a manager whose own ended while it was off: it has the key of the root in its log.
+ * Lets a manager whose certificate expired while it was down sign a new one, with the root key from its own log.
  *
- * Invariants: only where the manager's own copy of the state still has it as a manager; the certificate is short, so that
- * the node soon needs one from the cluster, which refuses a node that was removed.
+ * This is done only if the manager's own replica still lists it as a manager. The certificate is short-lived, so the
+ * node soon needs one from the cluster, which denies it to a removed node.
  */
 import { join } from 'node:path';
 import type { Logger } from '../../base/log.ts';
@@ -17,16 +17,16 @@ import { readSnapshotState } from '../../raft/storage/interface.ts';
 import type { Known } from './identity.ts';
 import { logKeysOf } from './key-file.ts';
 
-/** Life of a certificate that a manager gives itself, milliseconds. */
+/** Lifetime of a self-issued certificate. */
 const OWN_LIFE_MS = 3_600_000;
 
-/** Whether the node's certificate has ended: nobody in the cluster hears it any more. */
+/** Whether the node's certificate has expired, so that no peer accepts it. */
 export function hasExpired({ credentials }: Known, nowMs: number): boolean {
   const now = verifyNodeCertificate(credentials.certificatePem, credentials.rootPem, nowMs);
   return !now.ok && now.reason.kind === 'expired';
 }
 
-/** `known` with a certificate that is valid at `nowMs`, where this manager can make one; else as it is. */
+/** `known` with a new certificate if its own has expired and this manager can issue one; otherwise unchanged. */
 export async function renewExpired(
   dataDir: string,
   known: Known,
@@ -47,12 +47,12 @@ export async function renewExpired(
     lifeMs: OWN_LIFE_MS,
   });
   if (!certificate.ok) return known;
-  log.info('the certificate of this manager had ended; it signed a new one');
+  log.info('the certificate of this manager had expired; it signed a new one');
   const renewed = { ...credentials, rootPem: trustedRoots(cluster), certificatePem: certificate.value };
   return { ...known, credentials: renewed };
 }
 
-/** The state as far as this manager knows it to be committed. Rejects as opening and applying the log does. */
+/** Rebuilds the committed state from the local log. Rejects if the log cannot be opened or applied. */
 export async function readState(dataDir: string, { lock }: Known, log: Logger): Promise<Store> {
   const machine = new StoreStateMachine(log);
   const storage = await LevelStorage.open(join(dataDir, 'raft'), logKeysOf(lock));

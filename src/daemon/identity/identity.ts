@@ -1,7 +1,7 @@
 /**
- * Who this node is: ids, addresses and certificate in the data folder.
+ * The node's identity in the data directory: ids, addresses and certificate.
  *
- * Invariants: written whole, once the node is a member; the private key is readable by its owner only; a folder
+ * Invariants: it is written atomically, once the node is a member; only the owner can read the private key; a directory
  * without `identity.json` belongs to no cluster.
  */
 import { open, readFile, rename, rm } from 'node:fs/promises';
@@ -20,9 +20,9 @@ export interface Identity {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly role: 'manager' | 'worker';
-  /** Member id in the consensus group; 0 for workers. */
+  /** Raft member id; 0 for workers. */
   readonly raftId: number;
-  /** Set from the moment a worker is to become a manager until its log is there: it begins as a joiner. */
+  /** Set from a worker's promotion until its log exists, so that it starts as a joining member. */
   readonly raftStart?: 'join';
   readonly listen: { readonly host: string; readonly port: number };
   /** How other nodes reach this one. */
@@ -46,7 +46,7 @@ const files = {
   key: 'node.key',
 } as const;
 
-/** What a data folder says of its node. */
+/** The node's identity, credentials and key lock, as stored in the data directory. */
 export interface Known {
   readonly identity: Identity;
   readonly credentials: Credentials;
@@ -59,9 +59,10 @@ export function isLocked(error: unknown): boolean {
 }
 
 /**
- * The identity and credentials in a data folder; null when there are none. Throws CORRUPT when they cannot be read,
- * FAILED_PRECONDITION when they have a newer format or are locked and there is no key,
- * INVALID_ARGUMENT when the key is another one.
+ * Reads the identity and credentials in a data directory; null if there are none. Throws:
+ * - CORRUPT if they cannot be read;
+ * - FAILED_PRECONDITION if they have a newer format, or are locked and no key is given;
+ * - INVALID_ARGUMENT if the unlock key is wrong.
  */
 export async function readIdentity(dataDir: string, unlockKey: string | null = null): Promise<Known | null> {
   let text: string;
@@ -88,7 +89,7 @@ export async function readIdentity(dataDir: string, unlockKey: string | null = n
     if (systemErrorCode(error) === 'EACCES') throw dataDirError(dataDir, error);
     throw new SwarmdError(
       'CORRUPT',
-      `the identity in ${dataDir} cannot be read (${(error as Error).message}); restore the folder, or run "swarmd leave --force" and join again`,
+      `the identity in ${dataDir} cannot be read (${(error as Error).message}); restore the directory, or run "swarmd leave --force" and join again`,
       { cause: error },
     );
   }
@@ -102,7 +103,7 @@ function lockedError(dataDir: string, { nodeId }: Identity): SwarmdError {
   );
 }
 
-/** Who the node is, whether its keys are locked or not. */
+/** Reads only the identity, which works even if the keys are locked. */
 export async function readLockedIdentity(dataDir: string): Promise<Identity> {
   return parseIdentity(dataDir, await readFile(join(dataDir, files.identity), 'utf8'));
 }
@@ -123,7 +124,7 @@ function parseIdentity(dataDir: string, text: string): Identity {
     typeof identity.dataPathAddress === 'string' &&
     Array.isArray(identity.managers) &&
     identity.managers.every((address) => typeof address === 'string');
-  if (!isWhole) throw new Error('its content is not that of a node');
+  if (!isWhole) throw new Error('identity.json has missing or invalid fields');
   return identity;
 }
 
@@ -132,7 +133,7 @@ function isEndpoint(value: unknown): boolean {
   return typeof host === 'string' && Number.isInteger(port);
 }
 
-/** Writes identity and credentials; the identity last, so that it is there only with all the rest. */
+/** Writes the credentials and then the identity, whose presence therefore implies that the rest is complete. */
 export async function writeIdentity(
   dataDir: string,
   identity: Identity,
@@ -143,7 +144,7 @@ export async function writeIdentity(
     await writeDurably(join(dataDir, files.root), credentials.rootPem, 0o644);
     await writeDurably(join(dataDir, files.certificate), credentials.certificatePem, 0o644);
     await writeDurably(join(dataDir, files.key), encodeKeys(credentials.keyPem, lock), 0o600);
-    // The others must be there for good before the file that says so is.
+    // The other files must be durable before identity.json is.
     await syncFolder(dataDir);
     await writeDurably(join(dataDir, files.identity), `${JSON.stringify(identity, null, 2)}\n`, 0o600);
     await syncFolder(dataDir);
@@ -152,7 +153,7 @@ export async function writeIdentity(
   }
 }
 
-/** Removes what makes the folder a member, and everything kept for the cluster. What the daemon was started with stays. */
+/** Removes the identity and all cluster data from the data directory. The daemon's own options stay. */
 export async function removeIdentity(dataDir: string): Promise<void> {
   for (const name of [files.identity, files.key, files.certificate, files.root, 'raft', 'worker', 'tasks']) {
     await rm(join(dataDir, name), { recursive: true, force: true });

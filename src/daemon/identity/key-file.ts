@@ -1,24 +1,23 @@
 /**
- * `node.key`: the node's private key and the keys of its log, locked where the cluster locks its managers.
+ * `node.key`: the node's private key and its log encryption keys, themselves encrypted if the cluster has autolock on.
  *
- * Invariant: the file is all or nothing: whoever opens it has every key there is, and a lock that changes leaves none of
- * them readable or lost.
+ * All keys share one file, so that changing the lock is atomic and leaves no key exposed or lost.
  */
 import { FIRST_FORMAT, rejectNewerFormat } from '../../base/stored-format.ts';
 import { lockText, unlockText } from '../../pki/unlock-key.ts';
 import type { LogKeys } from '../../raft/storage/encryption.ts';
 
-/** How a node keeps its keys. */
+/** The key file's lock, and the log keys in it. */
 export interface KeyLock {
-  /** Null: the keys are readable for whoever reads the file. */
+  /** Null if the file is not encrypted. */
   readonly unlockKey: string | null;
-  /** Keys that the log was sealed with, base64, the newest first. */
+  /** The keys that the log has been encrypted with, in base64, newest first. */
   readonly logKeys: readonly string[];
 }
 
 export const UNLOCKED: KeyLock = { unlockKey: null, logKeys: [] };
 
-/** What the log is to do with them. */
+/** The log's encryption settings for this lock. */
 export function logKeysOf({ unlockKey, logKeys }: KeyLock): LogKeys {
   return { keys: logKeys.map((key) => Buffer.from(key, 'base64')), isSealing: unlockKey !== null };
 }
@@ -49,7 +48,7 @@ export function encodeKeys(keyPem: string, { unlockKey, logKeys }: KeyLock): str
   return unlockKey === null ? plain : block(LOCKED, lockText(plain, unlockKey));
 }
 
-/** The keys; `locked` where there is no key to open them, `wrong` where it is another one. */
+/** Decodes the key file. Returns `locked` if it needs an unlock key and none is given, and `wrong` for a wrong key. */
 export function decodeKeys(
   text: string,
   unlockKey: string | null,

@@ -1,8 +1,8 @@
 /**
- * Renews the node's certificate before it ends, from any manager that answers.
+ * Renews the node's certificate before it expires, from any reachable manager.
  *
- * Data owned: the timer. Invariants: the key stays, only the certificate changes; a certificate is used only once it
- * is on disk; a renewal that fails is tried again until the certificate has ended, and every failure is logged.
+ * Invariants: the private key stays the same; a certificate is used only once it is on disk; a failed renewal is logged
+ * and retried.
  */
 import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -25,34 +25,34 @@ export interface RenewalDependencies {
   readonly random: Random;
   readonly log: Logger;
   current(): Credentials;
-  /** Writes the new certificate and puts it to use. */
+  /** Stores the new certificate and starts using it. */
   replace(credentials: Credentials): Promise<void>;
-  /** host:port of managers to ask. */
+  /** The managers' addresses, as host:port. */
   managers(): readonly string[];
   connect(address: string, signal: AbortSignal): Promise<RpcConnection>;
 }
 
-/** What a certificate must say; absent: anything. */
+/** Requirements for a new certificate. An absent field accepts anything. */
 export interface DesiredCertificate {
   readonly role?: 'manager' | 'worker';
   /** Digest of the root that signs it. */
   readonly authority?: string;
 }
 
-/** Digest of the root that signed the node's certificate itself; null when only another root vouches for it. */
+/** Digest of the root that directly signed the node's certificate; null if it is trusted only by cross-signing. */
 export function authorityOf(credentials: Pick<Credentials, 'rootPem' | 'certificatePem'>): string | null {
   const root = signingRootOf(credentials.certificatePem, credentials.rootPem);
   return root === null ? null : rootDigest(root);
 }
 
-/** Longest wait between looks at the clock, milliseconds: timers stand still while the machine sleeps. */
+/** Longest sleep between checks of the wall clock, because timers stop while the machine is suspended. */
 const LOOK_MS = 60_000;
-/** Wait after a renewal that failed, milliseconds. */
+/** Delay before retrying a failed renewal. */
 const RETRY_MS = 60_000;
-/** Time to get a certificate for a new role, and the wait between tries, milliseconds. */
+/** Timeout of `renewAs`, and the delay between its attempts. */
 const RENEW_AS_MS = 10_000;
 const RENEW_AS_RETRY_MS = 200;
-/** Time for one manager to answer, milliseconds. */
+/** Timeout of a request to one manager. */
 const ANSWER_MS = 10_000;
 
 /** Keeps one node's certificate fresh until stopped. */
@@ -61,7 +61,7 @@ export class CertificateRenewal {
   readonly #abort = new AbortController();
   #timer: Timer | null = null;
   #running: Promise<void> = Promise.resolve();
-  /** When to renew, wall-clock milliseconds; drawn once for each certificate. */
+  /** When to renew, in wall-clock milliseconds. Chosen at random once per certificate. */
   #dueMs = Number.POSITIVE_INFINITY;
 
   constructor(dependencies: RenewalDependencies) {
@@ -103,14 +103,14 @@ export class CertificateRenewal {
       this.start();
     } catch (error) {
       if (this.#abort.signal.aborted) return;
-      log.warn('node certificate not renewed', { error: errorMessage(error) });
+      log.warn('failed to renew node certificate', { error: errorMessage(error) });
       this.#arm(RETRY_MS);
     }
   }
 
   /**
-   * Renews at once, until the certificate is as `wanted`: managers may hear of a change a moment later than the node.
-   * Rejects with the last failure after ten seconds.
+   * Renews now, and retries until the certificate matches `desired`, since a manager may learn of a change slightly
+   * later than the node. Rejects with the last error after ten seconds.
    */
   async renewAs(wanted: DesiredCertificate): Promise<void> {
     const { clock } = this.#dependencies;
@@ -138,7 +138,7 @@ export class CertificateRenewal {
       const options = { signal: this.#abort.signal, timeoutMs: ANSWER_MS };
       const certificatePem = String(await connection.call('node.renew', { csrPem }, options));
       const renewed = verifyNodeCertificate(certificatePem, credentials.rootPem, clock.nowMs());
-      if (!renewed.ok) throw new SwarmdError('CORRUPT', `${address} answered with an unusable certificate`);
+      if (!renewed.ok) throw new SwarmdError('CORRUPT', `${address} returned an invalid certificate`);
       const { role, authority } = wanted;
       if (role !== undefined && renewed.value.role !== role) {
         throw new SwarmdError('UNAVAILABLE', `${address} does not know yet that this node is a ${role}`);

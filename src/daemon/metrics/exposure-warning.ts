@@ -1,11 +1,10 @@
-/** Metrics on an address that other machines reach: allowed, and said. */
+/** The warning for metrics that are served on a non-loopback address. */
 import type { MetricsAddress } from '../types.ts';
 
-/** What there is to see. */
 export const EXPOSED_METRICS_WARNING =
-  'metrics are open to whoever reaches their address: names of services, ids of nodes and what they use, no secrets';
+  'metrics are served without authentication: they expose service names, node ids and resource usage, but no secrets';
 
-/** Whether others than this machine may reach the address. */
+/** Whether other machines may be able to reach the address. */
 export function isExposed({ host }: Pick<MetricsAddress, 'host'>): boolean {
   return !(host === 'localhost' || host === '::1' || host.startsWith('127.'));
 }

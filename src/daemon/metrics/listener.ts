@@ -1,8 +1,8 @@
 /**
- * The metrics on an address of their own.
+ * Serves metrics on a separate address.
  *
- * Data owned: the listener, or the timer of the next try. Invariant: an address that is new must work at once, so that a
- * mistake shows; one that worked before never keeps a daemon from starting, and is tried again until it works.
+ * A newly configured address must work at once, so that a mistake is noticed. One that worked before never keeps the
+ * daemon from starting, and is retried until it works.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../base/errors.ts';
@@ -13,7 +13,7 @@ import { isExposed, EXPOSED_METRICS_WARNING } from './exposure-warning.ts';
 import { portOwner } from '../port-owner.ts';
 import type { MetricsAddress } from '../types.ts';
 
-/** Wait before an address that worked before is tried again, milliseconds. */
+/** Delay before retrying an address that worked before. */
 const RETRY_MS = 5_000;
 
 interface MetricsListenerOptions {
@@ -34,7 +34,7 @@ export class MetricsListener {
     this.#options = options;
   }
 
-  /** Listens. Throws PORT_IN_USE, PERMISSION_DENIED or INVALID_ARGUMENT about an address that is new. */
+  /** Starts listening. For a new address, throws PORT_IN_USE, PERMISSION_DENIED or INVALID_ARGUMENT. */
   async start(): Promise<void> {
     const { address, log } = this.#options;
     try {
@@ -42,7 +42,7 @@ export class MetricsListener {
     } catch (cause) {
       const error = await listenError(address, cause);
       if (!address.isKnown) throw error;
-      log.error('metrics are not served yet; this is tried again', { error: errorMessage(error) });
+      log.error('metrics are not served yet; retrying', { error: errorMessage(error) });
       this.#retryLater();
     }
   }
@@ -87,7 +87,7 @@ async function listenError({ host, port }: MetricsAddress, cause: unknown): Prom
     case 'EAI_AGAIN':
       return new SwarmdError(
         'INVALID_ARGUMENT',
-        `${where}: that is no address of this machine; choose another one with --metrics-addr`,
+        `${where}: the address does not belong to this machine; choose another one with --metrics-addr`,
         { cause },
       );
     case 'EACCES':

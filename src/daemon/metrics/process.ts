@@ -1,11 +1,11 @@
-/** What this process uses, in figures that cost something only when they are asked for. */
+/** The resource usage of the daemon's own process, computed at scrape time. */
 import { readdir, readFile } from 'node:fs/promises';
 import type { MetricValues } from '../../model/metrics.ts';
 import { version } from '../../system/program.ts';
 
 const STARTED_S = Math.round((Date.now() / 1_000 - process.uptime()) * 1_000) / 1_000;
 
-/** Figures of the daemon's own process; files are counted where the system says so (Linux). */
+/** The file descriptor metrics need Linux's /proc, and are omitted without it. */
 export async function processMetrics(): Promise<MetricValues> {
   const { user, system } = process.cpuUsage();
   const { rss, heapTotal, heapUsed } = process.memoryUsage();

@@ -1,27 +1,25 @@
 /**
- * The daemon's metrics as a text, for whoever asks.
- *
- * Data owned: the last text. Invariant: whoever asks while it is made, or shortly after, is given the same one, so that
- * many who ask cost no more than one.
+ * Caches the daemon's metrics text. Scrapes that arrive while it is being built, or shortly after, share the result, so
+ * many scrapers cost no more than one.
  */
 import type { Clock } from '../../base/clock.ts';
 import { metricsText } from '../../model/metrics-text.ts';
 import type { MetricValues } from '../../model/metrics.ts';
 import { processMetrics } from './process.ts';
 
-/** A text is given out for this long, milliseconds. */
+/** How long a text is served from the cache. */
 export const SCRAPE_TTL_MS = 1_000;
-/** What does not answer in this time is left out, milliseconds: Prometheus waits for ten seconds. */
+/** Components that do not respond within this time are omitted. Prometheus's default timeout is ten seconds. */
 export const SCRAPE_PARTS_MS = 3_000;
 
 export class ScrapeCache {
   readonly #clock: Clock;
   readonly #measure: (signal: AbortSignal) => Promise<MetricValues>;
   #text: Promise<Buffer> | null = null;
-  /** When the text stops being given out; it is at no time while it is made. */
+  /** When the cached text expires; never while it is being built. */
   #staleAtMs = Number.POSITIVE_INFINITY;
 
-  /** `measure`: what the member of a cluster measures; without what does not answer before the signal aborts. */
+  /** `measure` returns the member's metrics, omitting components that do not respond before the signal aborts. */
   constructor(clock: Clock, measure: (signal: AbortSignal) => Promise<MetricValues>) {
     this.#clock = clock;
     this.#measure = measure;

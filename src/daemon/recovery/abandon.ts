@@ -1,6 +1,6 @@
 /**
- * Ends the tasks of a node that cannot enter its cluster any more: its certificate has expired, its keys are locked and
- * the unlock key is lost, its log is damaged, or its data directory is a copy.
+ * Cleans up a node that can no longer rejoin its cluster: its certificate has expired, its unlock key is lost, its log
+ * is damaged, or its data directory is a copy.
  */
 import { rm } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -16,9 +16,9 @@ import { rejectNewerData } from '../data-dir/newer-data.ts';
 import type { NodeOptions } from '../types.ts';
 import { WorkerAssembly } from '../worker-assembly.ts';
 
-const ALONE = 'the node leaves its cluster';
+const ALONE = 'the node is leaving its cluster';
 
-/** Stops and removes every task and network of the node, and what the directory says of it. */
+/** Stops and removes the node's tasks and networks, and deletes its identity. */
 export async function abandonMembership(options: NodeOptions, log: Logger): Promise<void> {
   await rejectNewerData(options.dataDir);
   // Without a readable identity the tasks stay until the next node of this directory removes them.
@@ -29,12 +29,12 @@ export async function abandonMembership(options: NodeOptions, log: Logger): Prom
   await removeIdentity(options.dataDir);
 }
 
-/** `leave --force` where no daemon runs. Throws LOCKED while one does. */
+/** Implements `leave --force` without a daemon. Throws LOCKED if one is running. */
 export async function leaveWithoutDaemon(options: NodeOptions, write: (line: string) => void): Promise<void> {
   const lock = await lockDataDir(options.dataDir);
   try {
     const nowMs = (): number => systemClock().nowMs();
-    // It dials no manager, so warnings of that would mislead.
+    // No manager is dialed, so warnings about that would mislead.
     const warn = (line: string): void => {
       if (!line.includes(ALONE)) write(line);
     };

@@ -1,7 +1,7 @@
 /**
- * What support looks at offline: a snapshot file and the log in a data folder, in words.
+ * Offline inspection of a snapshot file or a data directory's Raft log.
  *
- * Invariant: names, kinds and sizes only; never the content of a secret or config, a key or a token.
+ * Invariant: reports contain only names, kinds and sizes, never a key, a token, or the content of a secret or config.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,16 +15,18 @@ import { lockDataDir } from '../data-dir/lock.ts';
 import { rejectNewerData } from '../data-dir/newer-data.ts';
 import { readSnapshotFile, type SnapshotHeader } from './snapshot-file.ts';
 
-/** What `snapshot inspect` says. */
+/** The output of `snapshot inspect`. */
 export interface SnapshotReport extends Omit<SnapshotHeader, 'format'> {
   readonly stateBytes: number;
   readonly checksum: string;
   readonly checksumOk: boolean;
-  /** Objects a table; null when the state cannot be read. */
+  /** Objects per table; null if the state cannot be read. */
   readonly counts: Readonly<Record<TableName, number>> | null;
 }
 
-/** Reads a snapshot file. NOT_FOUND, PERMISSION_DENIED or CORRUPT (it is none); damage is in the report. */
+/**
+ * Throws NOT_FOUND, PERMISSION_DENIED, or CORRUPT if the file is not a snapshot. Damage is shown in the report instead.
+ */
 export async function inspectSnapshot(path: string): Promise<SnapshotReport> {
   const { header, state, checksumOk, checksum } = await readSnapshotFile(path);
   const { format: _format, ...told } = header;
@@ -38,7 +40,7 @@ export async function inspectSnapshot(path: string): Promise<SnapshotReport> {
   return { ...told, stateBytes: state.length, checksum, checksumOk, counts };
 }
 
-/** One line a listed entry. */
+/** One listed log entry. */
 export interface EntryLine {
   readonly index: number;
   readonly term: number;
@@ -48,7 +50,7 @@ export interface EntryLine {
   readonly what: string;
 }
 
-/** What `log inspect` says. */
+/** The output of `log inspect`. */
 export interface LogReport extends LogInspection {
   readonly dataDir: string;
   readonly nodeId: string | null;
@@ -58,12 +60,12 @@ export interface LogReport extends LogInspection {
   readonly entries: readonly EntryLine[];
 }
 
-/** Entries listed at once; a longer range is refused. */
+/** The longest range of entries that can be listed. */
 export const LOG_LINES_MAX = 10_000;
 
 /**
- * Reads the log of a manager that does not run. LOCKED while its daemon does, NOT_FOUND where there is no log.
- * `range`: entries to list, both ends included.
+ * Reads the log of a stopped manager. Throws LOCKED while its daemon runs, and NOT_FOUND if there is no log.
+ * @param range the entries to list, inclusive.
  */
 export async function inspectDataDir(
   dataDir: string,
@@ -83,7 +85,7 @@ export async function inspectDataDir(
   if (!isThere) {
     throw new SwarmdError(
       'NOT_FOUND',
-      `there is no raft log in ${dataDir}; name the folder of a manager with --data-dir`,
+      `there is no raft log in ${dataDir}; give the directory of a manager with --data-dir`,
     );
   }
   const lock = await lockDataDir(dataDir);
@@ -113,7 +115,7 @@ export async function inspectDataDir(
   }
 }
 
-/** Actions named in one line. */
+/** Actions shown per entry. */
 const ACTIONS_SHOWN = 5;
 
 function describeEntry(entry: InspectedEntry): { readonly what: string; readonly first: string | null } {
@@ -135,7 +137,7 @@ function describeEntry(entry: InspectedEntry): { readonly what: string; readonly
 }
 
 function describeChange({ change }: InspectedEntry): string {
-  if (change === null) return 'a change of the group that cannot be read';
+  if (change === null) return 'unreadable membership change';
   if (change.steps.length === 0) return 'the joint configuration is left';
   const steps = change.steps.map(({ kind, id }) => {
     const contact = change.contacts.find((one) => one.id === id);

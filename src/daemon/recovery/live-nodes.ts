@@ -1,10 +1,10 @@
 /**
- * Whether another daemon on this machine runs as a given node. Several may share an engine, and what a running one owns
- * is never removed.
+ * Detects whether another daemon on this machine runs as a given node. Daemons may share an engine, and what a running
+ * one owns must never be removed.
  *
- * Two signs count, because neither shows every daemon: an abstract socket, which is visible within a network namespace,
- * and /proc, which is within a PID namespace and also shows version 0.1.0 and locked managers. Anybody can fake either,
- * which can only keep something from being removed.
+ * Two methods are needed because neither sees every daemon: an abstract socket, visible within a network namespace, and
+ * /proc, which covers a PID namespace and also shows version 0.1.0 and locked managers. Anyone can fake either, but
+ * that can only prevent a removal.
  */
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
@@ -21,7 +21,7 @@ export function announceNode(nodeId: string): () => void {
   return () => void server.close(() => {});
 }
 
-/** Those of `nodeIds` that a running daemon has. */
+/** The subset of `nodeIds` that belong to running daemons. */
 export async function liveNodes(nodeIds: readonly string[]): Promise<Set<string>> {
   const running = new Set<string>();
   for (const pid of await readdir('/proc')) {
@@ -44,7 +44,7 @@ function isAnnounced(nodeId: string): Promise<boolean> {
   });
 }
 
-/** Null, or a rejection, for a process that is no daemon of a node. */
+/** The id of the node that the process runs as. Returns null or rejects if it is not a member's daemon. */
 async function nodeOfProcess(pid: string): Promise<string | null> {
   const argv = (await readFile(`/proc/${pid}/cmdline`, 'utf8')).split('\0');
   if (!argv.some((word) => word.includes('swarmd')) || argv.includes('swarmd-task')) return null;

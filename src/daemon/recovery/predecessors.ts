@@ -23,9 +23,9 @@ import type { Identity } from '../identity/identity.ts';
 import { announceNode, liveNodes } from './live-nodes.ts';
 import type { NodeOptions } from '../types.ts';
 
-/** Wait after an attempt that the engine or the leader did not answer, milliseconds. */
+/** Delay before retrying after the engine or the leader did not respond. */
 export const PREDECESSOR_RETRY_MS = 5_000;
-/** Time for the leader's answer, milliseconds. */
+/** Timeout for the leader's response. */
 export const FATES_TIMEOUT_MS = 5_000;
 
 export interface PredecessorDependencies {
@@ -34,14 +34,14 @@ export interface PredecessorDependencies {
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
 }
 
-/** One cleanup for each runtime, once in the life of a daemon. */
+/** Runs one cleanup per runtime, once per daemon process. */
 export class Predecessors {
   readonly #options: NodeOptions;
   readonly #identity: Identity;
   readonly #dependencies: PredecessorDependencies;
   readonly #abort = new AbortController();
   readonly #former = new Set<string>();
-  /** Those that succeeded or are in progress. */
+  /** The cleanups that succeeded or are in progress. */
   readonly #cleanups = new Map<RuntimeKind, Promise<void>>();
   #engineNetworks: EngineNetworks | null = null;
   #provider: TaskNetworkProvider | null = null;
@@ -54,7 +54,9 @@ export class Predecessors {
     this.#dependencies = dependencies;
   }
 
-  /** `networks` with those of former nodes listed as this node's and unwanted: the network plan removes them with their devices. */
+  /**
+   * Wraps `networks` to list former nodes' networks as stale ones of this node, so that the network plan removes them.
+   */
   claiming(networks: EngineNetworks | null): EngineNetworks | null {
     this.#engineNetworks = networks;
     if (networks === null) return null;
@@ -68,7 +70,7 @@ export class Predecessors {
     };
   }
 
-  /** `provider`, which prepares a task only after the cleanup. */
+  /** Wraps `provider` so that it prepares a task only after the cleanup. */
   before(provider: TaskNetworkProvider): TaskNetworkProvider {
     this.#provider = provider;
     return {
@@ -131,14 +133,14 @@ export class Predecessors {
       if (result.status === 'fulfilled') continue;
       const error: unknown = result.reason;
       if (signal.aborted || (error instanceof SwarmdError && error.details['waits'] === true)) throw error;
-      // One that the engine cannot remove must not keep every task off this node.
+      // A task that the engine cannot remove must not block all new tasks on this node.
       log.warn('a task of a former node could not be removed', { error: errorMessage(error) });
     }
     for (const nodeId of former) this.#former.add(nodeId);
     await this.#provider?.reconcile?.();
   }
 
-  /** Networks are looked for with the runtime that creates them: the engine, where there is one. */
+  /** Networks are listed along with the runtime that creates them: the engine, if there is one. */
   async #find(
     kind: RuntimeKind,
     signal: AbortSignal,
@@ -195,7 +197,7 @@ export class Predecessors {
         return [];
       throw new SwarmdError(
         'NO_LEADER',
-        'no leader says whether the other nodes of this machine will return',
+        'no leader is available to confirm whether the other nodes of this machine will return',
         { cause },
       );
     } finally {

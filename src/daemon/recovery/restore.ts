@@ -1,9 +1,10 @@
 /**
- * A data folder made from a snapshot: the first and only manager of the cluster it was taken of.
+ * Creates a data directory from a snapshot, for the only manager of the restored cluster.
  *
- * Invariants: the identity is written last, so that an attempt that was cut short leaves no member behind; the
- * member id and node id are fresh, so that nothing of the old cluster takes this node for one it knew; the root
- * certificate stays, so that the nodes of the cluster trust it.
+ * Invariants:
+ * - The identity is written last, so an interrupted restore leaves no member behind.
+ * - The member id and node id are new, so that no old node mistakes this one for a former manager.
+ * - The root certificate is kept, so that the cluster's nodes trust this one.
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -38,7 +39,7 @@ type RestoreOptions = Pick<
   'dataDir' | 'listen' | 'advertise' | 'dataPathAddress' | 'labels' | 'availability'
 >;
 
-/** What was made. */
+/** The restored node. */
 export interface Restored {
   readonly nodeId: string;
   readonly clusterId: string;
@@ -47,8 +48,8 @@ export interface Restored {
 }
 
 /**
- * Makes the folder. CORRUPT for a snapshot that fails its checksum, FAILED_PRECONDITION for a folder that belongs to
- * a cluster or for data of a newer swarmd, LOCKED for one in use.
+ * Creates the data directory. Throws CORRUPT if the snapshot fails its checksum, FAILED_PRECONDITION if the directory
+ * belongs to a cluster or the data is from a newer swarmd, and LOCKED if the directory is in use.
  */
 export async function restoreSnapshot(
   file: SnapshotFile,
@@ -63,7 +64,7 @@ export async function restoreSnapshot(
     if (known !== null) {
       throw new SwarmdError(
         'FAILED_PRECONDITION',
-        `the data folder ${options.dataDir} belongs to node ${known.identity.nodeId} already; run "swarmd leave --force" to give that node up, or restore into another directory with --data-dir`,
+        `the data directory ${options.dataDir} belongs to node ${known.identity.nodeId} already; run "swarmd leave --force" to give that node up, or restore into another directory with --data-dir`,
       );
     }
     await removeIdentity(options.dataDir);
@@ -108,7 +109,7 @@ async function restore(
     { csrPem: await createSigningRequest(keyPem), nodeId, role: 'manager', clusterId: cluster.id, nowMs },
   );
   if (!certificate.ok)
-    throw new SwarmdError('INTERNAL', `the manager's certificate is refused: ${certificate.reason}`);
+    throw new SwarmdError('INTERNAL', `failed to issue the manager's certificate: ${certificate.reason}`);
   const identity = await identityOf(options, { nodeId, clusterId: cluster.id, raftId });
   const address = formatAddress(identity.advertise.host, identity.advertise.port);
   const index = Math.max(header.index, contents.index) + 1;
@@ -152,8 +153,8 @@ async function identityOf(
 }
 
 /**
- * A node of the old cluster: it may come back as a worker, never as a manager. A worker is given the time of a few
- * heartbeats, so that its tasks are not replaced while it looks for its new manager; then it is down, too.
+ * A node of the old cluster, which may return as a worker but never as a manager. A former worker gets a grace period,
+ * so that its tasks are not replaced while it looks for the new manager.
  */
 function leftBehind(node: ClusterNode, index: number, nowMs: number): ClusterNode {
   const { manager, ...rest } = node;

@@ -1,9 +1,11 @@
 /**
- * The file of `swarmd snapshot`: a copy of a cluster's state that can be kept elsewhere.
+ * The file format of `swarmd snapshot`: a portable backup of a cluster's state.
  *
- * Layout: 16 bytes of magic, header length (4 bytes, big-endian), header (JSON), state length (6 bytes), state,
- * SHA-256 of all before. Invariants: written whole or not at all, and readable by its owner only: the state holds
- * the cluster's root key and every secret.
+ * Layout: magic (16 bytes), header length (4 bytes, big-endian), header (JSON), state length (6 bytes), state, and the
+ * SHA-256 of everything before it.
+ *
+ * The file is written atomically and is readable only by its owner, since it holds the cluster's root key and all
+ * secrets.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { open, readFile, rename, rm } from 'node:fs/promises';
@@ -15,7 +17,6 @@ import { isNewerDataError, rejectNewerFormat } from '../../base/stored-format.ts
 /** Later formats keep the magic, the header length and the header's `format` in place. */
 const FORMAT = 1;
 
-/** What a snapshot says of itself. */
 export interface SnapshotHeader {
   readonly format: typeof FORMAT;
   readonly clusterId: string;
@@ -34,20 +35,18 @@ export interface SnapshotHeader {
   }[];
 }
 
-/** A snapshot that was read. */
+/** A decoded snapshot file. */
 export interface SnapshotFile {
   readonly header: SnapshotHeader;
   readonly state: Uint8Array;
-  /** Whether the content is what was written. */
   readonly checksumOk: boolean;
-  /** SHA-256 the file should have, in hexadecimal. */
+  /** The SHA-256 stored in the file, in hexadecimal. */
   readonly checksum: string;
 }
 
 const MAGIC = Buffer.from('SWARMD-SNAPSHOT\n', 'ascii');
 const CHECKSUM_BYTES = 32;
 
-/** The bytes of a snapshot file. */
 export function encodeSnapshotFile(header: SnapshotHeader, state: Uint8Array): Buffer {
   const text = Buffer.from(JSON.stringify(header), 'utf8');
   const lengths = [Buffer.alloc(4), Buffer.alloc(6)] as const;
@@ -58,11 +57,11 @@ export function encodeSnapshotFile(header: SnapshotHeader, state: Uint8Array): B
 }
 
 /**
- * Reads the bytes of a snapshot file; a refusal says why it is none. A wrong checksum is told, not refused.
- * Throws FAILED_PRECONDITION, naming `subject`, for a newer format.
+ * Decodes a snapshot file, or returns why it is invalid. A wrong checksum is only reported, in `checksumOk`. Throws
+ * FAILED_PRECONDITION, naming `subject`, for a newer format.
  */
 export function decodeSnapshotFile(bytes: Buffer, subject = 'the snapshot'): Result<SnapshotFile> {
-  if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return refuse('it is no swarmd snapshot');
+  if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return refuse('it is not a swarmd snapshot');
   try {
     const headerAt = MAGIC.length + 4;
     const headerEnd = headerAt + bytes.readUInt32BE(MAGIC.length);
@@ -72,7 +71,7 @@ export function decodeSnapshotFile(bytes: Buffer, subject = 'the snapshot'): Res
     const stateEnd = stateAt + bytes.readUIntBE(headerEnd, 6);
     if (bytes.length !== stateEnd + CHECKSUM_BYTES) {
       return refuse(
-        `it has ${bytes.length} bytes instead of ${stateEnd + CHECKSUM_BYTES}: it was cut short or added to`,
+        `it has ${bytes.length} bytes instead of ${stateEnd + CHECKSUM_BYTES}: it was truncated or appended to`,
       );
     }
     if (header.format !== FORMAT)
@@ -94,7 +93,9 @@ export function decodeSnapshotFile(bytes: Buffer, subject = 'the snapshot'): Res
   }
 }
 
-/** Reads a snapshot file. NOT_FOUND, PERMISSION_DENIED, or CORRUPT when it is none; the checksum is the caller's business. */
+/**
+ * Throws NOT_FOUND, PERMISSION_DENIED, or CORRUPT if the file is not a snapshot. The caller must check `checksumOk`.
+ */
 export async function readSnapshotFile(path: string): Promise<SnapshotFile> {
   let bytes: Buffer;
   try {
@@ -110,7 +111,7 @@ export async function readSnapshotFile(path: string): Promise<SnapshotFile> {
   );
 }
 
-/** Writes a file that replaces any of that name at once, mode 0600, durable when this resolves. */
+/** Writes the file atomically and durably, with mode 0600, replacing any existing one. */
 export async function writeSnapshotFile(path: string, bytes: Uint8Array): Promise<void> {
   const temporary = `${path}.${process.pid}.new`;
   try {
@@ -140,7 +141,7 @@ function fileError(path: string, action: 'read' | 'written', error: unknown): Sw
   if (code === 'ENOENT')
     return new SwarmdError(
       'NOT_FOUND',
-      `there is no ${action === 'read' ? path : `folder ${dirname(path)}`}; check the name`,
+      `there is no ${action === 'read' ? path : `directory ${dirname(path)}`}; check the name`,
       options,
     );
   if (code === 'EACCES' || code === 'EPERM')

@@ -1,31 +1,30 @@
 /**
- * The addresses of one network: which to hand out next.
+ * Address allocation within one network, for the duration of one plan and on top of the leases in the view.
  *
- * Owns: what one plan has taken, on top of the leases of the view.
- * Invariants: an address is held by one task, node or service at a time; the network and broadcast addresses are
- * never handed out; an address that an ended task still shows is used only when no other is free, the longest-free
- * first; tasks take addresses upward from the last one given, nodes and services take theirs from the top; only an
- * address that was asked for by itself lies outside the network's range.
+ * Invariants:
+ * - An address belongs to at most one task, node or service. The network and broadcast addresses are never allocated.
+ * - The address of a terminated task is reused only when no other is free, least recently freed first.
+ * - Tasks get addresses upward from the last one allocated; nodes and services get theirs from the top of the range.
+ * - Only an explicitly requested address may lie outside the network's IP range.
  */
 import { lastAddress, type Ipv4Block } from './ipv4.ts';
 import { type AddressRange, isInRange, type NetworkLeases } from './leases.ts';
 
-/** Addresses of one network. */
 export class AddressPool {
   readonly #leases: NetworkLeases;
   readonly #subnet: Ipv4Block;
-  /** What is handed out. */
+  /** The allocatable addresses. */
   readonly #range: AddressRange;
   readonly #taken = new Set<number>();
   #free: number;
-  /** The last address given to a task. */
+  /** The last address allocated to a task. */
   #cursor: number;
-  /** No address above it is unused. */
+  /** Upper bound of the unused addresses. */
   #top: number;
-  /** Once no address is unused: those of ended tasks, the next one last. */
+  /** Addresses of terminated tasks, as a stack. Null until the unused addresses run out. */
   #reusable: number[] | null = null;
 
-  /** `part`: what of `subnet` to hand out. */
+  /** `part` is the IP range within `subnet` to allocate from. */
   constructor(leases: NetworkLeases, subnet: Ipv4Block, part: Ipv4Block) {
     const first = Math.max(subnet.first + 1, part.first);
     const last = Math.min(lastAddress(subnet) - 1, lastAddress(part));
@@ -37,12 +36,12 @@ export class AddressPool {
     this.#top = last;
   }
 
-  /** Addresses that can still be handed out. */
+  /** The number of addresses that can still be allocated. */
   get free(): number {
     return this.#free;
   }
 
-  /** An address for a task, or null when none is free. */
+  /** Allocates an address for a task; null if none is free. */
   takeForTask(): number | null {
     const { first, last } = this.#range;
     const count = last - first + 1;
@@ -55,7 +54,7 @@ export class AddressPool {
     return this.#reuse();
   }
 
-  /** The address `address` itself, wherever it lies in the subnet; says why it cannot be had. */
+  /** Allocates a specific address anywhere in the subnet, or returns why it is unavailable. */
   takeExactly(address: number): 'taken' | 'held' | 'outside' {
     if (address <= this.#subnet.first || address >= lastAddress(this.#subnet)) return 'outside';
     if (this.#isHeld(address)) return 'held';
@@ -63,14 +62,14 @@ export class AddressPool {
     return 'taken';
   }
 
-  /** An address for a node (its gateway) or a service (its virtual address), from the top; null when none is free. */
+  /** Allocates a node's gateway or a service's VIP from the top of the range; null if none is free. */
   takeLasting(): number | null {
     for (; this.#top >= this.#range.first; this.#top--)
       if (this.#isUnused(this.#top)) return this.#take(this.#top);
     return this.#reuse();
   }
 
-  /** Gives back an address taken in this plan. */
+  /** Releases an address that was allocated in this plan. */
   release(address: number): void {
     if (!this.#taken.delete(address) || !isInRange(address, this.#range)) return;
     this.#free++;

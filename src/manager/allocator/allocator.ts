@@ -1,10 +1,12 @@
 /**
- * The allocator: subnets for networks, ports and virtual addresses for services, addresses for tasks and nodes. A
- * planner.
+ * The allocation planner: subnets for networks, ports and VIPs for services, addresses for tasks and nodes.
  *
- * Invariants: everything in use is derived from the view, so a new leader resumes from the store alone; a task
- * moves from NEW to PENDING once, with all its addresses and its service's ports; one that cannot keeps its reason
- * in its status, written when it changes, and is tried again at every plan; ended tasks hold nothing.
+ * Invariants:
+ * - Everything in use is derived from the view, so a new leader resumes from the store alone.
+ * - A task moves from NEW to PENDING once, with all its addresses and its service's ports.
+ * - A task that cannot be allocated carries the reason in its status, written only on change, and is retried in every
+ *   plan.
+ * - Terminated tasks hold nothing.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { Network, NetworkAttachment, Service, Task, TaskStatus } from '../../model/objects.ts';
@@ -21,13 +23,13 @@ import { findAttachmentNeeds, planAttachmentActions, type AttachmentNeed } from 
 import { planPorts } from './port-allocation.ts';
 import { findVirtualIpNeeds, allocateVirtualIps } from './virtual-ips.ts';
 
-/** Status text of a task that waits for the scheduler. */
+/** Status message of a task that waits for the scheduler. */
 export const PENDING_MESSAGE = 'pending task scheduling';
 
-/** One list for all tasks that have nothing in it. */
+/** Shared by all tasks, to avoid allocating empty arrays. */
 const NONE: readonly never[] = [];
 
-/** A network a task joins, and how. */
+/** A network that a task joins, with the attachment's settings. */
 interface WantedNetwork {
   readonly network: Network;
   readonly config: Omit<NetworkAttachmentConfig, 'target'>;
@@ -38,13 +40,12 @@ interface WaitingTask {
   readonly wanted: Result<readonly WantedNetwork[]>;
 }
 
-/** Every unchecked service after this plan: with its endpoint, or with why it has none. */
+/** The dirty services after this plan: each with its endpoint, or with the reason why it has none. */
 interface ServicePlan {
   readonly services: ReadonlyMap<string, Service>;
   readonly reasons: ReadonlyMap<string, string>;
 }
 
-/** Plans everything the managers allocate. */
 export function planAllocation(view: StateView, context: PlanContext): Plan {
   const networks = planNetworks(view);
   const connected = view.derived(connectedServices);
@@ -69,7 +70,7 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
     if (wanted.ok) for (const { network } of wanted.value) ids.add(network.id);
   }
   const pools = buildPools(view, networks.networks, ids);
-  // Nodes first: without its gateway no task of the node reaches the network.
+  // Nodes come first: without its gateway, no task on the node can reach the network.
   const attachments = planAttachmentActions(needs, pools);
   const reasons = new Map(ports.reasons);
   const services = allocateVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
@@ -88,7 +89,7 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   };
 }
 
-/** Writes the services of `planned` that differ from the view. */
+/** Returns an update for each service in `planned` that differs from the view. */
 export function serviceActions(view: StateView, planned: ReadonlyMap<string, Service>): Action[] {
   const changed = [...planned.values()].filter((service) => view.get('service', service.id) !== service);
   return changed.map((object) => ({
@@ -99,7 +100,7 @@ export function serviceActions(view: StateView, planned: ReadonlyMap<string, Ser
   }));
 }
 
-/** Plans only the gateways of nodes: cheap enough to follow every round of scheduling. */
+/** Plans only the nodes' gateways, which is cheap enough to run after every scheduling round. */
 export function planAttachments(view: StateView, arrivals?: Arrivals): Plan {
   const networks = new Map<string, Network>();
   let ingress: Network | null = null;
@@ -119,7 +120,7 @@ function poolIds(needs: readonly (Pick<AttachmentNeed, 'gain'> & Partial<Attachm
   );
 }
 
-/** The networks the task needs addresses on; a refusal says why it must wait; null: its service is gone. */
+/** The networks on which the task needs an address, or the reason why it must wait. Null if its service is gone. */
 function wantedNetworks(
   task: Task,
   view: StateView,
@@ -170,7 +171,7 @@ function allocateTasks(
 ): Action[] {
   const status: TaskStatus = { state: 'pending', at: nowMs, message: PENDING_MESSAGE, error: '' };
   const actions: Action[] = [];
-  /** Null where the task was served, else why not. */
+  /** Returns null on success, otherwise the reason. */
   const serve = (one: WaitingTask): string | null => {
     const addresses = addressesOf(one);
     if (!addresses.ok) return addresses.reason;
@@ -179,7 +180,7 @@ function allocateTasks(
     actions.push({ kind: 'patch-task', id, expect: meta.version, patch });
     return null;
   };
-  // Who is refused is asked again after the others, so that its reason holds for the end of the plan.
+  // Failed tasks are retried after all others, so that the recorded reason is still true at the end of the plan.
   for (const refused of waiting.filter((one) => serve(one) !== null)) {
     const reason = serve(refused);
     if (reason !== null) actions.push(...explain(refused.task, reason, nowMs));
@@ -187,7 +188,7 @@ function allocateTasks(
   return actions;
 }
 
-/** One address on each network, or none at all. */
+/** Allocates one address on each network, all or nothing. */
 function takeAddresses(
   wanted: readonly WantedNetwork[],
   pools: ReadonlyMap<string, NetworkPool>,
@@ -207,7 +208,7 @@ function takeAddresses(
   return ok(taken.length === 0 ? NONE : taken);
 }
 
-/** Writes why the task waits, unless it already says so. */
+/** Records in the task's status why it waits, unless that reason is already there. */
 function explain(task: Task, reason: string, nowMs: number): readonly Action[] {
   if (task.status.error === reason) return [];
   return [

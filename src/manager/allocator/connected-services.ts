@@ -1,15 +1,15 @@
 /**
- * PURE: the services with networks or published ports; kept up with every change. The others need nothing allocated, and
- * there may be thousands of them.
+ * An incrementally maintained index of the services with networks or published ports. The allocator can skip all
+ * others, of which there may be thousands.
  *
- * Invariant: a service that is not among the unchecked has the ports and virtual addresses it needs, and no others.
+ * Invariant: a service that is not in `dirty` has exactly the ports and VIPs that it needs.
  */
 import type { Service } from '../../model/objects.ts';
 import type { PortConfig, TaskSpec } from '../../model/spec.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 
-/** Whether the service publishes a port on every node. */
+/** Whether any of the ports is published on every node. */
 export function publishesIngress(ports: readonly PortConfig[]): boolean {
   return ports.some((port) => port.publishMode === 'ingress');
 }
@@ -19,7 +19,7 @@ export function usesIngressNetwork(service: Service): boolean {
   return joinsNetworks(service.spec.task) && publishesIngress(service.endpoint.ports);
 }
 
-/** Whether tasks have addresses of their own: containers, and processes of a service that names networks. */
+/** Whether tasks get their own addresses. Containers always do; processes do if the service lists networks. */
 export function joinsNetworks({ runtime, networks }: Pick<TaskSpec, 'runtime' | 'networks'>): boolean {
   return runtime === 'docker' || networks.length > 0;
 }
@@ -29,11 +29,11 @@ function isConnected({ spec, endpoint }: Service): boolean {
   return wanted + endpoint.ports.length + endpoint.virtualIps.length > 0;
 }
 
-/** Get them by `view.derived(connectedServices)`. */
+/** Obtain with `view.derived(connectedServices)`. */
 export class ConnectedServices implements Follower {
-  /** Those that have or want ports. */
+  /** Services with allocated or requested ports. */
   readonly withPorts = new Map<string, Service>();
-  /** Those that changed, or whose networks may have. The allocator takes out what it finds in the view as it should be. */
+  /** Services that changed, or whose networks may have. The allocator removes those that it finds fully allocated. */
   readonly unchecked = new Map<string, Service>();
   readonly #services = new Map<string, Service>();
   readonly #onIngress = new Set<string>();
@@ -42,12 +42,12 @@ export class ConnectedServices implements Follower {
     for (const service of view.all('service')) this.#put(service);
   }
 
-  /** Whether the tasks of any join the ingress network. */
+  /** Whether the tasks of any service join the ingress network. */
   get usesIngress(): boolean {
     return this.#onIngress.size > 0;
   }
 
-  /** Networks are not what they were. */
+  /** Marks every service dirty, after a network has changed. */
   checkAll(): void {
     if (this.unchecked.size === this.#services.size) return;
     for (const [id, service] of this.#services) this.unchecked.set(id, service);
@@ -71,7 +71,7 @@ export class ConnectedServices implements Follower {
   }
 }
 
-/** Finds them in a view: for `view.derived`. */
+/** Factory for `view.derived`. */
 export function connectedServices(view: StateView): ConnectedServices {
   return new ConnectedServices(view);
 }

@@ -1,33 +1,34 @@
 /**
- * PURE: the nodes that the allocator has to look at. Every change marks the nodes it concerns, also one that is taken
- * back; the allocator takes a mark away where it finds the view as it should be, and never for what it only plans.
+ * The nodes that the allocator must check. Every change marks the nodes it affects, even a tentative change that is
+ * rolled back. The allocator clears a mark only when the view is already correct, never because of an action that it
+ * has only planned.
  *
- * Invariant: a node that is not marked has all the addresses it needs, and no others.
+ * Invariant: an unmarked node has exactly the addresses that it needs.
  */
 import type { Task } from '../../model/objects.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 
-/** Whether the task's node has to be on networks for it. */
+/** Whether the task requires its node to be attached to networks. */
 export function needsGateways(task: Task | null): task is Task {
   if (task === null || task.networks.length === 0) return false;
   const { state } = task.status;
   return taskStateRank[state] >= taskStateRank.assigned && !isTerminalState(state);
 }
 
-/** The marks of nodes. Get them by `view.derived(dirtyNodes)`. */
+/** Obtain with `view.derived(dirtyNodes)`. */
 export class DirtyNodes implements Follower {
   readonly #view: StateView;
   readonly #ids = new Set<string>();
-  /** The ingress network that nodes were checked for; undefined: they never were. */
+  /** The ingress network that the nodes were last checked against; undefined before the first check. */
   #ingressId: string | null | undefined;
 
   constructor(view: StateView) {
     this.#view = view;
   }
 
-  /** The marks, where all nodes are to be on the network `ingressId`; null: on none. */
+  /** The dirty nodes, given that all nodes must be attached to `ingressId` (null: to no ingress network). */
   ids(ingressId: string | null): Set<string> {
     if (ingressId !== this.#ingressId) for (const { id } of this.#view.all('node')) this.#ids.add(id);
     this.#ingressId = ingressId;
@@ -45,7 +46,7 @@ export class DirtyNodes implements Follower {
   }
 }
 
-/** The marks of a view: for `view.derived`. */
+/** Factory for `view.derived`. */
 export function dirtyNodes(view: StateView): DirtyNodes {
   return new DirtyNodes(view);
 }

@@ -1,7 +1,7 @@
 /**
- * IPv4 address arithmetic on numbers: blocks, overlap, and cutting free blocks out of a pool.
+ * IPv4 arithmetic on plain numbers: CIDR blocks, overlap, and finding a free block in a pool.
  *
- * Invariants: an address is 0 .. 2^32-1; a block's `first` has no host bits set.
+ * Invariants: an address is in 0 .. 2^32-1; a block's `first` has no host bits set.
  */
 import { parseIpAddress, parseIpPrefix } from '../../model/network/ip-address.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
@@ -17,22 +17,21 @@ export function blockSize(block: Ipv4Block): number {
   return 2 ** (32 - block.prefixLength);
 }
 
-/** The last address of the block. */
 export function lastAddress(block: Ipv4Block): number {
   return block.first + blockSize(block) - 1;
 }
 
-/** Dotted text of an address. */
+/** Formats an address in dotted decimal. */
 export function formatIpv4(address: number): string {
   return [24, 16, 8, 0].map((shift) => (address >>> shift) & 255).join('.');
 }
 
-/** CIDR text of a block. */
+/** Formats a block in CIDR notation. */
 export function formatBlock(block: Ipv4Block): string {
   return `${formatIpv4(block.first)}/${block.prefixLength}`;
 }
 
-/** Parses dotted text; null when it is no IPv4 address. */
+/** Parses dotted decimal; null if invalid. */
 export function parseIpv4(text: string): number | null {
   const address = parseIpAddress(text);
   return address === null || address.version !== 4 ? null : Number(address.value);
@@ -44,7 +43,7 @@ export function parseAttachmentAddress(text: string): number | null {
   return parseIpv4(slash < 0 ? text : text.slice(0, slash));
 }
 
-/** Parses an IPv4 CIDR block. Refuses other text, and blocks whose address has host bits set. */
+/** Parses an IPv4 CIDR block, and rejects one with host bits set. */
 export function parseBlock(text: string): Result<Ipv4Block> {
   const prefix = parseIpPrefix(text);
   if (prefix === null || prefix.version !== 4)
@@ -77,7 +76,7 @@ export function lowestFreeBlock(
   let first = pool.first;
   for (const block of inWay) {
     if (first + size - 1 < block.first) break;
-    // Skip to the next aligned block after the one in the way.
+    // Skip to the next aligned block after the overlapping one.
     first = Math.max(first, Math.ceil((lastAddress(block) + 1) / size) * size);
   }
   return first + size - 1 > lastAddress(pool) ? null : { first, prefixLength };

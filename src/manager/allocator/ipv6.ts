@@ -1,7 +1,6 @@
 /**
- * IPv6 on dual-stack networks. An address is the IPv4 one's place in the IPv6 subnet, so that one pool serves both.
- *
- * Invariant: two things with different IPv4 addresses on a network have different IPv6 addresses there.
+ * IPv6 on dual-stack networks. An IPv6 address has the same offset in its subnet as its IPv4 partner, so one pool
+ * serves both families and distinct IPv4 addresses imply distinct IPv6 addresses.
  */
 import { createHash } from 'node:crypto';
 import { ok, refuse, type Result } from '../../base/result.ts';
@@ -15,10 +14,10 @@ import {
 } from '../../model/network/ip-address.ts';
 import type { Ipv4Block } from './ipv4.ts';
 
-/** Subnets that a cluster gives itself: /64s of its own unique local /48 (RFC 4193). */
+/** Number of automatic subnets: the /64s of the cluster's unique local /48 (RFC 4193). */
 const OWN_SUBNETS = 65_536;
 
-/** The IPv6 subnet of a network, as its spec asks for it or the next free one of the cluster's own. */
+/** The IPv6 subnet of a network: the one in its spec, or else the cluster's first free automatic subnet. */
 export function chooseSubnet6(
   wanted: string | undefined,
   subnet: Ipv4Block,
@@ -44,13 +43,13 @@ export function chooseSubnet6(
   return refuse(`all ${OWN_SUBNETS} IPv6 subnets of the cluster are in use; give the network one of its own`);
 }
 
-/** The IPv6 address, with prefix length, beside the IPv4 address `address` of `subnet`. */
+/** The IPv6 address, with prefix length, that is paired with the IPv4 `address` of `subnet`. */
 export function pairedAddress(subnet6: IpPrefix, subnet: Ipv4Block, address: number): string {
   const value = prefixStart(subnet6) + BigInt(address - subnet.first);
   return `${formatIpAddress({ version: 6, value })}/${subnet6.length}`;
 }
 
-/** The IPv4 address beside the IPv6 address `text`, or null when it has none. */
+/** The IPv4 address paired with the IPv6 address `text`, or null if there is none. */
 export function pairedIpv4(subnet6: IpPrefix, subnet: Ipv4Block, text: string): number | null {
   const address = parseIpAddress(text);
   if (address === null || address.version !== 6) return null;

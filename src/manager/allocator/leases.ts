@@ -1,9 +1,11 @@
 /**
- * PURE: the addresses that tasks, nodes and services show, by network; kept up with every change, so that giving one costs
- * the same however many are given.
+ * An incrementally maintained index of the addresses that tasks, nodes and services use on each network. It keeps the
+ * cost of an allocation independent of the number of addresses in use.
  *
- * Invariants: every answer is that of leases computed from the view anew, in whatever order; what a task shows it holds
- * until it has ended, a node's gateway and a service's virtual address are held while they are shown.
+ * Invariants:
+ * - The index equals one rebuilt from the view, whatever the order of changes.
+ * - A task holds its addresses until it terminates. Gateways and VIPs are held as long as their node or service lists
+ *   them.
  */
 import { tally, tallyIn } from '../../base/tally.ts';
 import type { ClusterNode, NetworkAttachment, Service, Task } from '../../model/objects.ts';
@@ -12,7 +14,7 @@ import type { Change } from '../state/actions.ts';
 import type { Follower, StateView } from '../state/view.ts';
 import { parseAttachmentAddress } from './ipv4.ts';
 
-/** Addresses as numbers, both ends included. */
+/** An inclusive range of addresses. */
 export interface AddressRange {
   readonly first: number;
   readonly last: number;
@@ -22,23 +24,23 @@ export function isInRange(address: number, { first, last }: AddressRange): boole
   return address >= first && address <= last;
 }
 
-/** The leases of one network. `by` is 1 for what comes and -1 for what goes. */
+/** The leases of one network. In the `count…` methods, `by` is 1 to add a lease and -1 to remove it. */
 export class NetworkLeases {
-  /** Tasks with an address here that have no node yet. */
+  /** Number of unscheduled tasks with an address on this network. */
   unplaced = 0;
-  /** Nodes that have a gateway here. */
+  /** Nodes with a gateway on this network. */
   readonly gateways = new Map<string, number>();
-  /** Nodes that have tasks here and no gateway yet. */
+  /** Nodes with tasks on this network but no gateway yet. */
   readonly bare = new Set<string>();
   readonly #tasksByNode = new Map<string, number>();
   readonly #held = new Map<number, number>();
-  /** Address -> when the ended tasks that show it did end. */
+  /** Address -> termination times of the terminated tasks that still list it. */
   readonly #freed = new Map<number, Map<number, number>>();
-  /** When tasks were made -> their addresses. */
+  /** Task creation time -> addresses of those tasks. */
   readonly #given = new Map<number, Map<number, number>>();
-  /** No task here was made later. */
+  /** Upper bound of the tasks' creation times. */
   #newestAt = Number.NEGATIVE_INFINITY;
-  /** The range that was asked about last, and how much of it is held. */
+  /** Cache for `heldIn`: the last range queried, and the number of held addresses in it. */
   #counted = { first: 1, last: 0, held: 0 };
 
   get isEmpty(): boolean {
@@ -49,7 +51,7 @@ export class NetworkLeases {
     return this.#held.has(address);
   }
 
-  /** Whether an ended task shows the address. */
+  /** Whether a terminated task still lists the address. */
   isFreed(address: number): boolean {
     return this.#freed.has(address);
   }
@@ -62,7 +64,7 @@ export class NetworkLeases {
     return this.#counted.held;
   }
 
-  /** The addresses of ended tasks, the longest-free last. */
+  /** The addresses of terminated tasks, the least recently freed last. */
   freedIn(range: AddressRange): number[] {
     return [...this.#freed]
       .filter(([address]) => isInRange(address, range))
@@ -71,7 +73,7 @@ export class NetworkLeases {
       .map(({ address }) => address);
   }
 
-  /** The highest address of the newest tasks that have one in the range; null: none has. */
+  /** The highest address of the newest tasks with an address in the range; null if there are none. */
   lastGivenIn(range: AddressRange): number | null {
     const newest = this.#highestOf(this.#newestAt, range);
     if (newest !== null) return newest;
@@ -121,14 +123,14 @@ export class NetworkLeases {
   }
 }
 
-/** Whether the change is one of a live task that stays where it is: most are. */
+/** Whether a live task keeps its node and addresses, which is true of most changes. */
 function holdsSame(before: Task | null, after: Task | null): boolean {
   if (before === null || after === null) return false;
   if (isTerminalState(before.status.state) || isTerminalState(after.status.state)) return false;
   return before.networks === after.networks && before.nodeId === after.nodeId;
 }
 
-/** The leases of all networks. Get them by `view.derived(leasesOf)`. */
+/** The leases of all networks. Obtain with `view.derived(leasesOf)`. */
 export class Leases implements Follower {
   readonly #networks = new Map<string, NetworkLeases>();
 
@@ -138,7 +140,7 @@ export class Leases implements Follower {
     for (const service of view.all('service')) this.#countService(service, 1);
   }
 
-  /** Good until the view changes. */
+  /** The result is valid until the view changes. */
   on(networkId: string): NetworkLeases {
     return this.#networks.get(networkId) ?? new NetworkLeases();
   }
@@ -183,7 +185,7 @@ export class Leases implements Follower {
   }
 }
 
-/** Computes the leases of a view: for `view.derived`. */
+/** Factory for `view.derived`. */
 export function leasesOf(view: StateView): Leases {
   return new Leases(view);
 }

@@ -1,8 +1,8 @@
 /**
- * Subnets and VXLAN identifiers of networks.
+ * Allocates subnets and VXLAN network identifiers (VNIs) to networks.
  *
- * Invariants: subnets of two networks never overlap; an allocation never changes; a network that cannot be
- * allocated keeps its reason (for the tasks that wait for it) and is tried again at every plan.
+ * Invariants: subnets never overlap, and an allocation never changes. A network that cannot be allocated is retried in
+ * every plan, and the reason is passed on to the tasks that wait for it.
  */
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { Network } from '../../model/objects.ts';
@@ -21,14 +21,14 @@ import {
 } from './ipv4.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 
-/** First and last VXLAN network identifier given. */
+/** The range of allocatable VNIs. */
 export const VNI_FIRST = 4096;
 export const VNI_LAST = 2 ** 24 - 1;
 
 /** Longest prefix a network's subnet may have: 6 usable addresses. */
 export const SUBNET_PREFIX_MAX = 29;
 
-/** Every network after this plan: with its subnet, or with why it has none. */
+/** All networks after this plan: each with its subnet, or with the reason why it has none. */
 export interface NetworkPlan {
   readonly actions: readonly Action[];
   readonly networks: ReadonlyMap<string, Network>;
@@ -47,27 +47,23 @@ interface Draft {
   readonly usedVnis: Set<number>;
 }
 
-/** Whether swarmd builds the network between the nodes. */
 export function isOverlay(network: Network): boolean {
   return network.spec.driver === 'overlay';
 }
 
-/**
- * Whether the managers give the network's addresses: those of one segment that several nodes are on. Others are a
- * matter of each node.
- */
+/** Whether the managers allocate the network's addresses, because it spans nodes. Other networks are node-local. */
 export function isManaged(network: Network): boolean {
   return isOverlay(network) || network.spec.driver === 'macvlan' || network.spec.driver === 'ipvlan';
 }
 
-/** Whether the network has what nodes need to build it. */
+/** Whether the network has the subnet and VNI that nodes need to create it. */
 export function isAllocated(network: Network): boolean {
   return !isManaged(network) || (network.subnet !== '' && (network.vni !== 0 || !isOverlay(network)));
 }
 
 /**
- * Gives a subnet (and overlays a VNI) to every managed network without: explicit subnets, then ingress, then the rest. `coming`:
- * networks that are not in the view yet.
+ * Allocates a subnet, and for overlays a VNI, to every managed network that lacks one: explicit subnets first, then
+ * ingress, then the rest. `proposed` holds networks that are not in the view yet.
  */
 export function planNetworks(view: StateView, coming: readonly Network[] = []): NetworkPlan {
   const draft: Draft = {
@@ -128,7 +124,7 @@ function chooseBlock6(
   return subnet6.ok ? ok({ subnet6: subnet6.value }) : subnet6;
 }
 
-/** Why the network that `spec` asks for could not be allocated now, or null. */
+/** Why the network could not be allocated now, or null if it could. */
 export function networkRefusal(view: StateView, network: Network): string | null {
   const plan = planNetworks(view, [network]);
   return plan.reasons.get(network.id) ?? null;
@@ -152,8 +148,8 @@ function chooseBlock(view: StateView, network: Network, draft: Draft): Result<Ip
 }
 
 /**
- * The address of each node, as a block. A network between the nodes that has one among its own would cut them off from
- * it, so they would not make it.
+ * Each node's address as a /32. An overlay subnet that contained one would shadow the route to that node, so the nodes
+ * would refuse to create the network.
  */
 function nodeBlocks(view: StateView): readonly { readonly block: Ipv4Block; readonly name: string }[] {
   return [...view.all('node')].flatMap(({ status, description }) => {
@@ -179,7 +175,9 @@ function explicitBlock(text: string, hosts: ReturnType<typeof nodeBlocks>, draft
   return refuse(`subnet ${text} overlaps ${formatBlock(other.block)} of network ${other.name}`);
 }
 
-/** Above every identifier in use, so that a freed one rests; the lowest free one when the top is reached. */
+/**
+ * Picks the VNI above all those in use, so that a freed one is not reused at once. Past the maximum, the lowest free.
+ */
 function chooseVni(network: Network, draft: Draft): number | null {
   if (network.vni !== 0) return network.vni;
   let highest = VNI_FIRST - 1;

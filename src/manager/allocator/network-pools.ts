@@ -1,8 +1,8 @@
 /**
- * Address pools of the networks a plan gives addresses on.
+ * The address pools of the networks on which a plan allocates.
  *
- * Invariant: tasks and services leave enough addresses for the gateways of the nodes that
- * tasks with an address may run on: a task whose node gets none would hold its own for ever, and never start.
+ * Invariant: tasks and services leave enough addresses for the gateways of the nodes that allocated tasks may run on. A
+ * task whose node gets no gateway would hold its address forever and never start.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { type IpPrefix, parseIpPrefix } from '../../model/network/ip-address.ts';
@@ -15,21 +15,21 @@ import { isOverlay } from './network-allocation.ts';
 import { formatIpv4, type Ipv4Block, parseAttachmentAddress, parseBlock, parseIpv4 } from './ipv4.ts';
 import { pairedAddress, pairedIpv4 } from './ipv6.ts';
 
-/** What one network has to give, in the form in which it is stored. */
+/** Allocates the addresses of one network, and formats them as attachments. */
 export class NetworkPool {
   readonly #network: Network;
   readonly #subnet: Ipv4Block;
   readonly #subnet6: IpPrefix | null;
   readonly #pool: AddressPool;
   readonly #leases: NetworkLeases;
-  /** Nodes without a gateway here. */
+  /** Number of nodes without a gateway on this network. */
   #without: number;
-  /** Of these, those that have tasks here. */
+  /** Number of nodes with tasks on this network but no gateway. */
   #bare: number;
-  /** Tasks with an address here that have no node yet. */
+  /** Number of unscheduled tasks with an address on this network. */
   #unplaced: number;
 
-  /** `nodeCount`: nodes that may need a gateway here, those that have one included. */
+  /** `nodeCount` is the number of nodes that may need a gateway, including those that have one. */
   constructor(network: Network, subnet: Ipv4Block, leases: NetworkLeases, nodeCount: number) {
     const { ipRange, gateway } = network.spec;
     const range = ipRange === undefined ? null : parseBlock(ipRange);
@@ -45,7 +45,7 @@ export class NetworkPool {
     if (reserved !== null) this.#pool.takeExactly(reserved);
   }
 
-  /** An address for a task: the one it asks for, or any. */
+  /** Allocates the address that a task requests, or any free one. */
   giveTask(wanted: Pick<NetworkAttachmentConfig, 'ipv4Address' | 'ipv6Address'>): Result<NetworkAttachment> {
     const { ipv4Address, ipv6Address } = wanted;
     const address =
@@ -60,14 +60,15 @@ export class NetworkPool {
     return ok(this.#attachment(address));
   }
 
-  /** An address for a container that is no task, and has its node: the one it asked for, or any. */
+  /**
+   * Allocates the requested address, or any free one, to a standalone container. Unlike a task, it already has a node.
+   */
   giveContainer(asked: string | undefined): Result<NetworkAttachment> {
     const given = this.giveTask(asked === undefined ? {} : { ipv4Address: asked });
     if (given.ok) this.#unplaced--;
     return given;
   }
 
-  /** The gateway of a node that has none. */
   giveGateway(nodeId: string): Result<NetworkAttachment> {
     const address = this.#pool.takeLasting();
     if (address === null) return refuse(this.#full());
@@ -76,13 +77,12 @@ export class NetworkPool {
     return ok(this.#attachment(address));
   }
 
-  /** The virtual address of a service. */
   giveVirtualIp(): Result<NetworkAttachment> {
     const address = this.#hasRoom(0) ? this.#pool.takeLasting() : null;
     return address === null ? refuse(this.#full()) : ok(this.#attachment(address));
   }
 
-  /** Takes back what a task was given in this plan. */
+  /** Releases an address that was allocated to a task in this plan. */
   release({ address }: NetworkAttachment): void {
     const number = parseAttachmentAddress(address);
     if (number === null) return;
@@ -90,7 +90,10 @@ export class NetworkPool {
     this.#unplaced--;
   }
 
-  /** Whether gateways are left for every node that may need one after one more address, of `tasks` tasks, is given. */
+  /**
+   * Whether one more allocation, which adds `tasks` unscheduled tasks, leaves a gateway for every node that may need
+   * one.
+   */
   #hasRoom(tasks: 0 | 1): boolean {
     return this.#pool.free > Math.min(this.#without, this.#bare + this.#unplaced + tasks);
   }

@@ -1,9 +1,12 @@
 /**
- * Gateway addresses of nodes: one a node and overlay network, kept while the node has a task on the network. On other
- * networks a node has none, and is noted as taking part.
+ * Attaches nodes to the networks that their tasks use. On an overlay network the attachment holds the node's gateway
+ * address; on other networks it has no address.
  *
- * Invariants: a gateway never collides with a task's address; on the ingress network every node that can build
- * overlays has one as long as containers are published through the mesh; containers that are gone hold no address.
+ * Invariants:
+ * - A gateway never collides with a task's address.
+ * - While containers are published through the routing mesh, every overlay-capable node is attached to the ingress
+ *   network.
+ * - Removed standalone containers hold no address.
  */
 import type { AttachedContainer, ClusterNode, Network, NetworkAttachment } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
@@ -13,14 +16,14 @@ import type { NetworkPool } from './network-pools.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import { needsGateways, dirtyNodes } from './dirty-nodes.ts';
 
-/** Networks a node must gain, and the attachments it keeps. */
+/** The attachments that a node keeps, and the networks that it must join. */
 export interface AttachmentNeed {
   readonly node: ClusterNode;
   readonly keep: readonly NetworkAttachment[];
   readonly gain: readonly Network[];
-  /** Containers that are no tasks, without those that are gone. */
+  /** The node's standalone containers, except removed ones. */
   readonly containers: readonly AttachedContainer[];
-  /** Networks on which one of them waits for an address. */
+  /** Networks on which a standalone container waits for an address. */
   readonly waiting: readonly Network[];
 }
 
@@ -45,7 +48,10 @@ export function findAttachmentNeeds(
   return needs.sort((a, b) => (a.node.id < b.node.id ? -1 : 1));
 }
 
-/** What the node lacks or has too much of, be it on networks that are not ready; null: nothing. `joins`: beside those of its tasks. */
+/**
+ * How the node's attachments must change, or null if they are correct. A missing network counts even if it is not
+ * allocated yet. `joins` lists networks to join besides those of the node's tasks.
+ */
 function needOf(
   view: StateView,
   node: ClusterNode,
@@ -68,7 +74,7 @@ function needOf(
   return { node, keep, gain: ready([...wanted].sort()), containers, waiting: ready(waiting) };
 }
 
-/** Gives the nodes their gateways. A network without a free address is noted and tried again. */
+/** Allocates the nodes' gateways. An exhausted network is logged, and retried in the next plan. */
 export function planAttachmentActions(
   needs: readonly AttachmentNeed[],
   pools: ReadonlyMap<string, NetworkPool>,

@@ -1,9 +1,10 @@
 /**
- * Published ports of services.
+ * Allocates the published ports of services. Host-mode ports are checked by the scheduler instead.
  *
- * Invariants: an ingress port belongs to one service at a time, per protocol; a dynamic port stays with its service
- * while the port's description stays; who has a port keeps it, so a conflict always hits the newcomer; host-mode
- * ports are checked by the scheduler, not here.
+ * Invariants:
+ * - An ingress port belongs to one service at a time, per protocol.
+ * - A service keeps a dynamic port as long as the port's name, protocol, target and mode are unchanged.
+ * - The current owner keeps a port, so a conflict always fails the newcomer.
  */
 import { DYNAMIC_PORT_FIRST, DYNAMIC_PORT_LAST } from '../../model/defaults.ts';
 import type { Service } from '../../model/objects.ts';
@@ -12,11 +13,11 @@ import type { StateView } from '../state/view.ts';
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { connectedServices, usesIngressNetwork } from './connected-services.ts';
 
-/** Every unchecked service after this plan: with its ports, or with why it has none. */
+/** The dirty services after this plan: each with its ports, or with the reason why it has none. */
 export interface PortPlan {
   /** Services whose ports agree with their spec, by id. */
   readonly services: ReadonlyMap<string, Service>;
-  /** Service id -> why its ports could not be given. */
+  /** Service id -> why its ports could not be allocated. */
   readonly reasons: ReadonlyMap<string, string>;
   /** Whether any service is reached through the ingress network. */
   readonly usesIngress: boolean;
@@ -29,7 +30,7 @@ function portKey(protocol: PortProtocol, port: number): string {
   return `${protocol}/${port}`;
 }
 
-/** Whether `given` is what `wanted` asks for, the number aside where any would do. */
+/** Whether the allocated port satisfies the requested one. Any number satisfies a dynamic port. */
 function answers(given: PortConfig, wanted: PortConfig): boolean {
   const sameNumber = given.publishedPort === wanted.publishedPort;
   const numberFits =
@@ -52,7 +53,7 @@ export function portsAgree(service: Service): boolean {
   );
 }
 
-/** Settings that change how a port is served are updated too, but do not cost it a dynamic number. */
+/** Also compares the settings that must be updated but do not cost a dynamic port its number. */
 function agrees(given: PortConfig, wanted: PortConfig): boolean {
   return (
     answers(given, wanted) &&
@@ -61,7 +62,7 @@ function agrees(given: PortConfig, wanted: PortConfig): boolean {
   );
 }
 
-/** Gives every service the ports of its spec. Fixed numbers are served before any-number ones. */
+/** Allocates the ports in each service's spec. Services with only fixed ports go before those with dynamic ones. */
 export function planPorts(view: StateView): PortPlan {
   const { unchecked, withPorts, usesIngress } = view.derived(connectedServices);
   const services = new Map<string, Service>();
@@ -77,8 +78,8 @@ export function planPorts(view: StateView): PortPlan {
       ? 1
       : 0;
   const ordered = waiting.toSorted((a, b) => dynamic(a) - dynamic(b));
-  // A port its owner is about to leave counts as free, so that two services can swap ports. Where the owner then
-  // cannot move after all, it keeps what it has and the rest is planned again without it.
+  // A port that its owner is about to release counts as free, so that two services can swap ports. If the owner then
+  // fails to move, it keeps its ports and the rest is planned again.
   const stuck = new Set<string>();
   for (;;) {
     const plan = attempt(agreeing, ordered, stuck);
@@ -92,7 +93,7 @@ function oldestFirst(a: Service, b: Service): number {
   return a.meta.createdAt - b.meta.createdAt || (a.id < b.id ? -1 : 1);
 }
 
-/** One try for the `waiting`, in which services of `stuck` keep the ports they have until they get those they want. */
+/** One allocation attempt for `waiting`. Services in `stuck` keep their current ports until they get the new ones. */
 function attempt(
   agreeing: readonly Service[],
   waiting: readonly Service[],
@@ -109,7 +110,7 @@ function attempt(
   }
   const services = new Map<string, Service>();
   const reasons = new Map<string, string>();
-  // Who is refused is asked again after the others, so that its reason holds for the end of the plan.
+  // Failed services are retried after all others, so that the recorded reason is still true at the end of the plan.
   for (let served = -1; served < services.size; ) {
     served = services.size;
     reasons.clear();
@@ -120,7 +121,7 @@ function attempt(
       else reasons.set(service.id, ports.reason);
     }
   }
-  // A service that could not move still publishes what it had.
+  // A service that could not move still publishes its old ports.
   const publishing = [
     ...agreeing,
     ...services.values(),
@@ -129,7 +130,7 @@ function attempt(
   return { services, reasons, usesIngress: publishing.some(usesIngressNetwork) };
 }
 
-/** Moves the service's claims in `owners` from its old ports to its new ones; on refusal nothing moves. */
+/** Moves the service's entries in `owners` from its old ports to its new ones. On failure `owners` is unchanged. */
 function givePorts(service: Service, owners: PortOwners): Result<readonly PortConfig[]> {
   const taken = new Set<string>();
   const free = (key: string): boolean => {
@@ -144,7 +145,7 @@ function givePorts(service: Service, owners: PortOwners): Result<readonly PortCo
     taken.add(key);
   }
   const given: PortConfig[] = [];
-  // Numbers the service already has are settled before new ones are looked for, so that none is taken over.
+  // Dynamic ports that already have a number are resolved first, so that a new port cannot take it.
   const numbers = new Map<PortConfig, number>();
   const dynamic = wanted.filter((port) => port.publishMode === 'ingress' && port.publishedPort === 0);
   for (const choose of [stickyPort, lowestDynamicPort()]) {
@@ -181,7 +182,7 @@ function conflictReason(key: string, owner: Service | undefined, service: Servic
 
 type PortChoice = (service: Service, port: PortConfig, free: (key: string) => boolean) => number | null;
 
-/** The number the service already has for this port description. */
+/** The number that the service already has for this port. */
 const stickyPort: PortChoice = (service, port, free) => {
   const previous = service.endpoint.ports.find(
     (given) => answers(given, port) && free(portKey(given.protocol, given.publishedPort)),
@@ -189,7 +190,9 @@ const stickyPort: PortChoice = (service, port, free) => {
   return previous?.publishedPort ?? null;
 };
 
-/** The lowest free number. What is taken stays taken while it is used, so each search goes on from the last. */
+/**
+ * Chooses the lowest free number. Nothing is freed while the chooser is in use, so each search resumes from the last.
+ */
 function lowestDynamicPort(): PortChoice {
   const next = new Map<PortProtocol, number>();
   return (_service, { protocol }, free) => {

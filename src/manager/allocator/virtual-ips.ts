@@ -1,23 +1,23 @@
 /**
- * Virtual addresses of services: one for each network of a service in VIP mode, and one on the ingress network where
- * it publishes ports there.
+ * Allocates virtual IPs (VIPs): one on each overlay network of a service in VIP mode, and one on the ingress network if
+ * the service publishes ports there.
  *
- * Invariants: an address stays with its service and network over updates and changes of leader, and is freed with
- * the service or when the service leaves the network; a service without all of its addresses says why.
+ * Invariants: a VIP survives updates and leader changes, and is freed when its service is removed or leaves the
+ * network. A service that lacks a VIP gets a reason.
  */
 import type { Network, NetworkAttachment, Service } from '../../model/objects.ts';
 import { usesIngressNetwork } from './connected-services.ts';
 import { isAllocated, isOverlay } from './network-allocation.ts';
 import type { NetworkPool } from './network-pools.ts';
 
-/** What must change at one service. */
+/** The VIPs that a service keeps, and the networks on which it needs a new one. */
 export interface VirtualIpNeed {
   readonly service: Service;
   readonly keep: readonly NetworkAttachment[];
   readonly gain: readonly Network[];
 }
 
-/** The services whose virtual addresses must change. */
+/** The services whose VIPs must change. */
 export function findVirtualIpNeeds(
   services: Iterable<Service>,
   networks: ReadonlyMap<string, Network>,
@@ -46,7 +46,7 @@ function wantedNetworks(
   return [...wanted].filter((network) => isOverlay(network) && isAllocated(network));
 }
 
-/** `services` with their addresses; what could not be given is noted in `reasons` by service id. */
+/** Returns `services` with their VIPs. Failures are added to `reasons` by service id. */
 export function allocateVirtualIps(
   services: ReadonlyMap<string, Service>,
   needs: readonly VirtualIpNeed[],

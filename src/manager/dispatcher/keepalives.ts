@@ -1,10 +1,9 @@
 /**
- * Heartbeats of nodes over their watches, answered together once a period: a thousand of them cost the leader a wake-up, not
- * a thousand, and no TLS (ADR 16).
+ * Responds to the keepalive bytes of all nodes in one round per period, so that a thousand heartbeats cost the leader
+ * one wake-up and no TLS (ADR 16).
  *
- * Data owned: in which round each node is to have asked, and the timer while there is one. Rounds are a period apart on a fixed
- * grid, as the questions of a node are, so that one look finds each. Invariant: what is not asked in time is not waited for;
- * the node then sends a whole heartbeat.
+ * Rounds lie on a fixed grid, one period apart like a node's keepalive bytes, so a single poll finds each byte. A node
+ * whose byte is overdue is dropped, and falls back to a full heartbeat.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KEEPALIVE_BYTES_MAX } from '../../model/session/liveness.ts';
@@ -14,17 +13,19 @@ import type { KeepaliveConnection } from '../../rpc/types.ts';
 interface Expected {
   readonly nodeId: NodeId;
   readonly answer: () => boolean;
-  /** Rounds from one question to the next. */
+  /** Rounds between two keepalive bytes. */
   readonly periods: number;
   round: number;
-  /** Rounds in a row that found no question. */
+  /** Consecutive rounds without a byte from the node. */
   misses: number;
 }
 
-/** Periods after which a node that did not ask is expected no more. */
+/** Missed rounds after which a node is dropped. */
 const LATE_PERIODS_MAX = 3;
 
-/** Questions at a pace that is new to a node: in a cluster that grows, it is soon to be told a slower one. */
+/**
+ * Keepalive bytes allowed at an interval that is new to a node. Few, since a growing cluster soon needs a longer one.
+ */
 const FIRST_BEATS = 8;
 
 export class KeepaliveResponder {
@@ -32,20 +33,20 @@ export class KeepaliveResponder {
   readonly #onBeat: (nodeId: NodeId, nowMs: number) => number;
   readonly #expected = new Map<NodeId, Expected>();
   readonly #byRound = new Map<number, Set<Expected>>();
-  /** The next round. Its time is this many periods of the monotonic clock. */
+  /** The next round, which is due at this many periods on the monotonic clock. */
   #round = 0;
   #timer: Timer | null = null;
 
-  /** `onBeat` returns the periods that the node's heartbeats are to be apart by now. */
+  /** `onHeartbeat` returns the current number of periods between the node's heartbeats. */
   constructor(clock: Clock, onBeat: (nodeId: NodeId, nowMs: number) => number) {
     this.#clock = clock;
     this.#onBeat = onBeat;
   }
 
   /**
-   * Lets the node ask over `watch` every `everyMs`, a whole number of periods, from now on.
-   * `heartbeatMs`, the period, stays the same until {@link clear}.
-   * @returns how often it may until its next whole heartbeat; 0: it cannot be answered there.
+   * Expects a byte on `connection` every `everyMs`, a whole number of periods. The period, `heartbeatMs`, must stay the
+   * same until {@link clear}.
+   * @returns how many bytes the node may send before its next full heartbeat; 0 if the connection cannot carry them.
    */
   expect(
     nodeId: NodeId,
@@ -68,7 +69,7 @@ export class KeepaliveResponder {
     return before?.periods === periods ? KEEPALIVE_BYTES_MAX : FIRST_BEATS;
   }
 
-  /** Answers nobody until it is expected again. */
+  /** Drops all nodes until they are expected again. */
   clear(): void {
     this.#expected.clear();
     this.#byRound.clear();
@@ -96,10 +97,11 @@ export class KeepaliveResponder {
     const nowMs = this.#clock.monotonicMs();
     for (const expected of this.#byRound.get(this.#round) ?? []) {
       if (expected.answer()) {
-        // A new leader would not wait for one that is much slower than its role and the cluster's size call for.
+        // Drop a node that is much slower than its role and the cluster size require: a new leader would not wait for
+        // it.
         const isTooSlow = this.#onBeat(expected.nodeId, nowMs) < expected.periods - 1;
         if (isTooSlow) this.#expected.delete(expected.nodeId);
-        // It may have been late on its way only, and keep to its pace.
+        // A late byte may only have been delayed in transit, with the node still on its schedule.
         else this.#putOff(expected, Math.max(1, expected.periods - Math.min(1, expected.misses)));
         expected.misses = 0;
       } else if (expected.misses++ < LATE_PERIODS_MAX) this.#putOff(expected, 1);

@@ -1,8 +1,6 @@
 /**
- * What the dispatcher writes of nodes.
- *
- * Data owned: the last change of each node that is under way. Invariant: changes of one node happen one after the other, so that
- * a late "down" never outlasts a return.
+ * The dispatcher's writes to node objects. They are serialized per node, so that a late "down" cannot overwrite a newer
+ * "ready".
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -11,7 +9,7 @@ import type { Action, Proposer } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { removed } from './responses.ts';
 
-/** Times that a change is made anew because somebody else changed the node first. */
+/** Limit on attempts after version conflicts. */
 const ATTEMPTS_MAX = 20;
 
 export class NodeWrites {
@@ -24,12 +22,12 @@ export class NodeWrites {
     this.#proposer = proposer;
   }
 
-  /** Resolves once the changes that are under way have ended, in whatever way. */
+  /** Resolves once all writes in flight have settled. */
   async settled(): Promise<void> {
     await Promise.all(this.#last.values());
   }
 
-  /** Runs one change of a node after those before it. */
+  /** Runs `run` after the node's earlier writes have settled. */
   async serially<T>(nodeId: NodeId, run: () => Promise<T>): Promise<T> {
     const result = (this.#last.get(nodeId) ?? Promise.resolve()).then(run);
     const settled = result.then(
@@ -44,7 +42,9 @@ export class NodeWrites {
     }
   }
 
-  /** Writes what `change` makes of the node; null: it is so already. NOT_FOUND for a removed node, else UNAVAILABLE. */
+  /**
+   * Writes the result of `change`, unless it is null. Rejects with NOT_FOUND for a removed node, otherwise UNAVAILABLE.
+   */
   async update(
     nodeId: NodeId,
     change: (node: ClusterNode) => ClusterNode | null,
@@ -59,7 +59,7 @@ export class NodeWrites {
       const result = await this.#proposer.propose([action], signal);
       if (result.kind === 'applied') return;
       if (result.kind !== 'refused') {
-        throw new SwarmdError('UNAVAILABLE', `the node's state cannot be written now (${result.kind})`);
+        throw new SwarmdError('UNAVAILABLE', `failed to write the node's state (${result.kind})`);
       }
     }
     throw new SwarmdError('UNAVAILABLE', `the state of node ${nodeId} changes too fast to be written`);

@@ -1,4 +1,4 @@
-/** PURE: small things the dispatcher says and reads: refusals, peers, the status of a node. */
+/** The dispatcher's errors, and helpers for peers and node status. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, NodeStatus } from '../../model/objects.ts';
@@ -18,14 +18,14 @@ export function statusOf(
   return { state, since, message, address };
 }
 
-/** What a node is to be. A manager on its way out stays one until it has left the consensus group. */
+/** The node's role message. A manager that is being demoted stays one until it has left the Raft cluster. */
 export function roleOf(node: ClusterNode): Extract<SessionMessage, { kind: 'role' }> {
   const { manager } = node;
   if (manager === undefined) return { kind: 'role', role: 'worker', raftId: 0 };
   return { kind: 'role', role: 'manager', raftId: manager.raftId };
 }
 
-/** The session named is not the current one of the node. */
+/** The request names a session that is not the node's current one. */
 export function sessionOver(): SwarmdError {
   return new SwarmdError('FAILED_PRECONDITION', 'the session is over; open a new one', {
     details: { reason: 'unknown-session' },
@@ -34,7 +34,7 @@ export function sessionOver(): SwarmdError {
 
 /** Leadership ended while the request was served. */
 export function notLeading(): SwarmdError {
-  return new SwarmdError('FAILED_PRECONDITION', 'this manager is not the leader any more; ask another one');
+  return new SwarmdError('FAILED_PRECONDITION', 'this manager is no longer the leader; try another manager');
 }
 
 /** The host of a peer's `host:port`, without brackets and IPv4-mapped prefix. */

@@ -1,10 +1,11 @@
 /**
- * The leader's end of worker sessions: drives the pure dispatcher by RPC, the clock and the change feed.
+ * The leader's side of worker sessions: drives the dispatcher core from RPCs, the clock and the change feed.
  *
- * Data owned: the dispatcher core of this term, one stream a session, status reports waiting to be proposed.
- * Invariants: only the leader serves sessions; a status report is answered only once it is committed; when
- * leadership ends every session ends, and workers find the new leader; what a node's state is set to follows its
- * sessions in order; a slow worker costs bounded memory.
+ * Invariants:
+ * - Only the leader serves sessions. They all end with its term, and workers then find the new leader.
+ * - A status report is acknowledged only after it is committed.
+ * - Writes to a node's state follow the order of its sessions.
+ * - A slow worker costs bounded memory.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -46,11 +47,11 @@ export interface DispatcherDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** Heartbeats a second from which on nodes are to have watches; left out, what is usual. */
+  /** Overrides the default heartbeat budget. */
   readonly beatsASecond?: number;
   /** The node of this leader. */
   readonly ownNode?: NodeId;
-  /** Whether a TCP connection to the address is accepted. Left out, no manager is probed. */
+  /** Probes other managers' ports. If omitted, none is probed. */
   readonly isListening?: ListenProbe;
 }
 
@@ -61,19 +62,19 @@ interface OpenSession {
   readonly nodeId: NodeId;
   readonly connection: RpcConnection;
   readonly queue: SessionMessage[];
-  /** Aborts when the session is over; its reason, if a SwarmdError, is what the worker is told. */
+  /** Aborts when the session ends. If the reason is a SwarmdError, it is sent to the worker. */
   readonly over: AbortController;
   wake: (() => void) | null;
-  /** What the node may open its next watch with; null: it was not asked to. */
+  /** The token that authorizes the node's next keepalive connection; null if none is on offer. */
   watchToken: string | null;
   watch: KeepaliveConnection | null;
 }
 
-/** Messages waiting for a slow worker; over it the session ends and the worker starts afresh. */
+/** Limit on messages queued for a slow worker. Beyond it the session ends and the worker opens a new one. */
 const SESSION_QUEUE_MAX = 10_000;
-/** A worker that takes no message for this long loses its session, milliseconds. */
+/** A worker that reads no message for this long loses its session. */
 const SESSION_STALL_MS = 30_000;
-/** Messages of many items that are written in one turn of the event loop: some 20 ms of work, where all nodes' take seconds. */
+/** Large messages written per event loop iteration: about 20 ms of work, where writing to all nodes takes seconds. */
 const LARGE_MESSAGES_A_TURN = 64;
 
 function isLarge(message: SessionMessage): boolean {
@@ -91,7 +92,7 @@ export class DispatcherServer {
   readonly #pace = new BroadcastPace();
   readonly #largeMessages = new Throttle(LARGE_MESSAGES_A_TURN);
   readonly #shortBeats: KeepaliveResponder;
-  /** Set while changes that concern all nodes gather. */
+  /** Set while a broadcast is being delayed. */
   #tellAll: Timer | null = null;
   readonly #reports: StatusBatcher;
   #peers: readonly ManagerPeer[] = [];
@@ -136,7 +137,7 @@ export class DispatcherServer {
     for (const change of changes) {
       if (change.table === 'cluster' && change.after !== null) {
         this.#core.setHeartbeat(change.after.spec.heartbeatMs);
-        // Nodes are told with their next whole heartbeat.
+        // Nodes learn the new period from their next full heartbeat.
         this.#shortBeats.clear();
       }
       if (change.table !== 'node') continue;
@@ -188,8 +189,8 @@ export class DispatcherServer {
     const session = await this.#nodes.serially(nodeId, () => this.#open(nodeId, request, context));
     const { log } = this.#dependencies;
     const leave = (): void => session.over.abort();
-    // A worker that leaves the stream (or the connection) gives up the session at once; the node's state
-    // still waits for the heartbeats to run out, so that a quick return costs nothing.
+    // Closing the stream or the connection ends the session at once. The node is marked down only when its heartbeat
+    // deadline passes, so a quick reconnect costs nothing.
     context.signal.addEventListener('abort', leave, { once: true });
     void stream.closed.then(leave);
     if (context.signal.aborted) leave();
@@ -205,12 +206,12 @@ export class DispatcherServer {
     }
   }
 
-  /** Registers the node as ready and opens its session; the older one ends. */
+  /** Registers the node as ready and opens its session, ending any older one. */
   async #open(nodeId: NodeId, request: SessionRequest, context: RpcContext): Promise<OpenSession> {
     const { store, random, clock, log } = this.#dependencies;
     await this.#register(nodeId, request, context);
-    // While the node's state was written this term may have ended, or the worker gone: it must not replace the
-    // session the worker has by now.
+    // During the write, the term may have ended or the worker may have left. An abandoned request must not replace a
+    // session that the worker has opened since.
     if (this.#abort.signal.aborted) throw notLeading();
     if (context.signal.aborted)
       throw new SwarmdError('CANCELLED', 'the worker left before its session opened');
@@ -246,14 +247,14 @@ export class DispatcherServer {
     return session;
   }
 
-  /** Writes what is queued, as fast as the worker takes it. Throws the reason the session ended for, if any. */
+  /** Writes queued messages as fast as the worker reads them. Throws the error that ended the session, if any. */
   async #pump(session: OpenSession, stream: RpcStream): Promise<void> {
     const { signal } = session.over;
     const { clock } = this.#dependencies;
     while (!signal.aborted) {
       const message = session.queue.shift();
       if (message === undefined) {
-        // Differences that gathered while the worker was busy.
+        // Send the changes that accumulated while the worker was busy.
         if (this.#core.acceptsAgain(session.nodeId)) this.#flushSoon();
         await new Promise<void>((resolve) => (session.wake = resolve));
         continue;
@@ -292,14 +293,14 @@ export class DispatcherServer {
     return { heartbeatMs, nextMs, watch: `${nodeId}.${session.watchToken}` };
   }
 
-  /** Takes a liveness notice: the node's heartbeats get no response, and it may be about to reconnect. */
+  /** Handles a liveness notice: the node's heartbeats get no response, and it may be about to reconnect. */
   alive(params: unknown, context: RpcContext): null {
     const nowMs = this.#dependencies.clock.monotonicMs();
     if (!this.#core.alive(requirePeer(context), sessionIdOf(params), nowMs)) throw sessionOver();
     return null;
   }
 
-  /** Takes a watch that a node opened because it was asked to; false: it was not. */
+  /** Accepts a keepalive connection. False if its token was not offered. */
   watch(token: string, watch: KeepaliveConnection): boolean {
     const [nodeId, secret] = token.split('.') as [NodeId, string?];
     const session = this.#sessions.get(nodeId);
@@ -311,7 +312,9 @@ export class DispatcherServer {
     return true;
   }
 
-  /** Its daemon is gone, or will be back soon: its machine says no more than that. */
+  /**
+   * Closes the keepalive connection of an ended session: it would only prove that the machine is up, not the daemon.
+   */
   #endWatch({ id, nodeId, watch }: OpenSession): void {
     if (watch === null) return;
     watch.close();
@@ -323,31 +326,31 @@ export class DispatcherServer {
   #watchLost(session: OpenSession, silentMs: number): void {
     session.watch = null;
     if (this.#sessions.get(session.nodeId) !== session) return;
-    this.#dependencies.log.debug('watch lost: waiting for a heartbeat', { node: session.nodeId, silentMs });
+    this.#dependencies.log.debug('keepalive connection lost; waiting for a heartbeat', { node: session.nodeId, silentMs });
     session.connection.allowSilence(0);
     this.#core.unwatched(session.nodeId, this.#dependencies.clock.monotonicMs() - silentMs, silentMs > 0);
     this.#arm();
   }
 
-  /** Takes a worker's reports; resolves once they are committed. */
+  /** Handles a worker's status reports, and resolves once they are committed. */
   async status(params: unknown, context: RpcContext): Promise<null> {
     const nodeId = requirePeer(context);
     if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
     const { store } = this.#dependencies;
-    // What is said of other nodes' tasks would be skipped by every replica: it need not reach the log.
+    // Every replica would skip reports about other nodes' tasks, so keep them out of the log.
     const actions = parseReports(nodeId, params).filter(({ id }) => store.get('task', id)?.nodeId === nodeId);
     if (actions.length > 0) await this.#reports.commit(actions);
     return null;
   }
 
-  /** The node's daemon ends and will be back: it keeps its tasks meanwhile. Resolves once any leader will know that. */
+  /** Handles a restart notice: the node keeps its tasks while its daemon is away. Resolves once that is committed. */
   async restart(params: unknown, context: RpcContext): Promise<null> {
     const nodeId = requirePeer(context);
     const { clock, log } = this.#dependencies;
     await this.#nodes.serially(nodeId, async () => {
       if (!this.#core.isCurrent(nodeId, sessionIdOf(params))) throw sessionOver();
       this.#core.restarts(nodeId, clock.monotonicMs());
-      log.info('node restarts', { node: nodeId });
+      log.info('node is restarting', { node: nodeId });
       await this.#setState(nodeId, 'disconnected', 'its daemon restarts');
     });
     return null;
@@ -364,7 +367,7 @@ export class DispatcherServer {
     await this.#nodes.settled();
   }
 
-  /** Writes what the node says of itself, and that it is ready. */
+  /** Writes the node's own description and marks it ready. */
   async #register(nodeId: NodeId, request: SessionRequest, context: RpcContext): Promise<void> {
     const address = request.address === '' ? hostOf(context.connection.remoteAddress) : request.address;
     await this.#nodes.update(
@@ -395,7 +398,7 @@ export class DispatcherServer {
   }
 
   #flush(): void {
-    // A worker with messages still to take gets the next ones later, all differences in between as one.
+    // Backpressure: a worker with queued messages gets its changes later, coalesced into one set.
     const accepts = (nodeId: NodeId): boolean => this.#sessions.get(nodeId)?.queue.length === 0;
     const { store, clock } = this.#dependencies;
     const nowMs = clock.monotonicMs();
@@ -414,7 +417,7 @@ export class DispatcherServer {
       : null;
   }
 
-  /** What many nodes are told alike is encoded once; so is what many tasks have in common. */
+  /** Lists shared between nodes are encoded once, and so are parts shared between tasks. */
   #sendSet(session: OpenSession, message: AssignmentMessage): void {
     const sent = sharingParts(message);
     if (sent === message && message.put.length > 0) encodeOnce(message.put);
@@ -432,8 +435,8 @@ export class DispatcherServer {
   }
 
   #endSlow(session: OpenSession): void {
-    this.#dependencies.log.warn('session ended: the worker does not keep up', { node: session.nodeId });
-    const error = new SwarmdError('RESOURCE_EXHAUSTED', 'the worker does not keep up; open a new session');
+    this.#dependencies.log.warn('session ended: the worker is too slow', { node: session.nodeId });
+    const error = new SwarmdError('RESOURCE_EXHAUSTED', 'the worker is too slow; open a new session');
     if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId);
     session.queue.length = 0;
     session.over.abort(error);
@@ -463,15 +466,15 @@ export class DispatcherServer {
     this.#arm();
   }
 
-  /** Never rejects: a node that cannot be marked now expires again. */
+  /** Never rejects: if the write fails, the node expires again. */
   async #markDown(nodeId: NodeId): Promise<void> {
     const { clock, log, store, ownNode } = this.#dependencies;
     const node = store.get('node', nodeId);
-    // It came back while this waited for its turn, or is none any more.
+    // The node reconnected or was removed while this write was queued.
     if (this.#sessions.has(nodeId) || this.#core.isAwaited(nodeId) || node === undefined) return;
     try {
       if (nodeId === ownNode) {
-        // This process runs, so its tasks do. The node is only given no new ones.
+        // This process is running, so its tasks are too. Only stop scheduling new ones on it.
         if (node.status.state === 'ready')
           await this.#setState(nodeId, 'disconnected', 'its worker has no session');
         return;
@@ -485,7 +488,7 @@ export class DispatcherServer {
       );
     } catch (error) {
       if (this.#abort.signal.aborted) return;
-      log.warn('node could not be marked down', { node: nodeId, error: errorMessage(error) });
+      log.warn('failed to mark node down', { node: nodeId, error: errorMessage(error) });
       this.#core.expireAgain(nodeId, clock.monotonicMs());
       this.#arm();
     }

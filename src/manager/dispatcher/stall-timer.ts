@@ -1,7 +1,7 @@
-/** One timer that is set anew all the time, and tells when it shows that this process did not run. */
+/** A resettable timer that also detects process stalls, by noticing that it is overdue. */
 import type { Clock, Timer } from '../../base/clock.ts';
 
-/** A timer that is this much late shows that this process did not run, milliseconds. */
+/** Lateness above which the process counts as having stalled. */
 const LATE_MS = 100;
 
 export class StallTimer {
@@ -11,14 +11,14 @@ export class StallTimer {
   #timer: Timer | null = null;
   #dueMs = Infinity;
 
-  /** `onLate` is called before `onDue`, and before the timer is set anew. */
+  /** `onLate` is called before `onDue`, and before the timer is reset. */
   constructor(clock: Clock, onDue: () => void, onLate: (lateMs: number) => void) {
     this.#clock = clock;
     this.#onDue = onDue;
     this.#onLate = onLate;
   }
 
-  /** Sets it to what `dueMs` gives, monotonic time; null: to nothing. */
+  /** Resets the timer to the monotonic time that `dueMs` returns; null leaves it unset. */
   set(dueMs: (nowMs: number) => number | null): void {
     this.#noteLateness();
     this.#timer?.cancel();

@@ -1,20 +1,20 @@
 /**
- * Workers' reports on their way to the log. While one batch is on its way the next one gathers: load makes batches larger,
- * not slower. Invariant: a report is answered only once it is committed, or with the reason why it is not.
+ * Group commit for workers' status reports: while one batch is in flight the next accumulates, so load makes batches
+ * larger rather than slower. A report is acknowledged only after it is committed.
  */
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import { proposeAll } from '../api/propose-all.ts';
 import type { Action, Proposer } from '../state/actions.ts';
 
-/** Status updates taken but not yet proposed; over it reports are refused and the worker sends them again. */
+/** Limit on status updates waiting to be proposed. Beyond it reports are rejected, and workers retry them. */
 const REPORTS_PENDING_MAX = 10_000;
 
-/** The reports of one term of leadership, which ends with `signal`. */
+/** Batches the reports of one leadership term, which ends when `signal` aborts. */
 export class StatusBatcher {
   readonly #proposer: Proposer;
   readonly #signal: AbortSignal;
   #gathering: { readonly actions: Action[]; readonly committed: Promise<void> } | null = null;
-  /** Resolves when every batch so far is answered. */
+  /** Resolves when all batches so far have settled. */
   settled: Promise<void> = Promise.resolve();
 
   constructor(proposer: Proposer, signal: AbortSignal) {
@@ -22,7 +22,7 @@ export class StatusBatcher {
     this.#signal = signal;
   }
 
-  /** Rejects with RESOURCE_EXHAUSTED or UNAVAILABLE where the worker has to send the report again. */
+  /** Rejects with RESOURCE_EXHAUSTED or UNAVAILABLE if the worker must retry the report. */
   async commit(report: readonly Action[]): Promise<void> {
     if (this.#gathering === null) {
       const actions = [...report];
@@ -44,6 +44,6 @@ export class StatusBatcher {
     });
     if (interruption === null) return;
     const { kind } = interruption.result;
-    throw new SwarmdError('UNAVAILABLE', `the status report was not taken (${kind}); send it again`);
+    throw new SwarmdError('UNAVAILABLE', `the status report was not committed (${kind}); send it again`);
   }
 }

@@ -1,17 +1,14 @@
-/**
- * Spreads work over turns of the event loop, so that heartbeats and requests are served in between.
- * Invariant: who waits gets through in the order of coming.
- */
+/** Spreads work over event loop iterations in FIFO order, so that heartbeats and requests are served in between. */
 export class Throttle {
   readonly #each: number;
   readonly #waiting: (() => void)[] = [];
 
-  /** Lets `each` through in one turn. */
+  /** Admits `perIteration` callers per event loop iteration. */
   constructor(each: number) {
     this.#each = each;
   }
 
-  /** Resolves in this turn's last phase, or in a later turn's. */
+  /** Resolves in the check phase of this or a later iteration. */
   pass(): Promise<void> {
     if (this.#waiting.length === 0) setImmediate(() => this.#open());
     return new Promise((resolve) => this.#waiting.push(resolve));

@@ -1,4 +1,4 @@
-/** Refusals about the group of managers: no leader, one of an older version, and nodes that were removed. */
+/** Errors about cluster membership: no leader, a leader of an older version, and removed nodes. */
 import { SwarmdError } from '../../base/errors.ts';
 import { parseParams } from '../../model/validation/api-schema.ts';
 import type { Cluster } from '../../model/objects.ts';
@@ -8,18 +8,18 @@ import type { PeerIdentity } from '../../rpc/types.ts';
 import type { LeaderMethod } from '../api/methods.ts';
 import type { StateView } from '../state/view.ts';
 
-/** What a node that was removed is told. */
+/** The message that a removed node gets. */
 export const REMOVED_NODE =
   'this node was removed from the cluster; run "swarmd leave --force" on it, then join again';
 
-/** Why no change can be made now, and what would help. `details`: voters, and how many of them are needed. */
+/** The error for a cluster without a leader. Its details give the number of voters and the quorum. */
 export function noLeaderError({ members, memberId }: RaftStatus): SwarmdError {
   const voters = members.filter((member) => member.voter).length;
   const needed = Math.floor(voters / 2) + 1;
   if (!members.some((member) => member.id === memberId)) {
     return new SwarmdError(
       'NO_LEADER',
-      'this manager is not part of the group of managers yet (or any more); wait until the leader added it, or ask another manager',
+      'this manager is not a member of the Raft cluster; wait until the leader has added it, or try another manager',
       { details: { voters, needed } },
     );
   }
@@ -30,19 +30,19 @@ export function noLeaderError({ members, memberId }: RaftStatus): SwarmdError {
   );
 }
 
-/** How a manager refuses what it has never heard of. */
+/** Matches a manager's error, in this or a released version, for an unknown method, field or parameter. */
 const UNHEARD_OF = /^there is no API method |: unknown field; | has no parameter /;
 
 /**
- * What the leader threw at a call that was forwarded to it. Where it does not know what this version does, in the middle of an
- * upgrade, the error says that instead of calling it a mistake.
+ * Translates the leader's error for a forwarded call. During an upgrade, an older leader may reject something that this
+ * version supports; the error then advises upgrading rather than blaming the input.
  */
 export function leaderRefusal(error: unknown, method: LeaderMethod, params: unknown): unknown {
   if (!(error instanceof SwarmdError) || !UNHEARD_OF.test(error.message) || !isKnownHere(method, params))
     return error;
   return new SwarmdError(
     'FAILED_PRECONDITION',
-    `the manager that leads is of an older version and does not know this yet; upgrade all managers, then try again (it said: ${error.message})`,
+    `the leader runs an older version that does not support this request; upgrade all managers, then try again (leader's error:${error.message})`,
     { cause: error },
   );
 }
@@ -60,7 +60,7 @@ function isKnownHere(method: LeaderMethod, params: unknown): boolean {
   }
 }
 
-/** The nodes that were removed from the cluster and whose certificates have not ended yet. */
+/** The removed nodes whose certificates have not expired yet. */
 export class BlockedNodes {
   readonly #view: StateView;
   #list: Cluster['blockedNodes'] | null = null;
@@ -70,7 +70,7 @@ export class BlockedNodes {
     this.#view = view;
   }
 
-  /** Their ids; the same set until it changes. */
+  /** Returns the same set object until the ids change. */
   ids(): ReadonlySet<string> {
     const [cluster] = this.#view.all('cluster');
     if (cluster !== undefined && cluster.blockedNodes !== this.#list) {
@@ -80,7 +80,7 @@ export class BlockedNodes {
     return this.#ids;
   }
 
-  /** Tells the ids at once, and again whenever the function that is returned finds others. */
+  /** Calls `listener` with the ids now, and returns a function that calls it again if they have changed. */
   teller(tell: (nodeIds: readonly string[]) => void): () => void {
     let told: ReadonlySet<string> | null = null;
     const look = (): void => {
@@ -97,7 +97,7 @@ export class BlockedNodes {
     return this.ids().has(nodeId);
   }
 
-  /** Throws PERMISSION_DENIED for a node that was removed. */
+  /** Throws PERMISSION_DENIED for a removed node. */
   refuse(peer: PeerIdentity | null): void {
     if (peer === null || !this.has(peer.nodeId)) return;
     throw new SwarmdError('PERMISSION_DENIED', REMOVED_NODE, { details: { reason: 'removed' } });

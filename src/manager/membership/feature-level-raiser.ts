@@ -5,7 +5,7 @@ import type { Proposer } from '../state/actions.ts';
 import { clusterLevel, planRaise } from '../state/feature-levels.ts';
 import type { StoreStateMachine } from '../state-machine.ts';
 
-/** Wait before a raise that was not applied is planned again, milliseconds. */
+/** Delay before retrying a raise that was not applied. */
 const RETRY_MS = 1_000;
 
 export interface LevelRaiserDependencies {
@@ -15,7 +15,7 @@ export interface LevelRaiserDependencies {
   readonly log: Logger;
 }
 
-/** The raises of one term of leadership, one at a time. */
+/** Proposes raises, one at a time, for one term of leadership. */
 export class LevelRaiser {
   readonly #dependencies: LevelRaiserDependencies;
   readonly #abort = new AbortController();

@@ -1,8 +1,8 @@
 /**
- * The state's side of a group that was forced to go on without members: their nodes are managers no more.
+ * Demotes the nodes of managers that a forced new cluster removed from Raft.
  *
- * The leader does this whenever the group says that members were expelled, so that a crash between the two leaves
- * nothing half done. Services, tasks, networks and join secrets stay as they are.
+ * The leader does this whenever Raft lists force-removed members, so a crash between the two steps leaves nothing half
+ * done. Services, tasks, networks and join secrets are unchanged.
  */
 import type { ClusterNode } from '../../model/objects.ts';
 import { type ApiContext, commitLatest } from '../api/commit.ts';
@@ -10,8 +10,8 @@ import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 
 /**
- * What makes workers of the managers among `expelled` member ids. Whether they are up is the dispatcher's to say: its
- * worker may have a session with this leader by now.
+ * The actions that demote the managers with the given member ids. Node status is left to the dispatcher, since their
+ * workers may already have sessions with this leader.
  */
 export function retirements(view: StateView, expelled: readonly number[]): Action[] {
   const actions: Action[] = [];
@@ -24,7 +24,7 @@ export function retirements(view: StateView, expelled: readonly number[]): Actio
   return actions;
 }
 
-/** Commits what {@link retirements} says, in one batch. */
+/** Commits the {@link retirements} in one batch. */
 export async function retireForceRemoved(
   context: ApiContext,
   expelled: readonly number[],

@@ -1,8 +1,8 @@
 /**
- * Which daemon is a node: the leader's part in refusing copies of a data directory, and in telling a new node which
- * earlier nodes of its machine will not return (ADR 35).
+ * Decides which daemon owns a node identity. The leader rejects copies of a data directory, and reports to a new node
+ * which earlier nodes of its machine will never return (ADR 35).
  *
- * Invariant: a daemon keeps its node for as long as it responds on the connection of its session. A session alone proves
+ * Invariant: a daemon keeps its node as long as it responds on its session's connection. The session alone proves
  * nothing, because it outlasts a machine that lost power.
  */
 import { SwarmdError } from '../../base/errors.ts';
@@ -18,10 +18,10 @@ export const HOLDER_METHOD = 'node.holder';
 export const FATES_METHOD = 'node.fates';
 /** Served by every daemon: an id that differs between any two processes. */
 export const INSTANCE_METHOD = 'node.instance';
-/** Served by every daemon: another one runs as its node, at `holder`. */
+/** Served by every daemon: notifies it that the daemon at `holder` already runs as its node. */
 export const DUPLICATE_METHOD = 'node.duplicate';
 
-/** Time for a daemon to show that it runs, milliseconds. */
+/** Time for a daemon to respond to the probe. */
 export const HOLDER_PROBE_MS = 2_000;
 
 /** The status message of a node that a restored cluster has not heard from. */
@@ -35,7 +35,7 @@ export interface Sessions {
   connectionOf(nodeId: NodeId): RpcConnection | null;
 }
 
-/** The refusal of a second daemon. `holder` says where the first one runs. */
+/** The error for a second daemon. `holder` is where the first one runs. */
 export function duplicateError(nodeId: string, holder: string): SwarmdError {
   return new SwarmdError(
     'ALREADY_EXISTS',
@@ -65,7 +65,9 @@ export async function findHolder(
   return `${view.get('node', nodeId)?.description.hostname ?? 'another machine'} (${hostOf(held.remoteAddress)})`;
 }
 
-/** Throws before the session of a second daemon can replace that of the first, and tells the second one to exit. */
+/**
+ * Throws before a second daemon's session can replace the first one's, and notifies the second daemon so that it exits.
+ */
 export async function rejectDuplicate(
   sessions: Sessions,
   view: StateView,
@@ -80,7 +82,7 @@ export async function rejectDuplicate(
   if (previousSession !== '' && heldFrom === hostOf(connection.remoteAddress)) return;
   const holder = await findHolder(sessions, view, context);
   if (holder === null) return;
-  // Version 0.1.0 does not serve this, and logs the refusal instead.
+  // Version 0.1.0 does not serve this method, and logs the error below instead.
   await connection.call(DUPLICATE_METHOD, { holder }, { signal, timeoutMs: HOLDER_PROBE_MS }).catch(() => {});
   throw duplicateError(nodeId, holder);
 }
@@ -94,7 +96,7 @@ async function instanceAt(connection: RpcConnection, signal: AbortSignal): Promi
   }
 }
 
-/** Answers {@link FATES_METHOD}. */
+/** Handles {@link FATES_METHOD}. */
 export function nodeFates(view: StateView, params: unknown): NodeFate[] {
   const request = nodeFatesRequestSchema.safeParse(params);
   if (!request.success) throw new SwarmdError('INVALID_ARGUMENT', 'the request needs nodeIds and rpcAddress');

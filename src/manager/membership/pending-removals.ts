@@ -1,8 +1,6 @@
 /**
- * Managers that are being taken out of the consensus group, which its upkeep must not bring back meanwhile.
- *
- * Data owned: how many callers are at each member. Invariant: a member counts as leaving until the last of them is done:
- * one that fails must not give free what another is still removing.
+ * The Raft members whose removal is in progress, which the leader must not add back meanwhile. They are reference
+ * counted, so that one failed removal does not unmark a member that another call is still removing.
  */
 export class PendingRemovals {
   readonly #callers = new Map<number, number>();
@@ -11,7 +9,7 @@ export class PendingRemovals {
     return this.#callers.has(memberId);
   }
 
-  /** Runs what takes the member out. */
+  /** Marks the member while `run` removes it. */
   async during<T>(memberId: number, run: () => Promise<T>): Promise<T> {
     this.#callers.set(memberId, (this.#callers.get(memberId) ?? 0) + 1);
     try {

@@ -1,7 +1,7 @@
-/** Member ids of the consensus group. */
+/** Raft member ids. */
 import { randomBelow, type Random } from '../../base/random.ts';
 
-/** A member id: random, at most 47 bits, never 0, never used again. */
+/** A random member id in 1 .. 2^47. Ids are never reused. */
 export function newRaftId(random: Random): number {
   return randomBelow(random, 0x8000) * 0x1_0000_0000 + random.uint32() + 1;
 }

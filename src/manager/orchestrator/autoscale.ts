@@ -1,12 +1,12 @@
 /**
- * PURE: how many tasks a service is to have by what these use.
+ * Computes a service's replica count from the resource usage of its tasks.
  *
  * Invariants:
- * 1. What is not known changes nothing: a task without figures counts as idle where tasks would be added, and as just busy
- *    enough where some would be taken away.
- * 2. Tasks are taken away only when fewer would have done at every look of a whole window: one of this leader, in which
- *    nobody else changed their number.
- * 3. The number stays as it is during an update, and while one is paused.
+ * 1. Missing data changes nothing: a task without stats counts as idle for scaling up, and as exactly on target for
+ *    scaling down.
+ * 2. A service scales down only if fewer tasks would have sufficed at every evaluation in a full window. The window
+ *    restarts with a new leader, and when someone else changes the replica count.
+ * 3. The count does not change while an update is in progress or paused.
  */
 import type { AutoscaleView } from '../../model/api.ts';
 import {
@@ -22,59 +22,61 @@ import type { AutoscaleConfig } from '../../model/spec.ts';
 import type { TaskStats } from '../../model/task-io.ts';
 import { isActive, isUp } from './slots.ts';
 
-/** Time from one look at the tasks to the next, milliseconds. */
+/** Time between two samples of a task. */
 export const SAMPLE_INTERVAL_MS = 15_000;
-/** Looks further apart than this make no window, milliseconds: what was between them is not known. */
+/** A longer gap between evaluations restarts the window, because the load during the gap is unknown. */
 export const SAMPLE_GAP_MS = 3 * SAMPLE_INTERVAL_MS;
 /**
- * A task that is up for less time counts for no more than the others do on average, milliseconds.
- * What it does to begin (fill caches, compile) is no reason for more of its kind.
+ * Warm-up time. A younger task counts as no busier than the average of the others, so that startup work (filling
+ * caches, compiling) does not cause scaling.
  */
 export const SETTLED_MS = 60_000;
-/** Tasks that may be added in a minute where there are fewer than that. */
+/** By default a service may double every minute, or add this many tasks if that is more. */
 export const GROW_LEAST = 4;
-/** How far the clocks of a worker and its leader may part between two looks, milliseconds; else one of them was set. */
+/**
+ * Tolerated drift between the worker's and the leader's clock from one sample to the next. More means a clock was set.
+ */
 const CLOCK_SLACK_MS = 5_000;
 const MINUTE_MS = 60_000;
-/** What sums of fractions may be off. */
+/** Tolerance for floating-point error. */
 const ROUNDING = 1e-6;
 
-/** What a task used up to a moment, and when the leader heard of it by its monotonic clock. */
+/** A task's cumulative stats, with their arrival time on the leader's monotonic clock. */
 export interface Sample {
   readonly stats: TaskStats;
   readonly heardMs: number;
 }
 
-/** What a task uses: billionths of a core, on average since the look before, and bytes. */
+/** A task's usage: CPU in nano-CPUs, averaged since the previous sample, and memory in bytes. */
 export interface TaskUsage extends Readonly<Record<ScaledResource, number>> {
   readonly isSettled: boolean;
 }
 
-/** What was found at one look. */
+/** The result of one evaluation. */
 interface Look {
   readonly atMs: number;
-  /** Tasks there were to be at that time, and those that would have done. */
+  /** The replica count at that time; `needed` is the count that would have sufficed. */
   readonly replicas: number;
   readonly needed: number;
 }
 
-/** The looks of one leader at a service, as long as nobody else changes its number of tasks. */
+/** One leader's recent evaluations of a service, since someone else last changed its replica count. */
 export interface SampleHistory {
   readonly sinceMs: number;
-  /** The number that the last look left. */
+  /** The replica count after the last evaluation. */
   readonly replicas: number;
   readonly looks: readonly Look[];
 }
 
 export interface ScalingDecision {
-  /** How many tasks there are to be from now on, and why another number than before. */
+  /** The new replica count; `reason` explains a change. */
   readonly replicas: number;
   readonly reason: string;
   readonly view: AutoscaleView;
   readonly looks: SampleHistory;
 }
 
-/** What the tasks use that do their work, as far as two looks at a task tell. */
+/** The usage of each running task that has two usable samples. */
 export function usageOf(
   tasks: Iterable<Task>,
   before: ReadonlyMap<string, Sample>,
@@ -84,20 +86,20 @@ export function usageOf(
   for (const task of tasks) {
     const [from, to] = [before.get(task.id), now.get(task.id)];
     if (from === undefined || to === undefined || !isActive(task) || !isUp(task)) continue;
-    // Both times are of the task's node, and so is that of its status.
+    // The sample times and the status time all come from the node's clock.
     if (from.stats.atMs < task.status.at) continue;
     const tookMs = to.stats.atMs - from.stats.atMs;
     if (Math.abs(tookMs - (to.heardMs - from.heardMs)) > CLOCK_SLACK_MS) continue;
     const cpu = ((to.stats.cpuNanos - from.stats.cpuNanos) / tookMs) * 1_000;
     const memory = to.stats.memoryBytes;
-    // The counter of a task falls where a child of it ended and was not waited for.
+    // A task's CPU counter drops when a child process exits without being waited for.
     if (!(cpu >= 0 && memory >= 0)) continue;
     uses.push({ cpu, memory, isSettled: to.stats.atMs - task.status.at >= SETTLED_MS });
   }
   return uses;
 }
 
-/** Looks at the service at `nowMs` (monotonic); `before` is what the last look left, null at the first. */
+/** Evaluates the service at monotonic time `nowMs`. `before` is the history from the previous evaluation, if any. */
 export function decideScale(
   service: Service,
   config: AutoscaleConfig,
@@ -123,7 +125,7 @@ export function decideScale(
   const used = asked.texts.join(', ');
   return {
     replicas: next,
-    reason: next < replicas ? `${used}; fewer tasks did for ${timeText(config.shrinkAfterMs)}` : used,
+    reason: next < replicas ? `${used}; below target for${timeText(config.shrinkAfterMs)}` : used,
     view: {
       needed: asked.needed,
       measured: uses.length,
@@ -134,7 +136,7 @@ export function decideScale(
   };
 }
 
-/** The service with the number of tasks that was found: that is no update, and nothing to go back from. */
+/** The service with the new replica count. This is not an update, and leaves nothing to roll back. */
 export function withDecision(
   service: Service,
   { replicas, reason }: ScalingDecision,
@@ -154,7 +156,7 @@ function updateInTheWay({ updateStatus }: Service): string | null {
   switch (updateStatus?.state) {
     case 'updating':
     case 'rollback_started':
-      return 'an update goes on';
+      return 'an update is in progress';
     case 'paused':
     case 'rollback_paused':
       return 'its update is paused: update it again, or roll it back';
@@ -163,7 +165,7 @@ function updateInTheWay({ updateStatus }: Service): string | null {
   }
 }
 
-/** The number of tasks that the figures ask for, within no bounds, and what they are. */
+/** The replica count that the usage calls for, before limits, and a description of that usage. */
 function askedBy(
   config: AutoscaleConfig,
   resources: Service['spec']['task']['resources'],
@@ -183,14 +185,14 @@ function askedBy(
   return { needed: needs.length === 0 ? replicas : Math.max(...needs), texts };
 }
 
-/** @param busy how many tasks, each at its target, use as much as those whose figures are known. */
+/** @param busy the total known usage, in units of one task at its target. */
 function neededFor(busy: number, replicas: number, unknown: number): number {
   if (busy > replicas * (1 + TOLERANCE)) return Math.ceil(busy - ROUNDING);
   if (busy + unknown < replicas * (1 - TOLERANCE)) return Math.ceil(busy + unknown - ROUNDING);
   return replicas;
 }
 
-/** The uses that count. Where no task has settled yet, none does. */
+/** The usage values that count; none until at least one task has warmed up. */
 function countedUses(uses: readonly TaskUsage[], resource: ScaledResource): number[] {
   const settled = uses.filter(({ isSettled }) => isSettled);
   if (settled.length === 0) return [];
@@ -214,30 +216,30 @@ function nextNumber(config: AutoscaleConfig, looks: readonly Look[], sinceMs: nu
   return Math.min(replicas, withinBounds(config, Math.max(...ofWindow, least)));
 }
 
-/** Since when fewer tasks than there are would have done. */
+/** The time since which fewer tasks would have sufficed. */
 function lowSince(looks: readonly Look[], replicas: number, sinceMs: number): number {
   const last = looks.findLastIndex(({ needed }) => needed >= replicas);
   return last < 0 ? sinceMs : (looks[last + 1]?.atMs ?? (looks.at(-1) as Look).atMs);
 }
 
 function unknownYet(uses: readonly TaskUsage[]): string | null {
-  if (uses.length === 0) return 'no task has figures yet';
-  return uses.some(({ isSettled }) => isSettled) ? null : 'its tasks have only begun';
+  if (uses.length === 0) return 'no task has reported stats yet';
+  return uses.some(({ isSettled }) => isSettled) ? null : 'its tasks are still warming up';
 }
 
-/** What keeps the number from being the one that is needed; '' where nothing does. */
+/** Why the replica count differs from the needed one; '' if it does not. */
 function heldBack(
   { min, max, shrinkAfterMs }: AutoscaleConfig,
   next: number,
   needed: number,
   lowForMs: number,
 ): string {
-  if (needed > next) return next === max ? `${max} tasks are the most it may have` : 'it grows step by step';
+  if (needed > next) return next === max ? `at the maximum of ${max} tasks` : 'scaling up in steps';
   if (needed === next) return '';
-  if (next === min) return `${min} tasks are the least it may have`;
+  if (next === min) return `at the minimum of ${min} tasks`;
   if (lowForMs < shrinkAfterMs)
-    return `fewer tasks must do for ${timeText(shrinkAfterMs)}; they have for ${timeText(lowForMs)}`;
-  return 'it shrinks step by step';
+    return `scales down after ${timeText(shrinkAfterMs)} below target; ${timeText(lowForMs)} so far`;
+  return 'scaling down in steps';
 }
 
 function timeText(ms: number): string {

@@ -1,8 +1,10 @@
 /**
- * The constraint enforcer: tasks on nodes that no longer suit them are rejected, so that they are replaced.
+ * Rejects tasks whose node no longer meets their requirements, so that they are replaced.
  *
- * Invariants: only the observed state is set, never what is desired, because replacing is the orchestrators' work;
- * paused and drained nodes are left alone; where resources shrank, the oldest tasks stay, the same ones each time.
+ * Invariants:
+ * - Only the observed state is set. Changing the desired state and replacing the task is the orchestrators' job.
+ * - Paused and drained nodes are skipped.
+ * - If a node's resources shrank, its oldest tasks stay, deterministically.
  */
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
@@ -20,7 +22,7 @@ import type { Action } from '../state/actions.ts';
 import { nodesOf, type Plan, type PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Status text of a task the enforcer took off its node. */
+/** Status message of a task that the enforcer rejected. */
 export const REJECTED_MESSAGE = 'task rejected by constraint enforcer';
 
 /** Plans the rejection of every task whose node no longer meets its constraints, runtime or reservations. */
@@ -42,7 +44,7 @@ export function planEnforcement(view: StateView, context: PlanContext): Plan {
   return { actions, wakeAt: null, notes: [] };
 }
 
-/** The node's tasks that must go, with why. */
+/** The node's tasks that must be rejected, each with its error. */
 function unsuited(
   node: ClusterNode,
   tasks: Iterable<Task>,
@@ -53,7 +55,7 @@ function unsuited(
   for (const task of tasks) {
     const { state } = task.status;
     if (taskStateRank[state] < taskStateRank.assigned || isTerminalState(state)) continue;
-    // A job that runs is not interrupted by a change of its node, but what it holds is not there for others.
+    // A running job is not interrupted when its node changes, but its reservations still count.
     if (task.desiredState === 'complete') takeClaim(available, resourceClaim(task));
     if (task.desiredState !== 'ready' && task.desiredState !== 'running') continue;
     const error = nodeMismatch(node, task);
@@ -85,7 +87,7 @@ function nodeMismatch(node: ClusterNode, task: Task): string | null {
     return `${NODE_CHANGED} offers runtime ${task.spec.runtime}`;
   }
   const constraints = parseConstraints(task.spec.placement.constraints);
-  // Unreadable constraints are refused when a spec is written; a running task is not killed for one.
+  // Invalid constraints are rejected when a spec is written; they are no reason to kill a running task.
   if (!constraints.ok || constraintsHold(constraints.value, node)) return null;
   return `${NODE_CHANGED} meets constraints`;
 }

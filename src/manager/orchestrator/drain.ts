@@ -1,8 +1,8 @@
 /**
- * PURE: a task of a start-first service leaves a drained node once its successor is up, so that the drain costs no capacity.
+ * Drains start-first services without losing capacity: a task on a drained node stops once its replacement is up.
  *
- * Invariant: the drain wins in bounded time: the task stops also when its successor fails, has no place, or is not up within
- * `UPDATE_START_DEADLINE_MS`.
+ * Invariant: the drain completes in bounded time. The task also stops if its replacement fails, cannot be scheduled, or
+ * is not up within `UPDATE_START_DEADLINE_MS`.
  */
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -14,7 +14,7 @@ import { mayRestart, restartCause, superviseSlot } from './restart.ts';
 import { isUp } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
-/** The task among the wanted ones of a slot that serves on a drained node until another is up. */
+/** The one of a slot's active tasks that keeps serving on a drained node until its replacement is up. */
 export function handingOver(view: StateView, service: Service, wanted: readonly Task[]): Task | undefined {
   if (service.spec.update.order !== 'start-first' || service.spec.mode.kind !== 'replicated')
     return undefined;
@@ -27,7 +27,7 @@ export function handingOver(view: StateView, service: Service, wanted: readonly 
   );
 }
 
-/** Supervises a slot of a replicated service, of which `leaving` is {@link handingOver}. */
+/** Supervises a slot of a replicated service in which `leaving` is the {@link drainingTask}. */
 export function handOver(
   draft: PlanBuilder,
   view: StateView,

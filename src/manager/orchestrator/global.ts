@@ -1,9 +1,10 @@
 /**
- * PURE: global services. One task for each node that fits.
+ * The orchestrator for global services: one task on each eligible node.
  *
- * Invariants: a task has slot 0 and its node set from the start; a node that is DOWN, drained, or that constraints
- * or platforms leave out, is asked to stop its task; a paused node, or one without the runtime, keeps what runs and
- * gets nothing new.
+ * Invariants:
+ * - A task has slot 0, and its node is set at creation.
+ * - The task is shut down on a node that is DOWN, drained, or excluded by constraints or platforms.
+ * - A node that is paused or lacks the runtime keeps its running task but gets no new one.
  */
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
@@ -24,10 +25,10 @@ import { superviseSlot } from './restart.ts';
 import { isOccupied, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
-/** How a global service stands to a node: run there, keep what runs and add nothing, or stop. */
+/** What a global service does on a node: run a task, keep an existing task but add none, or stop its task. */
 export type NodeVerdict = 'run' | 'keep' | 'stop';
 
-/** Prepares the verdict on nodes for one service. */
+/** Returns a function that gives the service's verdict for a node. */
 export function nodeVerdict(service: Service): (node: ClusterNode) => NodeVerdict {
   const { placement, runtime } = service.spec.task;
   const fits = placementCheck(placement);
@@ -38,7 +39,6 @@ export function nodeVerdict(service: Service): (node: ClusterNode) => NodeVerdic
   };
 }
 
-/** Plans every global service. */
 export function planGlobal(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
@@ -57,7 +57,7 @@ function planService(draft: PlanBuilder, view: StateView, service: Service): voi
     slots.delete(node.id);
     planNode(draft, view, service, node.id, slot, verdictOf(node));
   }
-  // Their nodes were removed.
+  // The remaining slots belong to removed nodes.
   for (const slot of slots.values()) stop(draft, slot, () => true);
 }
 
@@ -82,7 +82,7 @@ function planNode(
   }
 }
 
-/** Shuts down those of the slot's wanted tasks whose state `which` accepts. */
+/** Shuts down the slot's active tasks whose state matches `which`. */
 function stop(
   draft: PlanBuilder,
   slot: Slot,

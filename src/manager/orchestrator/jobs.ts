@@ -1,10 +1,13 @@
 /**
- * PURE: jobs. Tasks that are to COMPLETE, a number of times (replicated job) or once a node (global job).
+ * The orchestrator for jobs: tasks that run to completion, a number of times (replicated) or once per node (global).
  *
- * Invariants: only tasks of the service's present iteration count, older ones stop and are history; a slot or node that
- * completed is never run again in the same iteration; at most `maxConcurrent` slots of a replicated job are wanted at
- * a time; restarts keep the policy (`any` acts as `on-failure`), attempts included, and lost nodes are replaced; a job
- * with a schedule has no tasks made between its runs.
+ * Invariants:
+ * - Only tasks of the current iteration count. Older ones are shut down and kept as history.
+ * - A slot or node that completed is not run again in the same iteration.
+ * - At most `maxConcurrent` slots of a replicated job are active at a time.
+ * - Restarts follow the policy, including its attempt limit; `any` acts as `on-failure`. Tasks on lost nodes are
+ *   replaced.
+ * - A scheduled job gets no tasks between runs.
  */
 import type { ClusterNode, Service, Task } from '../../model/objects.ts';
 import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
@@ -26,7 +29,6 @@ import { isRunning, withRunEnded } from './schedules.ts';
 import { byCreation, slotKey } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
-/** Plans every job. */
 export function planJobs(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
@@ -53,9 +55,9 @@ export function planJobs(view: StateView, context: PlanContext): Plan {
 /** The tasks of one slot or node in this iteration. */
 interface Run {
   readonly completed: boolean;
-  /** Completed, or ended with no further attempt: never run again. */
+  /** Completed, or failed with no attempts left; it does not run again. */
   readonly over: boolean;
-  /** Tasks asked to complete that have not, oldest first. */
+  /** Tasks that are meant to complete but have not yet, oldest first. */
   readonly wanted: readonly Task[];
 }
 
@@ -63,7 +65,7 @@ function isWanted(task: Task): boolean {
   return taskStateRank[task.desiredState] <= taskStateRank.complete && task.status.state !== 'complete';
 }
 
-/** The runs of the present iteration by slot or node; tasks of older ones are asked to stop, and stay as history. */
+/** The runs of the current iteration, by slot or node. Also shuts down the tasks of older iterations. */
 function runsOf(draft: PlanBuilder, view: StateView, service: Service): Map<string, Run> {
   const iteration = service.jobIteration ?? 0;
   const groups = new Map<string, Task[]>();
@@ -84,7 +86,7 @@ function runsOf(draft: PlanBuilder, view: StateView, service: Service): Map<stri
   return runs;
 }
 
-/** @returns whether anything is left to do or to wait for. */
+/** @returns whether the job is still in progress. */
 function planReplicatedJob(
   draft: PlanBuilder,
   view: StateView,
@@ -106,7 +108,7 @@ function planReplicatedJob(
   return wanted > 0;
 }
 
-/** @returns whether anything is left to do or to wait for. */
+/** @returns whether the job is still in progress. */
 function planGlobalJob(
   draft: PlanBuilder,
   view: StateView,
@@ -123,7 +125,7 @@ function planGlobalJob(
     else if (verdict === 'run' && run !== undefined && (run.over || run.wanted.length > 0)) {
       if (!run.over && superviseSlot(draft, view, service, run.wanted)) goesOn = true;
     } else if (verdict === 'run') {
-      // A node that a new leader has not heard of yet gets its task once it is.
+      // A node that has not reconnected to a new leader yet gets its task once it is ready.
       goesOn = true;
       if (node.status.state !== 'ready') continue;
       const wish = { slot: 0, nodeId: node.id, desiredState: 'complete' } as const;
@@ -137,7 +139,7 @@ function planGlobalJob(
   return goesOn;
 }
 
-/** Shuts down the wanted tasks of a run; with `endedOnly` those that ended. */
+/** Shuts down the active tasks of a run; with `endedOnly`, only the terminated ones. */
 function stopRun(draft: PlanBuilder, run: Run | undefined, endedOnly = false): void {
   for (const task of run?.wanted ?? []) {
     if (!endedOnly || isTerminalState(task.status.state)) raiseDesired(draft, task, 'shutdown');

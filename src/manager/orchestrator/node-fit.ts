@@ -1,20 +1,19 @@
-/** PURE: what orchestrators ask about a node. */
+/** Node predicates for the orchestrators. */
 import { constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { platformMatches } from '../../model/placement/platform.ts';
 import type { Placement } from '../../model/spec.ts';
 
-/** Whether nothing of the node can be relied on any more: DOWN, or removed. */
+/** Whether the node is DOWN or was removed. */
 export function isLost(node: ClusterNode | undefined): boolean {
   return node === undefined || node.status.state === 'down';
 }
 
-/** Whether the node is being emptied. */
 export function isDrained(node: ClusterNode | undefined): boolean {
   return node?.spec.availability === 'drain';
 }
 
-/** A check of constraints and platforms, prepared once for many nodes. An unreadable constraint fits no node. */
+/** Compiles constraints and platforms into a predicate on nodes. An invalid constraint matches no node. */
 export function placementCheck(placement: Placement): (node: ClusterNode) => boolean {
   const constraints = parseConstraints(placement.constraints);
   return (node) =>

@@ -1,4 +1,4 @@
-/** PURE: a plan under construction, and the actions orchestrators make most. */
+/** A builder for plans, with helpers for the orchestrators' common actions. */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { taskStateRank, type DesiredState } from '../../model/task-state.ts';
@@ -6,12 +6,12 @@ import type { Action, TaskPatch } from '../state/actions.ts';
 import { earlier, servicesOf, type Plan, type PlanContext, type PlanNote } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Collects what one planner decides. */
+/** Collects one planner's actions, notes and deadlines. */
 export interface PlanBuilder {
   readonly context: PlanContext;
   readonly actions: Action[];
   readonly notes: PlanNote[];
-  /** The service or node that is planned now; '' between them. */
+  /** The service or node being planned; '' if none. */
   subject: ServiceId | NodeId | '';
   readonly wakes: Map<string, number>;
 }
@@ -26,7 +26,7 @@ export function finishPlan({ actions, notes, wakes }: PlanBuilder): Plan {
   return { actions, wakeAt, notes, wakes };
 }
 
-/** The services to plan, one after the other: what is planned meanwhile is for that one. */
+/** Yields the services to plan, setting each as the builder's subject. */
 export function* eachService(draft: PlanBuilder, view: StateView): Generator<Service> {
   for (const service of servicesOf(view, draft.context)) {
     draft.subject = service.id;
@@ -35,7 +35,7 @@ export function* eachService(draft: PlanBuilder, view: StateView): Generator<Ser
   draft.subject = '';
 }
 
-/** Asks to look at the present subject again at `atMs` at the latest. */
+/** Requests that the current subject be planned again no later than `atMs`. */
 export function wakeBy(draft: PlanBuilder, atMs: number): void {
   draft.wakes.set(draft.subject, Math.min(atMs, draft.wakes.get(draft.subject) ?? Infinity));
 }
@@ -48,14 +48,14 @@ export function patchTask(draft: PlanBuilder, task: Task, patch: TaskPatch): voi
   draft.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
 }
 
-/** Raises the desired state; nothing when it is there or beyond. */
+/** Raises the desired state, unless it is already that high. */
 export function raiseDesired(draft: PlanBuilder, task: Task, desiredState: DesiredState): void {
   if (taskStateRank[task.desiredState] < taskStateRank[desiredState]) {
     patchTask(draft, task, { desiredState });
   }
 }
 
-/** Replaces the service; refused when it changed since it was read. */
+/** Replaces the service; rejected if it has changed since it was read. */
 export function updateService(draft: PlanBuilder, service: Service): void {
   draft.actions.push({ kind: 'update', table: 'service', object: service, expect: service.meta.version });
 }

@@ -1,8 +1,10 @@
 /**
- * PURE: what leaves the state. Tasks that are over, services whose tasks are gone, tasks of nodes lost for good.
+ * Garbage collection: deletes finished tasks and removed services, and orphans the tasks of nodes that stay down.
  *
- * Invariants: a task that a worker may still run is never deleted while its node is known; a task still wanted is
- * never deleted; failures that an update under way counts, and the record that a slot is finished, are kept.
+ * These are never deleted:
+ * - an active task, or one that a worker may still be running while its node exists;
+ * - a task that an update in progress counts;
+ * - the task that records that its slot is finished.
  */
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import type { ServiceId } from '../../model/ids.ts';
@@ -21,7 +23,6 @@ import {
 } from './plan-builder.ts';
 import { byCreation, isMadeByUpdate, isStopped, slotKey } from './slots.ts';
 
-/** Plans everything that can be dropped. */
 export function planReaping(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   const [cluster] = view.all('cluster');
@@ -37,7 +38,7 @@ export function planReaping(view: StateView, context: PlanContext): Plan {
   return finishPlan(draft);
 }
 
-/** Ids of all services, and of those of which only tasks are left. */
+/** The ids of all services, including deleted ones that still have tasks. */
 function serviceIds(view: StateView): ReadonlySet<ServiceId> {
   const ids = new Set<ServiceId>();
   for (const service of view.all('service')) ids.add(service.id);
@@ -76,12 +77,15 @@ function drop(draft: PlanBuilder, task: Task): void {
   draft.actions.push({ kind: 'delete', table: 'task', id: task.id, expect: null });
 }
 
-/** Whether the managers asked the task to end. */
+/** Whether the desired state is SHUTDOWN or REMOVE. */
 function isToEnd(task: Task): boolean {
   return taskStateRank[task.desiredState] >= taskStateRank.shutdown;
 }
 
-/** Whether nothing needs the task any more: asked to go and stopped, never given to a node, or its node removed. */
+/**
+ * Whether a task that is no longer desired can be deleted: it was removed and has stopped, was never assigned, or its
+ * node is gone.
+ */
 function isDisposable(view: StateView, task: Task, service: Service | undefined): boolean {
   const leaves = service === undefined || task.desiredState === 'remove';
   if (!leaves && !isToEnd(task)) return false;
@@ -90,12 +94,12 @@ function isDisposable(view: StateView, task: Task, service: Service | undefined)
   return task.nodeId !== '' && view.get('node', task.nodeId) === undefined;
 }
 
-/** Whether the task is kept only to be looked at. */
+/** Whether the task is kept only as history. */
 function isHistory(task: Task): boolean {
   return task.desiredState === 'shutdown' && isStopped(task);
 }
 
-/** Deletes the oldest of a service's ended tasks where a slot has more tasks than the limit (below 0: no limit). */
+/** Deletes the oldest terminated tasks of each slot that has more than `limit` tasks. A negative limit keeps all. */
 function trimHistory(
   draft: PlanBuilder,
   view: StateView,
@@ -128,19 +132,19 @@ function trimHistory(
   }
 }
 
-/** Oldest first. The runs of a job are in order even where the clocks of two leaders differed. */
+/** Oldest first. A job's iterations stay in order even if two leaders' clocks differed. */
 function byAge(a: Task, b: Task): number {
   return (a.jobIteration ?? 0) - (b.jobIteration ?? 0) || byCreation(a, b);
 }
 
-/** Whether an update under way reads its progress from the task. */
+/** Whether an update in progress derives its progress from the task. */
 function isCounted(service: Service, task: Task): boolean {
   const status = service.updateStatus;
   if (status?.state !== 'updating' && status?.state !== 'rollback_started') return false;
   return isMadeByUpdate(service, status, task);
 }
 
-/** Gives up the tasks of a node that has been DOWN for too long. */
+/** Orphans the tasks of a node that has been DOWN for too long. */
 function orphanTasks(draft: PlanBuilder, view: StateView, node: ClusterNode, orphanAfterMs: number): void {
   if (node.status.state !== 'down') return;
   const { nowMs } = draft.context;

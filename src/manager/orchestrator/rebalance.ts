@@ -1,15 +1,14 @@
 /**
- * PURE: rebalancing. Moves tasks of services that ask for it to nodes that came back or joined.
+ * Rebalancing: moves the tasks of services that opt in to nodes that have returned or joined.
  *
  * Invariants:
- * 1. Start-first: the task that is moved is asked to stop only once the new one is up, so a move never lowers the
- *    number of running tasks.
- * 2. Every move lowers, at the outermost level where the two places differ (branch of a preference, else node), a
- *    count that is at least `margin` (2 or more) above the other's. The sum of their squares falls with each move, so
- *    moves end, and none is ever taken back.
- * 3. At most `maxMoves` moves of a service are under way; none begins while an update runs or a slot is not up.
- * 4. A node gets tasks only after its record has been unchanged for `cooldownMs`; after a move that failed the service
- *    waits as long. Both follow from stored times, so a new leader goes on where the old one stopped.
+ * 1. Moves are start-first: the old task stops only once the new one is up, so the number of running tasks never drops.
+ * 2. At the outermost level where source and target differ (a preference's branch, or else the node), the source's task
+ *    count exceeds the target's by at least `margin`, which is 2 or more. Each move therefore lowers the sum of the
+ *    squared counts, so rebalancing terminates and never reverses a move.
+ * 3. A service has at most `maxMoves` moves in progress. None starts during an update or while a slot is not up.
+ * 4. A node receives tasks only after its record has been unchanged for `cooldownMs`, and a service waits as long after
+ *    a failed move. Both derive from stored timestamps, so a new leader continues where the old one stopped.
  * 5. A task with a local volume is never moved.
  */
 import { spreadValue } from '../../model/placement/constraint.ts';
@@ -37,7 +36,7 @@ import {
 import { isOccupied, isStopped, isUp, slotsOf, type Slot } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
-/** Plans the moves of every service that asks for rebalancing, and ends those under way. */
+/** Completes the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
@@ -47,7 +46,7 @@ export function planRebalancing(view: StateView, context: PlanContext): Plan {
     const moving = slots.filter((slot) => slot.active.some((task) => task.movedFrom !== undefined));
     const planned = draft.actions.length;
     const underWay = moving.filter((slot) => followMove(draft, view, service, slot)).length;
-    // What just ended shows in the state of the next turn: whether it failed, and what is free.
+    // Wait for the next iteration, whose state shows whether the finished moves failed and what they freed.
     if (draft.actions.length > planned) continue;
     const config = service.spec.rebalance;
     if (config === undefined || underWay >= config.maxMoves) continue;
@@ -59,7 +58,7 @@ export function planRebalancing(view: StateView, context: PlanContext): Plan {
   return finishPlan(draft);
 }
 
-/** Whether any task came from another: of a service that asks for no moves now there may be some to end. */
+/** Whether any task came from a move. A service that has turned rebalancing off may still have moves to finish. */
 function hasMoved(view: StateView, service: Service): boolean {
   for (const task of view.tasksOfService(service.id)) if (task.movedFrom !== undefined) return true;
   return false;
@@ -70,11 +69,11 @@ function isUpdating(service: Service): boolean {
   return state !== undefined && state !== 'completed' && state !== 'rollback_completed';
 }
 
-/** Ends a move that is done or has failed. @returns whether it is still under way. */
+/** Finishes a move that has succeeded or failed. @returns whether it is still in progress. */
 function followMove(draft: PlanBuilder, view: StateView, service: Service, slot: Slot): boolean {
   const task = slot.active.findLast((one) => one.movedFrom !== undefined);
   const old = task?.movedFrom === undefined ? undefined : view.get('task', task.movedFrom);
-  // Once the old task is on its way out, the new one is a task like any other.
+  // Once the old task is shutting down, the move is over.
   if (task === undefined || old === undefined || !slot.active.includes(old)) return false;
   if (isUp(task)) {
     raiseDesired(draft, old, 'shutdown');
@@ -84,7 +83,7 @@ function followMove(draft: PlanBuilder, view: StateView, service: Service, slot:
   const isLate = isDue(task.meta.createdAt, UPDATE_START_DEADLINE_MS, draft.context.nowMs);
   const cannotBePlaced = task.status.state === 'pending' && task.status.error !== '';
   const isOver = isTerminalState(task.status.state) || isLate || cannotBePlaced || isUpdating(service);
-  // Where the old one has ended too, its replacement is the restart policy's.
+  // If the old task has terminated too, the restart policy replaces it.
   if (isOver || !isUp(old)) {
     raiseDesired(draft, task, 'shutdown');
     return false;
@@ -93,7 +92,7 @@ function followMove(draft: PlanBuilder, view: StateView, service: Service, slot:
   return true;
 }
 
-/** Whether every slot is up with the present version, no update runs, and no move failed a short while ago. */
+/** Whether every slot is up, no update is in progress, and no move failed recently. */
 function isSettled(
   draft: PlanBuilder,
   view: StateView,
@@ -115,14 +114,14 @@ function isSettled(
   return true;
 }
 
-/** Whether a moved task is in use, or gave up its place after the one it came from was stopped. */
+/** Whether a move did not fail: its task is still desired, or the task it came from was stopped. */
 function isWantedOrStoppedWell(view: StateView, task: Task): boolean {
   if (task.desiredState === 'running') return true;
   const old = task.movedFrom === undefined ? undefined : view.get('task', task.movedFrom);
   return old === undefined || isStopped(old) || old.desiredState !== 'running';
 }
 
-/** One service whose tasks are to be evened out. */
+/** The context for rebalancing one service. */
 interface Work {
   readonly draft: PlanBuilder;
   readonly usage: ClusterUsage;
@@ -138,7 +137,7 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], underWa
   });
   const sample = still[0];
   if (sample === undefined) return;
-  // A task on its way out, or beside the one it replaces, counts twice: wait until it has gone.
+  // A task that is stopping, or running beside its replacement, is counted twice. Wait until it is gone.
   const counted = usage.nodes.reduce((sum, info) => sum + tasksOf(info, service.id), 0);
   if (counted !== slots.filter(isOccupied).length) return;
   const moved = new Set<Task>();
@@ -157,7 +156,7 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], underWa
   }
 }
 
-/** Where the scheduler would put the next task, of the nodes that have been quiet long enough. */
+/** The node that the scheduler would pick for the next task, among those past their cooldown. */
 function bestTarget({ draft, usage, service, config }: Work, sample: Task): NodeInfo | null {
   const { nowMs } = draft.context;
   const probe = { ...sample, spec: service.spec.task, specVersion: service.specVersion };
@@ -176,7 +175,7 @@ function bestTarget({ draft, usage, service, config }: Work, sample: Task): Node
   return rankAll(usage.nodes, group).best();
 }
 
-/** By how much the source's count is above the target's at the outermost level where they differ. */
+/** How far the source's task count exceeds the target's, at the outermost level where they differ. */
 function gainOf({ usage, service }: Work, source: NodeInfo, target: NodeInfo): number {
   if (source === target) return 0;
   let peers = usage.nodes;
@@ -204,7 +203,7 @@ function move({ draft, usage, service }: Work, old: Task, source: NodeInfo, targ
   usage.place(target, task);
   usage.displace(source, old);
   draft.notes.push({
-    message: 'task moves to even out its service',
+    message: 'moving task to rebalance its service',
     fields: { service: service.spec.name, slot: old.slot, from: source.node.id, to: target.node.id },
   });
 }

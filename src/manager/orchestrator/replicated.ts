@@ -1,8 +1,8 @@
 /**
- * PURE: replicated services. Keeps the wanted number of slots occupied.
+ * The orchestrator for replicated services: keeps the desired number of slots occupied.
  *
- * Invariants: slots count from 1, the lowest free one is filled first; scaling down asks whole slots to go, in the
- * order of `keepOrder`; a service being deleted asks all of its tasks to go.
+ * Invariants: slots are numbered from 1 and the lowest free one is filled first; scaling down removes whole slots, from
+ * the end of `keepOrder`; deleting a service removes all its tasks.
  */
 import type { Service, Task } from '../../model/objects.ts';
 import type { Plan, PlanContext } from '../state/planner.ts';
@@ -21,10 +21,9 @@ import { keepOrder } from './scale-down.ts';
 import { isOccupied, slotsOf } from './slots.ts';
 import { newTask, taskLike } from './task-factory.ts';
 
-/** Tasks made, or asked to go, for one service in one turn at most: the leader has heartbeats to answer meanwhile. */
+/** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */
 const TURN_TASKS_MAX = 10_000;
 
-/** Plans every replicated service. */
 export function planReplicated(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
@@ -35,7 +34,10 @@ export function planReplicated(view: StateView, context: PlanContext): Plan {
   return finishPlan(draft);
 }
 
-/** Asks every task of the service to go; those asked mark the service for the next turn, which asks the rest. */
+/**
+ * Marks the service's tasks for removal, up to the limit. Those changes dirty the service, so the next iteration goes
+ * on.
+ */
 export function removeAllTasks(draft: PlanBuilder, view: StateView, service: Service): void {
   const end = draft.actions.length + TURN_TASKS_MAX;
   for (const task of view.tasksOfService(service.id)) {
@@ -66,9 +68,9 @@ function planService(draft: PlanBuilder, view: StateView, service: Service, repl
         : taskLike(made, number, draft.context);
     createTask(draft, made);
   }
-  // What was made marks the service for the next turn, which makes more.
+  // The new tasks dirty the service, so the next iteration creates more.
   if (reached < replicas) return;
-  // What is left of slots that are no longer used goes with its history.
+  // Remove unused slots, including their history.
   for (const slot of slots) {
     if (used.has(slot.number)) continue;
     for (const task of slot.tasks) raiseDesired(draft, task, 'remove');

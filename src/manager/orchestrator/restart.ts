@@ -1,15 +1,15 @@
 /**
- * PURE: restart supervision. A task that ended, or whose node is drained or gone, is replaced as its policy says.
+ * Applies restart policies: replaces a task that terminated, or whose node is drained or lost.
  *
  * Invariants:
- * 1. A slot gets at most one replacement a plan, and none while a newer task of it is wanted.
- * 2. Every time compared is a leader's: `meta` stamps of the log, never `status.at`, which is a worker's clock. The
- *    death of a task is `meta.updatedAt` of its last report, so a worker's wrong clock changes no delay.
- * 3. The restarts of a slot travel from task to replacement (`restarts`), so neither the reaper nor a new leader
- *    loses count. A move off a drained or lost node is no restart and does not count.
- * 4. `finished` is decided once, when the task ends, and never reconsidered.
- * 5. A replacement that dies before its own delay is over is replaced when it is over, so that a task that cannot
- *    even be prepared is not tried again and again at full speed.
+ * 1. A slot gets at most one replacement per plan, and none while it has a newer active task.
+ * 2. Only leader timestamps (`meta`) are compared, never `status.at`, which comes from the worker's clock. A task's end
+ *    is the `meta.updatedAt` of its last report, so a wrong clock on a worker affects no delay.
+ * 3. Each task passes its restart history (`restarts`) to its replacement, so the count survives the reaper and leader
+ *    changes. Moving off a drained or lost node does not count as a restart.
+ * 4. `finished` is decided once, when the task terminates.
+ * 5. A replacement that fails during its own start delay is replaced only after that delay, so a task that cannot even
+ *    be prepared does not cause a hot loop.
  */
 import { STOP_WAIT_MS, WINDOW_RESTARTS_MAX } from '../../model/defaults.ts';
 import { sharesLocalVolume } from '../../model/placement/local-volumes.ts';
@@ -33,7 +33,7 @@ import { isDrained, isLost } from './node-fit.ts';
 import { isGlobal, isStopped } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
-/** Why a wanted task needs a replacement. */
+/** Why an active task needs a replacement. */
 export type RestartCause = 'ended' | 'node-drained' | 'node-lost';
 
 /** Why the task needs a replacement; null when it does not. A task without a node waits for the scheduler. */
@@ -44,7 +44,7 @@ export function restartCause(task: Task, node: ClusterNode | undefined): Restart
   return isDrained(node) ? 'node-drained' : null;
 }
 
-/** When the task ended, by the leader's clock; for one that was not to start yet, when it would have. */
+/** When the task terminated, by the leader's clock. For a task with a delayed start, no earlier than that start. */
 function endedAt(task: Task): number {
   const { updatedAt } = task.meta;
   if (task.desiredState !== 'ready' || task.delayedStart === undefined) return updatedAt;
@@ -68,7 +68,7 @@ function countedRestarts(task: Task): number {
   return history.times.filter((time) => time > from).length;
 }
 
-/** Whether the policy wants a replacement. `condition: none` means the task is started once, wherever it was. */
+/** Whether the policy allows a replacement. `condition: none` forbids one even after a drain or node loss. */
 export function mayRestart(task: Task, cause: RestartCause, isJob = false): boolean {
   const { condition, maxAttempts, windowMs } = task.spec.restart;
   if (condition === 'none') return false;
@@ -79,7 +79,7 @@ export function mayRestart(task: Task, cause: RestartCause, isJob = false): bool
   return countedRestarts(task) < limit;
 }
 
-/** The history the replacement carries: counted per spec version, and only where the policy limits restarts. */
+/** The replacement's restart history. It is kept per spec version, and only if the policy limits restarts. */
 function historyAfter(service: Service, task: Task, cause: RestartCause): RestartHistory | undefined {
   const { maxAttempts, windowMs } = service.spec.task.restart;
   if (maxAttempts === 0) return undefined;
@@ -91,14 +91,14 @@ function historyAfter(service: Service, task: Task, cause: RestartCause): Restar
   return { count: (past?.count ?? 0) + 1, times: kept.slice(-limit) };
 }
 
-/** Whether the replacement need not wait for the delay of its policy: its place has changed anyway. */
+/** Whether the task's node is lost or drained, in which case the replacement skips the restart delay. */
 function isNodeGone(task: Task, node: ClusterNode | undefined): boolean {
   return task.nodeId !== '' && (isLost(node) || isDrained(node));
 }
 
 /**
- * The task a replacement waits for: the one it replaces, or the one that one was waiting for, if it never started
- * and that one still runs. Null when there is nothing to wait for.
+ * The task that a replacement must wait for, or null. That is the replaced task, unless it never started and its own
+ * predecessor is still running.
  */
 function predecessor(view: StateView, task: Task, context: PlanContext): Task | null {
   const earlierId = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
@@ -107,7 +107,10 @@ function predecessor(view: StateView, task: Task, context: PlanContext): Task | 
   return isOutOfTheWay(view, task, context) ? null : task;
 }
 
-/** The replacement of a task: it waits for the delay and for the old one to stop, or wants to run at once. */
+/**
+ * Creates the replacement: in desired state READY if it must wait for the delay or the old task, otherwise to run at
+ * once.
+ */
 function replacement(
   draft: PlanBuilder,
   view: StateView,
@@ -118,7 +121,7 @@ function replacement(
   const { context } = draft;
   const node = nodeOf(view, task);
   const delayed = cause === 'ended' && !isNodeGone(task, node);
-  // Of a node that was removed nothing will be heard: what it may still run ends by itself.
+  // A removed node will never report, so wait until it has fenced the task itself.
   const isUnheard = cause === 'node-lost' && node === undefined && isFenced(task);
   const delayMs = isUnheard ? fenceMs(view, task) : task.spec.restart.delayMs;
   const from = delayed ? endedAt(task) : context.nowMs;
@@ -139,16 +142,16 @@ function replacement(
   );
 }
 
-/** What a started task of the service is asked to reach. */
+/** The desired state of the service's started tasks. */
 export function runningState(service: Service): 'running' | 'complete' {
   const { kind } = service.spec.mode;
   return kind === 'replicated-job' || kind === 'global-job' ? 'complete' : 'running';
 }
 
 /**
- * Replaces those of the wanted tasks of one slot (oldest first) that need it.
- * A task with a newer wanted one beside it is only shut down: that one is its replacement.
- * @returns whether the slot still wants a task afterwards; false when its last one ended for good.
+ * Replaces a slot's task if needed. `active` is ordered oldest first; all but the newest are only shut down, since they
+ * already have a replacement.
+ * @returns whether the slot still has an active task; false once its last one has finished for good.
  */
 export function superviseSlot(
   draft: PlanBuilder,
@@ -181,7 +184,7 @@ function nodeOf(view: StateView, task: Task): ClusterNode | undefined {
   return task.nodeId === '' ? undefined : view.get('node', task.nodeId);
 }
 
-/** Whether the task before has stopped, or nothing can be learned of it any more and it may go on. */
+/** Whether the predecessor no longer blocks a start: it has stopped, or its node is lost and any fence has expired. */
 function isOutOfTheWay(view: StateView, before: Task | undefined, context: PlanContext): boolean {
   if (before === undefined || isStopped(before)) return true;
   if (before.nodeId === '') return false;
@@ -194,7 +197,7 @@ function fenceEnd(view: StateView, node: ClusterNode, task: Task, context: PlanC
   return surelyDueAt(lostSince(node), fenceMs(view, task), context);
 }
 
-/** Starts replacements whose delay is over and whose predecessor has stopped (or was waited for long enough). */
+/** Starts the replacements whose delay has passed and whose predecessor has stopped or timed out. */
 export function planDelayedStarts(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
@@ -218,7 +221,7 @@ function startWhenDue(draft: PlanBuilder, view: StateView, service: Service, tas
   const before = afterTask === null ? undefined : view.get('task', afterTask);
   if (before !== undefined && !isOutOfTheWay(view, before, context)) {
     if (isFenced(before)) {
-      // However long that takes: until its node answers, is lost, or has been for long enough.
+      // No timeout: wait until the node reports the stop, or has been lost for the fencing time.
       const node = view.get('node', before.nodeId);
       if (node !== undefined && isLost(node)) wakeBy(draft, fenceEnd(view, node, before, context));
       return;

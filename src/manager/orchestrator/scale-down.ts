@@ -1,8 +1,8 @@
 /**
- * PURE: which slots a replicated service gives up.
+ * Chooses the slots that a replicated service removes when it scales down.
  *
- * Invariants: what has no node yet, and what has ended, goes first; what stays is as the scheduler would have spread it: over the
- * branches of each preference, then over nodes, or on the fullest nodes where the service is packed.
+ * Unscheduled and terminated tasks go first. What remains is distributed as the scheduler would have: spread over each
+ * preference's branches and then over nodes, or on the fullest nodes with the binpack strategy.
  */
 import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
@@ -10,7 +10,7 @@ import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { isActive, type Slot } from './slots.ts';
 
-/** A slot, by the task that stands for it: one that runs, else the newest. */
+/** A slot, represented by its running task or else its newest. */
 interface Entry {
   readonly slot: Slot;
   readonly node: ClusterNode | undefined;
@@ -18,12 +18,12 @@ interface Entry {
 }
 type Placed = Entry & { readonly node: ClusterNode };
 
-/** Among equals slots that run are kept, and of those the lowest. */
+/** Tie-breaker: keep running slots first, then the lowest numbers. */
 function byWorth(a: Entry, b: Entry): number {
   return Number(b.isRunning) - Number(a.isRunning) || a.slot.number - b.slot.number;
 }
 
-/** Occupied slots, the ones to keep first. */
+/** Sorts occupied slots so that those to keep come first. */
 export function keepOrder(view: StateView, service: Service, slots: readonly Slot[]): Slot[] {
   const entries = slots.map((slot): Entry => {
     const task = slot.active.find(({ status }) => status.state === 'running') ?? slot.active.at(-1);
@@ -44,13 +44,13 @@ export function keepOrder(view: StateView, service: Service, slots: readonly Slo
   );
 }
 
-/** The first of every group, then the second of every group, and so on: the most crowded lose first. */
+/** Round-robin over the groups, so that the largest groups lose slots first. */
 function inTurns(groups: readonly (readonly Placed[])[]): Placed[] {
   const turns = groups.flatMap((group) => group.map((entry, turn) => ({ entry, turn })));
   return turns.sort((a, b) => a.turn - b.turn || byWorth(a.entry, b.entry)).map(({ entry }) => entry);
 }
 
-/** Node by node, by their tasks of all services; what does not run comes last. */
+/** Orders by the node's task count over all services, with slots that are not running last. */
 function fullestFirst(view: StateView, byNode: ReadonlyMap<string, readonly Placed[]>): Placed[] {
   const nodes = [...byNode].map(([id, entries]) => ({
     entries,

@@ -1,10 +1,10 @@
 /**
- * PURE: schedules of jobs. Begins a run when one is due, and keeps the time of the next one.
+ * Cron schedules for jobs: starts a run when one is due, and stores the time of the next.
  *
  * Invariants:
- * 1. What is due derives from the stored spec and status alone, so that a new leader goes on where the last one was.
- * 2. One change begins a run and moves the next time on: a due time has one run at most, whoever leads.
- * 3. Of several times that passed, because nobody led or the clock was set, only the last one is made up for.
+ * 1. What is due derives only from the stored spec and status, so a new leader continues where the last one stopped.
+ * 2. A single change both starts a run and advances the next time, so each due time has at most one run.
+ * 3. If several times were missed, for lack of a leader or because the clock was set, only the last is made up.
  */
 import { assertDefined } from '../../base/assert.ts';
 import { type Cron, lastTime, nextTime, parseCron } from '../../model/cron.ts';
@@ -21,7 +21,7 @@ import {
   type PlanBuilder,
 } from './plan-builder.ts';
 
-/** Plans the runs of every service with a schedule. Comes after the jobs, which tell when a run is over. */
+/** Plans the runs of scheduled jobs. Must follow `planJobs`, which records when a run has ended. */
 export function planSchedules(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
@@ -56,10 +56,10 @@ function planSchedule(
   }
   const leftOut = { dueAt, reason };
   updateService(draft, { ...planned, scheduleStatus: { ...planned.scheduleStatus, leftOut } });
-  draft.notes.push({ message: 'scheduled run left out', fields: { service: service.spec.name, ...leftOut } });
+  draft.notes.push({ message: 'scheduled run skipped', fields: { service: service.spec.name, ...leftOut } });
 }
 
-/** Why the run that was due at `dueAt` does not begin. */
+/** Why the run due at `dueAt` is skipped, or null if it starts. */
 function whyNot(
   { startDeadlineMs, whenRunning }: ScheduleConfig,
   status: ScheduleStatus,
@@ -71,8 +71,8 @@ function whyNot(
 }
 
 /**
- * Whether the next time comes from a clock that was ahead: it is further away than the time after the next. Nearer
- * ones stand, so that a clock that is set back a little gives no time a second run.
+ * Whether `nextAt` was computed by a clock that was ahead: it lies beyond the next two occurrences. Nearer times are
+ * kept, so that setting the clock back slightly does not repeat a run.
  */
 function isOfClockAhead(
   schedule: ScheduleConfig,
@@ -90,7 +90,7 @@ function cronOf({ cron }: ScheduleConfig): Cron {
   return assertDefined(read.ok ? read.value : null, 'schedules are checked before they are stored');
 }
 
-/** The status with the first time after `nowMs` as the next one. */
+/** The status with `nextAt` set to the first occurrence after `nowMs`. */
 function plannedFrom(
   schedule: ScheduleConfig | undefined,
   status: Omit<ScheduleStatus, 'plannedAt'>,
@@ -101,7 +101,7 @@ function plannedFrom(
   return { ...rest, plannedAt: nowMs, nextAt: nextTime(cronOf(schedule), schedule.timeZone, nowMs) };
 }
 
-/** The status of a service that is made with the schedule, or given it in place of `before`. */
+/** The schedule status for a new service, or for the service `before` when it gets `schedule`. */
 export function scheduled(
   schedule: ScheduleConfig | undefined,
   before: Service | null,
@@ -109,7 +109,7 @@ export function scheduled(
 ): ScheduleStatus {
   if (before === null) return plannedFrom(schedule, {}, nowMs);
   const { scheduleStatus, meta, spec } = before;
-  // What the job did without a schedule was its last run.
+  // The job's unscheduled execution counts as its last run.
   if (scheduleStatus === undefined)
     return plannedFrom(schedule, { lastRun: { startedAt: meta.updatedAt } }, nowMs);
   const isSame = (['cron', 'timeZone', 'suspended'] as const).every(
@@ -118,12 +118,12 @@ export function scheduled(
   return isSame ? scheduleStatus : plannedFrom(schedule, scheduleStatus, nowMs);
 }
 
-/** Whether the last run goes on. */
+/** Whether the last run is still in progress. */
 export function isRunning({ lastRun }: ScheduleStatus): boolean {
   return lastRun !== undefined && lastRun.endedAt === undefined;
 }
 
-/** The job with a new run, due at `dueAt` or asked for. The tasks of the one before are of the past. */
+/** The job with a new run, scheduled for `dueAt` or started manually. The previous run's tasks become history. */
 export function withRun(service: Service, startedAt: number, dueAt?: number): Service {
   const { scheduleStatus: status, ...rest } = service;
   const lastRun: JobRun = { ...(dueAt === undefined ? {} : { dueAt }), startedAt };
@@ -134,7 +134,7 @@ export function withRun(service: Service, startedAt: number, dueAt?: number): Se
   };
 }
 
-/** The job after its last run. */
+/** The job with the outcome of its last run recorded. */
 export function withRunEnded(service: Service, outcome: 'complete' | 'failed', endedAt: number): Service {
   const { scheduleStatus: status } = service;
   if (status?.lastRun === undefined) return service;

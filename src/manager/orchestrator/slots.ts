@@ -1,8 +1,8 @@
 /**
- * PURE: the tasks of a service by slot (replicated) or node (global).
+ * Groups a service's tasks by slot (replicated) or node (global).
  *
- * Invariants: a task with desired state REMOVE belongs to no slot; tasks of a slot are oldest first; a slot is
- * occupied while a task is wanted there, or its last one ended for good.
+ * Invariants: a task with desired state REMOVE belongs to no slot; a slot's tasks are ordered oldest first; a slot is
+ * occupied while it has an active task, or its last task has finished for good.
  */
 import type { NodeId } from '../../model/ids.ts';
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
@@ -18,33 +18,33 @@ export interface Slot {
   /** '' for replicated services. */
   readonly nodeId: NodeId | '';
   readonly tasks: readonly Task[];
-  /** Those wanted: desired READY or RUNNING. */
+  /** The tasks with desired state READY or RUNNING. */
   readonly active: readonly Task[];
-  /** The last task, when it ended and is not to be replaced. */
+  /** The last task, if it terminated and will not be replaced. */
   readonly finished: Task | null;
 }
 
-/** Whether the managers want the task to run. */
+/** Whether the desired state is READY or RUNNING. */
 export function isActive(task: Task): boolean {
   return taskStateRank[task.desiredState] <= taskStateRank.running;
 }
 
-/** Whether the task has ended, or can never begin: no worker was told of it and none will be. */
+/** Whether the task has terminated, or was shut down before it was assigned and so will never start. */
 export function isStopped(task: Task): boolean {
   if (isTerminalState(task.status.state)) return true;
   const told = taskStateRank[task.status.state] >= taskStateRank.assigned;
   return !told && taskStateRank[task.desiredState] >= taskStateRank.shutdown;
 }
 
-/** Whether the task does its work: running, and no health check says otherwise. */
+/** Whether the task is running and not unhealthy. */
 export function isUp(task: Task): boolean {
   return task.status.state === 'running' && task.status.healthy !== false;
 }
 
 /**
- * Order of creation: by spec version first, which no clock can turn round. Of tasks made in the same millisecond
- * the ones asked to end come first, the one that finished its slot last; ids settle the rest, so that the order of a
- * table's iteration never matters.
+ * Creation order. The spec version comes first, because clock skew cannot reverse it. Within one millisecond, higher
+ * desired states come first and the task that finished its slot last. Ids break the remaining ties, so that table
+ * iteration order never matters.
  */
 export function byCreation(a: Task, b: Task): number {
   return (
@@ -56,7 +56,7 @@ export function byCreation(a: Task, b: Task): number {
   );
 }
 
-/** Whether the task was made by the update (or rollback) that `status` tells of. */
+/** Whether the update or rollback that `status` describes created the task. */
 export function isMadeByUpdate(service: Service, status: UpdateStatus, task: Task): boolean {
   return task.specVersion === service.specVersion && task.update?.startedAt === status.startedAt;
 }
@@ -66,7 +66,6 @@ export function isGlobal(service: Service): boolean {
   return service.spec.mode.kind === 'global' || service.spec.mode.kind === 'global-job';
 }
 
-/** Whether the tasks of a service with this spec are to end, with success. */
 export function isJob({ mode }: ServiceSpec): boolean {
   return mode.kind === 'replicated-job' || mode.kind === 'global-job';
 }

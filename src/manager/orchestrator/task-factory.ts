@@ -1,14 +1,10 @@
-/**
- * PURE: new tasks of a service.
- *
- * Invariant: a new task carries the service's present spec, spec version and endpoint spec.
- */
+/** Creates tasks. A new task carries its service's current spec, spec version and endpoint spec. */
 import { newId, type NodeId, type TaskId } from '../../model/ids.ts';
 import type { RestartHistory, Service, Task, TaskUpdateMark } from '../../model/objects.ts';
 import type { DesiredState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
 
-/** What the maker decides; the rest comes from the service. */
+/** The fields that the caller chooses; the rest come from the service. */
 export interface TaskRequest {
   readonly slot: number;
   /** '' leaves the choice to the scheduler. */
@@ -17,7 +13,7 @@ export interface TaskRequest {
   readonly delayedStart?: NonNullable<Task['delayedStart']>;
   readonly restarts?: RestartHistory;
   readonly update?: TaskUpdateMark;
-  /** The task of the slot that this one takes over from. */
+  /** The task that this one replaces in a rebalancing move. */
   readonly movedFrom?: TaskId;
 }
 
@@ -40,7 +36,7 @@ export function newTask(service: Service, wish: TaskRequest, context: PlanContex
   };
 }
 
-/** A new task like `first`, for another slot. Thousands of them hold what they have in common together. */
+/** A copy of `first` for another slot. It shares the nested objects, which saves memory with thousands of tasks. */
 export function taskLike(first: Task, slot: number, context: PlanContext): Task {
   return { ...first, id: newId<TaskId>(context.random), slot };
 }

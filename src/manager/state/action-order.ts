@@ -1,15 +1,15 @@
-/** PURE: the order in which a plan is written. */
+/** Orders a plan's actions for proposal. */
 import type { Action } from './actions.ts';
 
-/** The node that the action places a task on; '' for other changes of a task, undefined for anything else. */
+/** The node that the action assigns a task to; '' for other task changes, undefined for all other actions. */
 function placeOf(action: Action): string | undefined {
   if (action.kind === 'patch-task') return action.patch.nodeId ?? '';
   return action.kind === 'create' && action.table === 'task' ? action.object.nodeId : undefined;
 }
 
 /**
- * The same actions with tasks of one node next to each other, so that a large plan reaches a node in one message and
- * not in one a batch. Only neighbours that place tasks change places: what they build on stays before them.
+ * Groups task actions by node, so that a large plan reaches each node in one message rather than one per batch. Only
+ * consecutive task actions are reordered, so whatever they depend on stays ahead of them.
  */
 export function byNode(actions: readonly Action[]): Action[] {
   const ordered: Action[] = [];

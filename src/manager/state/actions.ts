@@ -1,14 +1,13 @@
 /**
- * Changes of the replicated state. A batch is one log entry: all of it applies, or none.
+ * Changes to the replicated state. A batch is one log entry, and applies atomically.
  *
- * Invariants: apply decides from the store and the batch alone; the same batch on the same state gives the same
- * result on every replica.
+ * Invariant: the result depends only on the store and the batch, so it is the same on every replica.
  */
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { TableName, Tables, Task, TaskStatus } from '../../model/objects.ts';
 import type { Outcome } from './idempotency-keys.ts';
 
-/** Fields of a task that managers change one by one, without touching what the worker reports. */
+/** The task fields that managers change individually, so as not to overwrite what the worker reports. */
 export type TaskPatch = Partial<
   Pick<
     Task,
@@ -35,7 +34,7 @@ export type Action =
         readonly kind: 'update';
         readonly table: T;
         readonly object: Tables[T];
-        /** The version the change was based on; another one refuses the batch. */
+        /** The version that the change is based on. A mismatch rejects the batch. */
         readonly expect: number;
       };
     }[TableName]
@@ -43,17 +42,17 @@ export type Action =
       readonly kind: 'delete';
       readonly table: TableName;
       readonly id: string;
-      /** null: whatever the version. Deleting what is not there is no error. */
+      /** Null matches any version. Deleting a missing object is not an error. */
       readonly expect: number | null;
     }
-  /** A manager's change of a task. desiredState never goes back; a missing task is skipped. */
+  /** A manager's change to a task. `desiredState` never decreases; a missing task is skipped. */
   | {
       readonly kind: 'patch-task';
       readonly id: TaskId;
       readonly patch: TaskPatch;
       readonly expect: number | null;
     }
-  /** A worker's report: taken when the task is on that node and the state does not go back; else skipped. */
+  /** A worker's report. It is skipped if the task is on another node or the state would decrease. */
   | {
       readonly kind: 'report-task';
       readonly id: TaskId;
@@ -61,14 +60,14 @@ export type Action =
       readonly status: TaskStatus;
     }
   /**
-   * Every replica takes the digest of one part of its state. `before` is what the leader's was after the last of these
-   * entries: a replica that had another differs from the leader.
+   * Makes every replica hash one slice of its state. `before` is the leader's result from the previous check; a replica
+   * that computed a different one has diverged.
    */
   | { readonly kind: 'check'; readonly slice: number; readonly before: StateCheck | null }
   /** Raises the cluster's feature level, unless a manager does not support it. Managers of 0.1.0 skip the entry. */
   | { readonly kind: 'raise-level'; readonly level: number };
 
-/** The digest of a part of the state after an entry. */
+/** The digest of one slice of the state after the entry at `index`. */
 export interface StateCheck {
   readonly index: number;
   readonly digest: string;
@@ -79,7 +78,7 @@ export interface Batch {
   /** Wall-clock milliseconds, stamped by the leader. */
   readonly at: number;
   readonly actions: readonly Action[];
-  /** Key under which the batch applies at most once; see idempotency-keys.ts. */
+  /** Idempotency key: the batch applies at most once. See idempotency-keys.ts. */
   readonly once?: string;
 }
 
@@ -98,7 +97,7 @@ export type Refusal =
   | { readonly kind: 'undecodable'; readonly message: string };
 
 export type ApplyResult =
-  /** `before`: a batch with the same key was applied already, and this one did nothing. */
+  /** `before` is set if a batch with the same key was already applied, and this one did nothing. */
   | { readonly ok: true; readonly index: number; readonly before?: Outcome }
   | { readonly ok: false; readonly refusal: Refusal };
 
@@ -112,23 +111,23 @@ export type Change = {
   };
 }[TableName];
 
-/** Largest batch the managers propose. Larger plans are split. */
+/** Limit on the actions in a batch. Larger plans are split. */
 export const BATCH_ACTIONS_MAX = 10_000;
-/** Bytes of one encoded batch. */
+/** Limit on the encoded size of a batch. */
 export const BATCH_BYTES_MAX = 1_500_000;
 
-/** How a proposal ended. `unknown`: leadership was lost in flight, it may or may not be applied. */
+/** The outcome of a proposal. `unknown`: leadership was lost in flight, so it may or may not be applied. */
 export type ProposeResult =
   | { readonly kind: 'applied'; readonly index: number; readonly before?: Outcome }
   | { readonly kind: 'refused'; readonly refusal: Refusal }
   | { readonly kind: 'not-leader' }
-  /** Over {@link BATCH_BYTES_MAX}: never taken, however often it is tried. */
+  /** Larger than {@link BATCH_BYTES_MAX}; retrying cannot help. */
   | { readonly kind: 'too-large'; readonly bytes: number }
   | { readonly kind: 'unavailable'; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string };
 
-/** Where actions go to be replicated. */
+/** Submits actions for replication. */
 export interface Proposer {
-  /** `once`: the key under which this applies at most once. */
+  /** `once` is an idempotency key. */
   propose(actions: readonly Action[], signal: AbortSignal, once?: string): Promise<ProposeResult>;
 }

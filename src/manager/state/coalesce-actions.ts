@@ -1,9 +1,11 @@
 /**
- * PURE: the smallest set of actions with the effect of a list of changes.
+ * Reduces a list of changes to the fewest actions with the same effect.
  *
- * Invariants: at most one action an object; a task that existed before is patched field by field, so that a
- * worker's report that lands in between is neither overwritten nor a reason to refuse a wish; a name is given up
- * before another object takes it.
+ * Invariants:
+ * - There is at most one action per object.
+ * - An existing task is patched field by field, so that a concurrent worker report is not overwritten and does not
+ *   conflict with a change of desired state.
+ * - A name is released before another object takes it.
  */
 import type { Meta, Task } from '../../model/objects.ts';
 import { compareTaskStates, taskStateRank } from '../../model/task-state.ts';
@@ -26,7 +28,7 @@ const patchable = [
 
 export type PatchAction = Extract<Action, { kind: 'patch-task' }>;
 
-/** The task after a patch. Neither its observed nor its desired state goes back. */
+/** Applies a patch. Neither the observed nor the desired state can decrease. */
 export function patchedTask(task: Task, patch: TaskPatch, meta: Meta): Task {
   const next = { ...task, ...patch, meta };
   const { desiredState, status } = patch;
@@ -38,8 +40,8 @@ export function patchedTask(task: Task, patch: TaskPatch, meta: Meta): Task {
 }
 
 /**
- * The actions that make `changes` and then `patches`. Each list names an object once at most; what was deleted and made
- * again is two objects.
+ * The actions equivalent to `changes` followed by `patches`. Each list has at most one entry per object; an object that
+ * was deleted and recreated counts as two.
  */
 export function coalesceActions(changes: readonly Change[], patches: readonly PatchAction[]): Action[] {
   if (changes.length === 0) return [...patches];
@@ -63,8 +65,8 @@ export function coalesceActions(changes: readonly Change[], patches: readonly Pa
 }
 
 /**
- * The changes, led by those that give up a name which another takes. An object that has a new name then is deleted and made
- * again: no order of updates lets two swap their names.
+ * Moves to the front the changes that release a name which another change takes. Such an object is deleted and
+ * recreated if it also gets a new name, because no order of updates lets two objects swap names.
  */
 function namesReleasedFirst(changes: readonly Change[]): readonly Change[] {
   const taken = new Set<string>();
@@ -97,7 +99,7 @@ function patchTask(before: Task, after: Task): Action | null {
     isEmpty = false;
   }
   if (isEmpty) return null;
-  // A wish alone holds whatever the worker says meanwhile; a placement or a status was decided on what was seen.
+  // A desired state is valid whatever the worker reports meanwhile. A placement or status depends on the version read.
   const onSeen = before.status !== after.status || before.nodeId !== after.nodeId;
   return { kind: 'patch-task', id: after.id, patch, expect: onSeen ? before.meta.version : null };
 }

@@ -1,8 +1,8 @@
 /**
- * Bytes of batches and checkpoints, in MessagePack.
+ * The MessagePack encoding of batches and checkpoints. Tasks are delta-encoded (task-rows.ts).
  *
- * Invariant: every encoding stands alone (no shared record structures that live in memory only), so that an
- * entry can be read by any later process. What many tasks have in common is written once (task-rows.ts).
+ * Invariant: every encoding is self-contained, with no record structures shared in memory, so any later process can
+ * read it.
  */
 import { Packr, Unpackr } from 'msgpackr';
 import { errorMessage } from '../../base/errors.ts';
@@ -18,7 +18,7 @@ import { readTask, type SparseTask } from '../../model/shared-parts.ts';
 import type { StoreContents } from './store.ts';
 import { TaskRowReader, TaskRowWriter } from './task-rows.ts';
 
-// Records name the members of objects once in an entry, not once an object. Entries of earlier versions have maps.
+// Records write field names once per entry rather than once per object. Earlier versions wrote maps.
 const packr = new Packr({ useRecords: true });
 const unpackr = new Unpackr({ useRecords: true, mapsAsObjects: true, int64AsType: 'number' });
 
@@ -32,7 +32,7 @@ export function encodeBatch(batch: Batch): Uint8Array {
   return packr.pack({ ...batch, actions });
 }
 
-/** Decodes an entry; a refusal says why it is none. */
+/** Decodes a log entry, or returns why it is invalid. */
 export function decodeBatch(data: Uint8Array): Result<Batch> {
   try {
     const value: unknown = unpackr.unpack(data);
@@ -51,7 +51,7 @@ export function decodeBatch(data: Uint8Array): Result<Batch> {
   }
 }
 
-/** Actions with their tasks in full. Earlier versions wrote tasks with `parts` in place of rows. */
+/** Expands the delta-encoded tasks in a batch's actions. Earlier versions used `parts` instead of rows. */
 function readActions(written: readonly unknown[], parts: readonly unknown[] | null): Result<unknown[]> {
   const reader = new TaskRowReader();
   const actions: unknown[] = [];
@@ -95,16 +95,16 @@ function isBatch(value: unknown): value is Batch {
   });
 }
 
-/** Bytes of a checkpoint that are made at a time, about: a millisecond's work. */
+/** Approximate size of a checkpoint piece: about a millisecond of encoding. */
 const PIECE_BYTES = 512 * 1024;
-/** Objects encoded together: what they have in common is written once. */
+/** Objects per encoded group, which share their record definitions. */
 const GROUP_OBJECTS = 200;
 
 export function encodeCheckpoint(contents: StoreContents): Uint8Array {
   return Buffer.concat([...checkpointPieces(contents)]);
 }
 
-/** A checkpoint in pieces, each made when it is asked for: all of a large state would take seconds. */
+/** Encodes a checkpoint lazily, in pieces, because a large state would block the event loop for seconds. */
 export function* checkpointPieces(contents: StoreContents): Generator<Uint8Array, undefined> {
   let parts: Uint8Array[] = [];
   let bytes = 0;
@@ -119,7 +119,7 @@ export function* checkpointPieces(contents: StoreContents): Generator<Uint8Array
   yield Buffer.concat(parts);
 }
 
-/** `{ format, ...contents }`, member by member. The format is the cluster's feature level. */
+/** Encodes `{ format, ...contents }` one member at a time. The format is the cluster's feature level. */
 function* checkpointParts({ tables, ...others }: StoreContents): Generator<Uint8Array, undefined> {
   const members = Object.entries({ format: levelOf(tables.cluster[0]), ...others });
   yield head(MAP_32, members.length + 1);
@@ -151,7 +151,7 @@ function* groupsOf(objects: readonly object[]): Generator<readonly object[], und
   }
 }
 
-// Forms of MessagePack.
+// MessagePack type bytes.
 const ARRAY_32 = 0xdd;
 const MAP_32 = 0xdf;
 
@@ -162,18 +162,18 @@ function head(form: number, length: number): Uint8Array {
   return bytes;
 }
 
-/** Bytes before the first item of an array of fewer than 65,536. */
+/** Header size of a MessagePack array with fewer than 65,536 items. */
 function arrayHeadBytes(length: number): number {
   return length < 16 ? 1 : 3;
 }
 
-/** The tables that a checkpoint at `level` may lack, empty: those of higher levels, and two that early versions did not have. */
+/** Empty defaults for the tables that a checkpoint at `level` may lack: those of higher levels, and two added later. */
 function optionalTables(level: number, features: FeatureTable): Partial<StoreContents['tables']> {
   const later = tableNames.filter((table) => features.tables[table] > level);
   return Object.fromEntries(['credential', 'volume', ...later].map((table) => [table, []]));
 }
 
-/** Decodes a checkpoint; a refusal says why it is invalid. Throws FAILED_PRECONDITION for one of an unsupported feature level. */
+/** Decodes a checkpoint, or returns why it is invalid. Throws FAILED_PRECONDITION for an unsupported feature level. */
 export function decodeCheckpoint(data: Uint8Array, features = featureTable): Result<StoreContents> {
   try {
     const value = unpackr.unpack(data) as Partial<StoreContents> & { format?: unknown; parts?: unknown };

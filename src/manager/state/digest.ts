@@ -1,16 +1,15 @@
 /**
- * PURE: a short name for the content of the state, to compare replicas.
+ * Hashes the state, to compare replicas. Objects are immutable, so each one's digest is memoized and a repeated call
+ * hashes only what changed.
  *
- * Data owned: the digest of each object seen, for as long as the object lives (objects are replaced, never mutated),
- * so that asking again costs only what changed. Invariant: neither the order of objects nor that of their fields
- * counts, and a field without a value is the same as no field.
+ * Invariant: the digest is independent of the order of objects and fields, and an undefined field equals a missing one.
  */
 import { createHash, hash } from 'node:crypto';
 
-/** Goes before each digest of a slice: another version may sum up the same content in another way. */
+/** Version prefix of a slice's digest, since another version may hash the same content differently. */
 const FORMAT = '2:';
 
-/** Whether two digests of slices contradict each other; those of different versions say nothing. */
+/** Whether two slice digests prove a divergence. Digests in another format cannot be compared. */
 export function differ(a: string, b: string): boolean {
   return a !== b && a.startsWith(FORMAT) && b.startsWith(FORMAT);
 }
@@ -61,10 +60,10 @@ export class ContentDigests {
   }
 }
 
-/** What thousands of tasks of a service hold together: looked at once, not once a task. */
+/** Fields that a service's tasks share by reference, and that are therefore hashed once rather than per task. */
 const sharedMembers: ReadonlySet<string> = new Set(['spec', 'endpointSpec', 'serviceAnnotations']);
 
-/** Plain data as JSON, the keys of every object in order. */
+/** Canonical JSON: every object's keys are sorted. */
 function canonicalText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`;

@@ -1,8 +1,8 @@
 /**
- * PURE: what planners must look at again: what changed since the last turn, and what asked to be looked at by now.
+ * The leader's dirty set: the services and nodes that changed since the last iteration, or whose deadline has come.
  *
- * Data owned: the marks of one leader, and its wake-up times. Invariants: whatever may give a planner something to do
- * marks its service or node; a change taken back with its tentative plan marks nothing; at first everything is marked.
+ * Invariants: any change that may give a planner work marks its service or node; rolling back a tentative change marks
+ * nothing; initially everything is dirty.
  */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service, TableName, Task } from '../../model/objects.ts';
@@ -11,7 +11,7 @@ import type { Action, Change } from './actions.ts';
 import type { Scope } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
 
-/** Whether a change of a task may give a planner something to do; progress on its way to RUNNING does not. */
+/** Whether a task change may give a planner work. The intermediate states before RUNNING do not. */
 function isNews(before: Task, after: Task): boolean {
   const [was, is] = [before.status, after.status];
   return (
@@ -29,21 +29,21 @@ function movesOnNetworks(before: Task | null, after: Task | null): boolean {
   return before?.nodeId !== after?.nodeId || before?.status.state !== after?.status.state;
 }
 
-/** Whether a change of any node may concern the service. */
+/** Whether a change to any node may affect the service. */
 function isGlobal({ spec }: Service): boolean {
   return spec.mode.kind === 'global' || spec.mode.kind === 'global-job';
 }
 
-/** Whether the task left room on its node. */
+/** Whether the task has released its node's resources. */
 function leavesRoom(before: Task | null, after: Task | null): boolean {
   if (before === null || before.nodeId === '' || isTerminalState(before.status.state)) return false;
   return after === null || isTerminalState(after.status.state);
 }
 
-/** Services planned in one turn at most: the leader has others to answer meanwhile. */
+/** Services planned per iteration, so that the leader can serve requests in between. */
 const TURN_SERVICES_MAX = 2_000;
 
-/** The marks. Get them by `view.derived(dirtySetOf)`. */
+/** Obtain with `view.derived(dirtySetOf)`. */
 export class DirtySet implements Follower, Scope {
   readonly services = new Set<ServiceId>();
   readonly nodes = new Set<NodeId>();
@@ -54,9 +54,9 @@ export class DirtySet implements Follower, Scope {
   readonly #global = new Set<ServiceId>();
   /** Services whose tasks may move to wherever there is room. */
   readonly #rebalanced = new Set<ServiceId>();
-  /** Marked services that this turn leaves to the next one. */
+  /** Dirty services deferred to the next iteration. */
   #later: ServiceId[] = [];
-  /** When to look at a service or node again; '' stands for none in particular. */
+  /** Deadlines by service or node id; '' is for deadlines without a subject. */
   readonly #wakes = new Map<string, number>();
 
   constructor(view: StateView) {
@@ -64,7 +64,10 @@ export class DirtySet implements Follower, Scope {
     for (const service of view.all('service')) this.#bind(service.id, service);
   }
 
-  /** What the turn that begins now must look at; undefined: everything. Later planners of it see later marks. */
+  /**
+   * Begins an iteration and returns its scope; undefined means everything. The scope is live: later planners see new
+   * marks.
+   */
   begin(nowMs: number): Scope | undefined {
     for (const [subject, at] of this.#wakes) {
       if (at > nowMs) continue;
@@ -84,26 +87,26 @@ export class DirtySet implements Follower, Scope {
     return this;
   }
 
-  /** Takes note of when a planner wants to look at something again. */
+  /** Records a planner's deadlines. */
   wake(wakes: Iterable<readonly [subject: string, at: number]>): void {
     for (const [subject, at] of wakes) {
       this.#wakes.set(subject, Math.min(at, this.#wakes.get(subject) ?? Infinity));
     }
   }
 
-  /** When the next turn is due though nothing changes; null: never. */
+  /** The earliest deadline; null if there is none. */
   get nextWake(): number | null {
     let next = Infinity;
     for (const at of this.#wakes.values()) next = Math.min(next, at);
     return next === Infinity ? null : next;
   }
 
-  /** Whether marks are left that no turn has looked at. */
+  /** Whether dirty services remain for another iteration. */
   get isOpen(): boolean {
     return this.services.size > 0;
   }
 
-  /** The turn has looked at everything it was given. */
+  /** Ends the iteration, clearing the marks in its scope. */
   end(): void {
     this.services.clear();
     for (const id of this.#later) this.services.add(id);
@@ -112,7 +115,7 @@ export class DirtySet implements Follower, Scope {
     this.allocation = this.attachments = this.#everything = false;
   }
 
-  /** Marks what the actions are about: they were planned and did not happen. */
+  /** Marks the subjects of actions that were planned but not applied. */
   lookAgain(actions: readonly Action[]): void {
     this.allocation = this.attachments = true;
     for (const action of actions) {
@@ -142,7 +145,6 @@ export class DirtySet implements Follower, Scope {
     }
   }
 
-  /** Marks everything: a planner could not do its work. */
   lookAtEverything(): void {
     this.allocation = this.attachments = this.#everything = true;
   }
@@ -193,7 +195,7 @@ export class DirtySet implements Follower, Scope {
   }
 }
 
-/** The marks of a view: for `view.derived`. */
+/** Factory for `view.derived`. */
 export function dirtySetOf(view: StateView): DirtySet {
   return new DirtySet(view);
 }

@@ -1,12 +1,13 @@
 /**
- * PURE: the cluster's feature level, and the table of what each level allows in the replicated state.
+ * The cluster's feature level, and what each level allows in the replicated state.
  *
  * Invariants:
  * 1. The level rises only while every manager in the state reports support for the new level, and never falls.
  * 2. A node below the cluster's level does not become a manager.
  * 3. Nothing is proposed that needs a higher level than the cluster has.
- * The store checks 1 and 2 when it applies an entry, so the log orders a join against a raise. Neither refuses anything at the
- * base level, where managers of 0.1.0 must reach the same state without these rules.
+ *
+ * The store checks 1 and 2 when it applies an entry, so the log orders a join against a raise. Neither rejects anything
+ * at the base level, where managers of 0.1.0 must reach the same state without these rules.
  */
 import { BASE_FEATURE_LEVEL, SUPPORTED_FEATURE_LEVEL } from '../../base/feature-level.ts';
 import { newerDataError } from '../../base/stored-format.ts';

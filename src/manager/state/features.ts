@@ -1,4 +1,4 @@
-/** PURE: the uses of existing kinds of objects that need a higher feature level. Released entries never change. */
+/** The uses of existing object kinds that need a higher feature level. Released entries never change. */
 import type { Service } from '../../model/objects.ts';
 import { HOST_IPS_LEVEL, isBound } from '../../model/network/port-addresses.ts';
 import type { Action } from './actions.ts';

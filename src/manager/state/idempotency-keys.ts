@@ -1,41 +1,42 @@
 /**
- * PURE: which changes that carried a key were applied, so that a repeated one applies at most once.
+ * Records the applied batches that carried an idempotency key, so that a retried batch applies at most once.
  *
- * Data owned: one row a key, oldest first. Invariants: a part of the replicated state: it changes only with the log,
- * by the log's own clock, the same way on every replica, and checkpoints carry it; bounded in number and age. A row
- * that was dropped is forgotten: the same key would apply again.
+ * The records are part of the replicated state: they change only with the log and by its timestamps, and checkpoints
+ * include them. They are bounded in number and age; once a record is evicted, its key would apply again.
  */
 import type { TableName } from '../../model/objects.ts';
 import type { Action } from './actions.ts';
 
-/** What a change with a key did. Only changes that were applied are kept: a refused one left no trace. */
+/** The result of a batch with an idempotency key. Rejected batches are not recorded. */
 export interface Outcome {
-  /** The key. */
+  /** The idempotency key. */
   readonly id: string;
   /** The log entry that was applied. */
   readonly index: number;
-  /** Wall-clock milliseconds, by the leader that took it. */
+  /** The leader's wall-clock timestamp on that entry. */
   readonly at: number;
-  /** What the first action of the change was about. */
+  /** The table and object of the batch's first action. */
   readonly table: TableName;
   readonly objectId: string;
 }
 
-/** Changes with a key that are remembered; the oldest is forgotten first. */
+/** Limit on recorded keys; the oldest is evicted first. */
 export const OUTCOMES_MAX = 10_000;
-/** How long they are, milliseconds. */
+/** How long a key is kept. */
 export const OUTCOME_TTL_MS = 3_600_000;
-/** Entries of the log for which they are in any case: a leader whose clock is set forward makes all of them look old. */
+/**
+ * Log entries for which a key is kept regardless of age, since a leader whose clock jumps ahead makes all keys look
+ * old.
+ */
 export const OUTCOME_ENTRIES_MIN = 10_000;
 
 const KEY = /^[0-9A-Za-z_-]{16,64}$/;
 
-/** Whether `text` can be the key of a change: 16 to 64 characters of 0-9, A-Z, a-z, _ and -. */
+/** Whether `text` is a valid idempotency key: 16 to 64 characters of 0-9, A-Z, a-z, _ and -. */
 export function isOutcomeKey(text: unknown): text is string {
   return typeof text === 'string' && KEY.test(text);
 }
 
-/** The outcomes of changes with keys. */
 export class Outcomes {
   readonly #rows = new Map<string, Outcome>();
 
@@ -48,16 +49,16 @@ export class Outcomes {
     return this.#rows;
   }
 
-  /** Forgets what is too old at the entry `now`, which was made at `nowMs`. */
+  /** Evicts the keys that have expired as of log index `now` and its timestamp `nowMs`. */
   expire(now: number, nowMs: number): void {
     for (const { id, at, index } of this.#rows.values()) {
-      // A leader's clock may be behind that of the one before: then its rows wait for their turn.
+      // Eviction is FIFO, even if a leader's clock was behind its predecessor's and later rows look older.
       if (at > nowMs - OUTCOME_TTL_MS || index > now - OUTCOME_ENTRIES_MIN) return;
       this.#rows.delete(id);
     }
   }
 
-  /** Keeps what the change `id` did, as the newest. */
+  /** Records the outcome of the batch with key `id`. */
   record(id: string, index: number, at: number, actions: readonly Action[]): void {
     const [first] = actions;
     if (first === undefined) return;
@@ -68,7 +69,7 @@ export class Outcomes {
     }
   }
 
-  /** Replaces everything by the rows of a checkpoint. */
+  /** Replaces all rows with those of a checkpoint. */
   load(rows: readonly Outcome[]): void {
     this.#rows.clear();
     for (const row of rows) this.#rows.set(row.id, row);

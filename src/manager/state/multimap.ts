@@ -1,11 +1,9 @@
 /**
- * PURE: values in groups by key, for the store's indexes.
- *
- * Each group is a ring of links in the order of joining. Who keeps its link changes its value, or leaves, without a lookup:
- * a plan does that several times for every task. Invariant: no group is empty.
+ * A multimap for the store's indexes. Each group is a circular doubly linked list in insertion order, so the holder of
+ * a link can replace or remove its value without a lookup; a plan does that several times per task. No group is empty.
  */
 
-/** The place of one value in its group. */
+/** A list node. */
 export class Link<T> {
   readonly key: string;
   value: T;
@@ -22,7 +20,7 @@ export class Link<T> {
 export class Multimap<T> {
   readonly #firsts = new Map<string, Link<T>>();
 
-  /** The values of a group as they are now, in the order of joining. */
+  /** A copy of a group's values, in insertion order. */
   of(key: string): T[] {
     const first = this.#firsts.get(key);
     if (first === undefined) return [];
@@ -32,8 +30,8 @@ export class Multimap<T> {
   }
 
   /**
-   * Puts `value` in the place of what `link` held (null: nothing), in the group `key`.
-   * @returns its link; null where it is in no group now: the key is empty, or there is no value.
+   * Replaces the entry `link` (null: none) with `value` in the group `key`.
+   * @returns the new link; null if `key` is empty or `value` is null, which removes the entry.
    */
   move(link: Link<T> | null, key: string, value: T | null): Link<T> | null {
     if (link?.key === key && value !== null) {

@@ -1,4 +1,4 @@
-/** The shape of every planner: state in, actions out. */
+/** The interface of every planner: state in, actions out. */
 import type { Random } from '../../base/random.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { ClusterNode, Service } from '../../model/objects.ts';
@@ -9,16 +9,16 @@ import type { StateView } from './view.ts';
 export interface PlanContext {
   /** Wall-clock milliseconds. */
   readonly nowMs: number;
-  /** When the wall clock last jumped under this leader; absent: never. */
+  /** When the wall clock last jumped under this leader; absent if it never has. */
   readonly steadySinceMs?: number;
   readonly random: Random;
-  /** What may give planners something to do; absent: everything. */
+  /** What to plan; absent means everything. */
   readonly scope?: Scope;
 }
 
-/** What changed, or is due. A planner that looks at no more than this finds all there is to do. */
+/** What changed or is due. A planner that examines only this misses no work. */
 export interface Scope {
-  /** Ids of services; of some there may be nothing left but tasks. */
+  /** Service ids, including those of deleted services that still have tasks. */
   readonly services: ReadonlySet<ServiceId>;
   /** Ids of nodes whose own record changed. */
   readonly nodes: ReadonlySet<NodeId>;
@@ -37,7 +37,7 @@ export function* servicesOf(view: StateView, { scope }: PlanContext): Generator<
   }
 }
 
-/** The nodes to look at. */
+/** The nodes to plan. */
 export function* nodesOf(view: StateView, { scope }: PlanContext): Generator<ClusterNode> {
   if (scope === undefined) return yield* view.all('node');
   for (const id of scope.nodes) {
@@ -46,7 +46,7 @@ export function* nodesOf(view: StateView, { scope }: PlanContext): Generator<Clu
   }
 }
 
-/** Something worth a log line; `message` is constant. */
+/** A log line for the driver to write; `message` is constant. */
 export interface PlanNote {
   readonly message: string;
   readonly fields: Readonly<Record<string, unknown>>;
@@ -57,7 +57,7 @@ export interface Plan {
   /** When to plan again even if nothing changes (wall-clock ms); null: not needed. */
   readonly wakeAt: number | null;
   readonly notes: readonly PlanNote[];
-  /** `wakeAt` by the service or node it is for; absent: for none in particular. */
+  /** Deadlines by service or node id. If absent, `wakeAt` has no particular subject. */
   readonly wakes?: ReadonlyMap<string, number>;
 }
 

@@ -1,13 +1,12 @@
 /**
- * The replicated store: every table of the cluster in memory, changed by batches of the log.
+ * The replicated store: all cluster objects in memory, changed by batches from the Raft log.
  *
- * Data owned: all tables, their indexes, the index of the last applied entry.
  * Invariants:
- * 1. `apply` is total and deterministic: a batch is applied whole or refused, the same way on every replica.
- * 2. Indexes and what is derived agree with the tables at any time, also in and after a tentative plan.
- * 3. Names of services (those not being removed), networks, secrets and configs are unique in their table.
- * 4. A task's observed state and desired state only rise.
- * 5. Of the batches with one key at most one changes anything, as long as the key is remembered.
+ * 1. `apply` is total and deterministic: a batch is applied in full or rejected, identically on every replica.
+ * 2. Indexes and derived data always agree with the tables, including during and after a tentative plan.
+ * 3. Names of services (except those being removed), networks, secrets and configs are unique within their table.
+ * 4. A task's observed state and desired state never decrease.
+ * 5. At most one batch per idempotency key takes effect, as long as the key is retained.
  */
 import { assert, AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
@@ -35,21 +34,21 @@ import type { Follower, NamedTable, StateView } from './view.ts';
 export interface StoreContents {
   readonly index: number;
   readonly tables: { readonly [T in TableName]: readonly Tables[T][] };
-  /** Oldest first; absent in checkpoints of versions that kept none. */
+  /** Oldest first; absent in checkpoints from versions without idempotency keys. */
   readonly outcomes?: readonly Outcome[];
 }
 
-/** One step of a tentative plan: all of it is taken, or nothing, and the refusal says why. */
+/** Applies one step of a tentative plan atomically. Returns why it was rejected, or null. */
 export type Step = (actions: readonly Action[]) => Refusal | null;
 
-/** The store. One writer: the apply loop (or `tentatively`, which rolls back). */
+/** The only writers are the apply loop and `tentatively`, which rolls back. */
 export class Store implements StateView {
   #index = 0;
   #tables = this.#emptyTables();
   readonly #outcomes = new Outcomes();
   readonly #digests = new ContentDigests();
   #checked: StateCheck | null = null;
-  /** Specs of tasks as they came, and whether they said the same as their service's. */
+  /** Memoizes whether an incoming task spec equals its service's. */
   readonly #compared = new WeakMap<object, { readonly with: object; readonly isSame: boolean }>();
   readonly #derived = new Map<(view: StateView) => Follower, Follower>();
   #tentative = false;
@@ -102,15 +101,12 @@ export class Store implements StateView {
     return made;
   }
 
-  /** Drops everything derived: who does not plan need not keep it up. */
+  /** Drops all derived data, which only the leader needs to maintain. */
   forgetDerived(): void {
     this.#derived.clear();
   }
 
-  /**
-   * Applies the entry at `index`.
-   * @returns the refusal, or what changed in order.
-   */
+  /** Applies the entry at `index`, and returns its result and its changes in order. */
   apply(index: number, batch: Batch): { readonly result: ApplyResult; readonly changes: readonly Change[] } {
     assert(!this.#tentative, 'apply inside a tentative plan');
     assert(index > this.#index, `entry ${index} applied after ${this.#index}`);
@@ -130,33 +126,33 @@ export class Store implements StateView {
     return { result: { ok: true, index }, changes: this.#tables.commit() };
   }
 
-  /** Takes note of an entry that changes nothing here (undecodable, or of no concern). */
+  /** Advances the index past an entry that changes nothing, such as an undecodable one. */
   skip(index: number): void {
     assert(index > this.#index, `entry ${index} skipped after ${this.#index}`);
     this.#index = index;
   }
 
   /**
-   * Lets planners build on one another: `run` may apply actions and sees their effect in this view; all of it is
-   * rolled back before this returns the net difference, at most one action an object. Versions of objects changed
-   * here are `index + 1`.
+   * Runs a transaction that is always rolled back, so that planners can build on one another: `run` applies actions and
+   * sees their effect in this view. Returns the net difference, with at most one action per object. Objects changed
+   * here have version `index + 1`.
    *
-   * The last step may be given to `conclude` instead, with one patch a task at most. Its patches are neither checked nor
-   * seen in this view, which saves doing and undoing them.
+   * The last step may go to `conclude` instead, with at most one patch per task. Its patches are neither checked nor
+   * visible in this view, which saves applying and undoing them.
    */
   tentatively(nowMs: number, run: (apply: Step, conclude: Step) => void): Action[] {
     assert(!this.#tentative, 'tentative plans do not nest');
     this.#tentative = true;
     let patches: readonly PatchAction[] | null = null;
     const apply: Step = (actions) => {
-      assert(patches === null, 'a plan goes on after its conclusion');
+      assert(patches === null, 'a plan continues after its conclusion');
       const { mark } = this.#tables;
       const refusal = this.#runForeign({ at: nowMs, actions }, this.#index + 1);
       if (refusal !== null) this.#tables.rollBack(mark);
       return refusal;
     };
     const conclude: Step = (actions) => {
-      // A volume stays right behind the placement that it follows from, should the plan be cut short.
+      // Keep a volume directly after the placement that created it, in case only part of the plan is committed.
       if (actions.some((action) => action.kind === 'create' && action.table === 'volume'))
         return apply(actions);
       const refusal = apply(actions.filter((action) => action.kind !== 'patch-task'));
@@ -172,13 +168,13 @@ export class Store implements StateView {
     }
   }
 
-  /** Names the content: equal on replicas that applied the same entries, whatever their iteration order. */
+  /** A hash of the content. It is equal on replicas that applied the same entries, whatever their iteration order. */
   digest(): string {
     const tables = tableNames.map((table) => [table, this.all(table)] as const);
     return this.#digests.of([...tables, ['outcome', [...this.#outcomes.rows.values()]]]);
   }
 
-  /** The last part of the state that was summed up for comparison; null: none since it was loaded. */
+  /** The result of the last state check; null if there has been none since the store was loaded. */
   get checked(): StateCheck | null {
     return this.#checked;
   }
@@ -188,7 +184,7 @@ export class Store implements StateView {
     const isSame = own === null || own.index !== before?.index || !differ(own.digest, before.digest);
     assert(
       isSame,
-      `after entry ${own?.index ?? 0} the state of this manager is not the leader's; it is read anew from the log at the next start`,
+      `after entry ${own?.index ?? 0} the state of this manager differs from the leader's; it will be rebuilt from the log at the next start`,
     );
     // A manager of an older version does not have the tables of higher levels, not even empty ones.
     const level = clusterLevel(this);
@@ -198,7 +194,7 @@ export class Store implements StateView {
     this.#checked = { index, digest: this.#digests.ofSlice(tables, slice) };
   }
 
-  /** Everything, for a checkpoint. */
+  /** The full contents, for a checkpoint. */
   contents(): StoreContents {
     const tables = Object.fromEntries(tableNames.map((table) => [table, this.all(table)]));
     return {
@@ -208,7 +204,7 @@ export class Store implements StateView {
     };
   }
 
-  /** Replaces everything by a checkpoint. */
+  /** Replaces the contents with a checkpoint's. */
   load(contents: StoreContents): void {
     this.#derived.clear();
     this.#checked = null;
@@ -227,7 +223,7 @@ export class Store implements StateView {
     });
   }
 
-  /** An entry comes from a log that another version may have written: what it cannot make sense of is refused. */
+  /** Another version may have written the entry, so an action that throws rejects the batch instead of crashing. */
   #runForeign(batch: Batch, index: number): Refusal | null {
     try {
       return this.#run(batch, index);
@@ -323,7 +319,7 @@ export class Store implements StateView {
     }
   }
 
-  /** Thousands of tasks hold the spec of their service, not a copy each. */
+  /** Interns the task's spec, so that thousands of tasks share their service's object. */
   #sharedSpec({ spec, serviceId }: Task): Task['spec'] {
     const own = this.get('service', serviceId)?.spec.task;
     if (own === undefined || own === spec) return spec;
@@ -342,10 +338,10 @@ export class Store implements StateView {
   }
 }
 
-/** The meta of an object that was created then and is written now. */
+/** Returns the meta for writing an object that was created at `createdAt`. */
 type Stamp = (createdAt: number) => Meta;
 
-/** Stamps of one batch. Objects of the same age that follow each other in it hold one together. */
+/** The stamp for one batch. Consecutive objects with the same creation time share one meta object. */
 function stamps(version: number, updatedAt: number): Stamp {
   let last: Meta = { version, createdAt: updatedAt, updatedAt };
   return (createdAt) => {

@@ -1,8 +1,8 @@
 /**
- * PURE: the objects of the store, their indexes, and the journal of what was changed.
+ * The store's objects, with their indexes and an undo journal.
  *
- * Data owned: one row an object, from its creation until it is deleted. Invariants: indexes agree with the rows at any time; a
- * row is in its table exactly while it has an object; whatever is in the journal can be taken back.
+ * Invariants: the indexes always agree with the rows; a row is in its table exactly while it has an object; every
+ * change in the journal can be rolled back.
  */
 import { type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
@@ -11,14 +11,14 @@ import type { NamedTable } from './view.ts';
 
 export type AnyObject = Tables[TableName];
 
-/** Where one object is kept. Found once, it is changed, indexed and restored without looking for its id again. */
+/** The cell that holds one object. It lets the object be changed, indexed and restored without another lookup by id. */
 export interface Row<T extends AnyObject | null = AnyObject | null> {
   readonly table: TableName;
   readonly id: string;
   object: T;
   ofService: Link<Task> | null;
   ofNode: Link<Task> | null;
-  /** Number of its last change, counted over all journals. */
+  /** Sequence number of the row's last change, counted across commits. */
   changed: number;
 }
 
@@ -26,16 +26,16 @@ export interface Row<T extends AnyObject | null = AnyObject | null> {
 interface Entry {
   readonly row: Row;
   readonly change: Change;
-  /** `row.changed` before it. */
+  /** The value of `row.changed` before this change. */
   readonly earlier: number;
 }
 
 const namedTables: ReadonlySet<TableName> = new Set<TableName>(['service', 'network', 'secret', 'config']);
 
-/** The name that no other object of the table may have; null: there is none. */
+/** The object's unique name within its table; null if it has none. */
 export function nameOf(table: TableName, object: AnyObject | null): string | null {
   if (object === null || !namedTables.has(table)) return null;
-  // A service on its way out gives up its name, so that it can be created again at once.
+  // A service that is being deleted releases its name, so that it can be recreated at once.
   if (table === 'service' && (object as Tables['service']).pendingDelete) return null;
   return (object as Tables[NamedTable]).spec.name;
 }
@@ -47,7 +47,7 @@ export class IndexedTables {
   readonly #names = new Map<string, string>();
   readonly #onChange: (change: Change, isUndone: boolean) => void;
   #journal: Entry[] = [];
-  /** Number of the journal's first change. */
+  /** Sequence number of the journal's first change. */
   #first = 0;
 
   constructor(onChange: (change: Change, isUndone: boolean) => void) {
@@ -69,7 +69,7 @@ export class IndexedTables {
     this.replace({ table, id: object.id, object: null, ofService: null, ofNode: null, changed: -1 }, object);
   }
 
-  /** Gives the row another object; null deletes it. */
+  /** Replaces the row's object; null deletes it. */
   replace(row: Row, object: AnyObject | null): void {
     const change = this.#write(row, object);
     const earlier = row.changed;
@@ -78,12 +78,12 @@ export class IndexedTables {
     this.#onChange(change, false);
   }
 
-  /** The end of the journal, to go back to. */
+  /** A savepoint for `rollBack`. */
   get mark(): number {
     return this.#journal.length;
   }
 
-  /** Makes the changes of the journal last, and returns them in order. */
+  /** Clears the journal, and returns its changes in order. */
   commit(): Change[] {
     const changes = this.#journal.map(({ change }) => change);
     this.#first += changes.length;
@@ -92,8 +92,8 @@ export class IndexedTables {
   }
 
   /**
-   * Restores what was there at `mark`, a row at a time. Iteration order may differ afterwards.
-   * @returns what had become of each row, in the order they were first touched.
+   * Rolls back to the savepoint `mark`, restoring each row once. Iteration order may differ afterwards.
+   * @returns the net change that was undone for each row, in the order in which the rows were first changed.
    */
   rollBack(mark = 0): Change[] {
     const net: Change[] = [];
@@ -122,7 +122,7 @@ export class IndexedTables {
   }
 
   #rename({ table, id }: Row, from: string | null, to: string | null): void {
-    // When a plan is taken back, the name may be its earlier owner's again.
+    // During a rollback, the name may already be back with its previous owner.
     if (from !== null && from !== to && this.owner(table, from) === id)
       this.#names.delete(`${table}/${from}`);
     if (to !== null) this.#names.set(`${table}/${to}`, id);

@@ -1,15 +1,16 @@
 /**
- * PURE: many tasks written as what tells each from one written before it.
+ * Delta encoding for tasks, which within a service differ in little but id, slot and node.
  *
- * Tasks of one service differ in little but id, slot and node. A row is `[base, members, ...values]`: the number of the
- * earlier task, a bit for each member that differs (in the order of `taskMembers`), and its values; `undefined` where
- * the task lacks the member. Invariant: reading gives what was written; what a task shares with its base is one object.
+ * A row is `[base, members, ...values]`: the position of an earlier task, a bitmask of the members that differ from it
+ * (in the order of `taskMembers`), and their values, with `undefined` for an absent member.
+ *
+ * Invariant: decoding returns what was encoded, and a decoded task shares its unchanged members with its base.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { Task } from '../../model/objects.ts';
 
-/** Their order is that of the bits, so new ones go to the end. */
+/** The order defines the bits, so add new members at the end. */
 const taskMembers = [
   'id',
   'slot',
@@ -39,12 +40,12 @@ type Missing = Exclude<keyof Task, (typeof taskMembers)[number]>;
 const nothingIsMissing: Missing extends never ? true : Missing = true;
 void nothingIsMissing;
 
-/** The first task of its kind as it is, later ones as rows. */
+/** The first task with a given spec is written in full, later ones as rows. */
 export type TaskRow = Task | readonly unknown[];
 
-/** Writes tasks one after the other. */
+/** Encodes a sequence of tasks. */
 export class TaskRowWriter {
-  /** The last task that was written with a spec. Tasks of a service hold one object together. */
+  /** The last task written for each spec. A service's tasks share one spec object. */
   readonly #bases = new Map<Task['spec'], { number: number; readonly values: unknown[] }>();
   #count = 0;
 

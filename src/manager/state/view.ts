@@ -6,9 +6,9 @@ import type { Outcome } from './idempotency-keys.ts';
 
 export type NamedTable = 'service' | 'network' | 'secret' | 'config';
 
-/** Something computed from the state that is kept up with every change, instead of being computed again. */
+/** Data derived from the state and maintained incrementally. */
 export interface Follower {
-  /** @param isUndone whether this takes back a change of a tentative plan. */
+  /** @param isUndone whether this rolls back a change of a tentative plan. */
   changed(change: Change, isUndone: boolean): void;
 }
 
@@ -23,8 +23,8 @@ export interface StateView {
   tasksOfService(id: ServiceId): Iterable<Task>;
   /** Tasks assigned to a node. */
   tasksOfNode(id: NodeId): Iterable<Task>;
-  /** What the change with that key did, when it was applied not long ago. */
+  /** The outcome of a recently applied batch with this idempotency key. */
   outcome(key: string): Outcome | undefined;
-  /** What `make` computes of the state: made at the first call, kept up from then on. */
+  /** The data that `create` derives from the state. It is built on the first call, and maintained from then on. */
   derived<T extends Follower>(make: (view: StateView) => T): T;
 }

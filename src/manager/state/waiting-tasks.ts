@@ -1,13 +1,13 @@
-/** PURE: wanted tasks that wait for the managers, by what they wait for; kept up with every change. */
+/** An incrementally maintained index of the tasks that wait for allocation or scheduling. */
 import type { Task } from '../../model/objects.ts';
 import type { Change } from './actions.ts';
 import type { Follower, StateView } from './view.ts';
 
-/** Get them by `view.derived(waitingTasks)`. */
+/** Obtain with `view.derived(waitingTasks)`. */
 export class WaitingTasks implements Follower {
-  /** In NEW: for addresses and ports. */
+  /** Tasks in NEW, which wait for addresses and ports. */
   readonly new = new Map<string, Task>();
-  /** In PENDING: for a node. */
+  /** Tasks in PENDING, which wait for a node. */
   readonly pending = new Map<string, Task>();
 
   constructor(view: StateView) {
@@ -29,7 +29,7 @@ export class WaitingTasks implements Follower {
   }
 }
 
-/** Computes them for a view: for `view.derived`. */
+/** Factory for `view.derived`. */
 export function waitingTasks(view: StateView): WaitingTasks {
   return new WaitingTasks(view);
 }

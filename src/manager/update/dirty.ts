@@ -1,8 +1,8 @@
 /**
- * PURE: whether tasks differ from what their service now asks for.
+ * Decides which tasks an update must replace.
  *
- * Invariant: a task made from the service's present spec version is clean; so is one whose spec differs only in
- * placement while its node still fits, and one whose service is merely published at another port.
+ * A task with the service's current spec version is up to date. So is one whose spec differs only in placement, if its
+ * node still matches, and one whose service merely changed a published port.
  */
 import { deepEqual } from '../../base/deep-equal.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -20,8 +20,8 @@ function compareSpecs(a: TaskSpec, b: TaskSpec): SpecDifference {
 }
 
 /**
- * The last comparison of each task's spec. Specs are replaced, never mutated, so an answer stays right; without it
- * every plan would compare every task that is older than its service.
+ * Memoizes the last comparison of each task spec, which is safe because specs are immutable. Without it, every plan
+ * would deep-compare every task that is older than its service.
  */
 const compared = new WeakMap<TaskSpec, { readonly against: TaskSpec; readonly difference: SpecDifference }>();
 
@@ -33,7 +33,7 @@ function specDifference(task: TaskSpec, service: TaskSpec): SpecDifference {
   return difference;
 }
 
-/** Prepares the check of tasks against their service. */
+/** Returns a predicate for the service's outdated tasks. */
 export function dirtyCheck(view: StateView, service: Service): (task: Task) => boolean {
   const fits = placementCheck(service.spec.task.placement);
   const endpoint = taskEndpoint(service.spec.endpoint, service.spec.task);
@@ -48,7 +48,7 @@ export function dirtyCheck(view: StateView, service: Service): (task: Task) => b
   };
 }
 
-/** Whether something of the slot must change: a wanted task, or the last one where it ended for good. */
+/** Whether the slot needs updating: an active task is outdated, or the task that finished the slot is. */
 export function isDirtySlot(slot: Slot, isDirty: (task: Task) => boolean): boolean {
   if (slot.finished !== null) return isDirty(slot.finished);
   return slot.active.some(isDirty);

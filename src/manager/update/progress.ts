@@ -1,11 +1,12 @@
 /**
- * PURE: how far the update of one service has come, read from the marks on the tasks it made.
+ * Derives the progress of an update from the marks on the tasks that it created.
  *
  * Invariants:
- * 1. A mark gets `runningAt` when its task is first seen up and `failedAt` when it is counted as a failure; neither
- *    is ever taken back, so counts survive a new leader and a reaped history.
- * 2. All times are leaders': marks and `meta` stamps. A task that ended before it was seen up never ran for long.
- * 3. A task that was stopped on purpose (drain, scale-down) is no failure of the update.
+ * 1. A mark gets `runningAt` when its task is first seen up, and `failedAt` when it counts as a failure. Neither is
+ *    ever cleared, so the counts survive leader changes and history reaping.
+ * 2. All times come from leaders' clocks: marks and `meta`. A task that terminated before it was seen up did not run
+ *    long.
+ * 3. A task that was stopped on purpose (drain, scale-down) does not count as a failure.
  */
 import { UPDATE_START_DEADLINE_MS } from '../../model/defaults.ts';
 import type { Service, Task, TaskUpdateMark, UpdateStatus } from '../../model/objects.ts';
@@ -16,33 +17,33 @@ import type { PlanContext } from '../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
 import { byCreation, isActive, isMadeByUpdate, isUp, slotKey } from '../orchestrator/slots.ts';
 
-/** What the updater decides by. */
+/** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
 export interface UpdateProgress {
-  /** Keys of the slots this update has made a task for. */
+  /** Keys of the slots for which this update has created a task. */
   readonly attempted: ReadonlySet<string>;
-  /** Tasks on their way to RUNNING, or settled for less than the delay: each takes one place of `parallelism`. */
+  /** Tasks that count against `parallelism`: those still starting, and those that settled less than the delay ago. */
   readonly busy: number;
   readonly failures: number;
-  /** The newest failure: the one a pause or rollback is laid at the door of. */
+  /** The most recent failure, which a pause or rollback names as its cause. */
   readonly lastFailed: Task | null;
   /** When the last task settled; null while none has. */
   readonly settledAt: number | null;
 }
 
-/** Whether the task ended by itself. */
+/** Whether the task terminated without being asked to. */
 function endedByItself(task: Task): boolean {
   const { state } = task.status;
   return state === 'failed' || state === 'rejected' || state === 'complete';
 }
 
-/** When the task is given up if it makes no progress towards RUNNING. A worker that reports pulling keeps it alive. */
+/** When the task counts as failed unless it progresses towards RUNNING. Pull progress reports extend the deadline. */
 function startDeadline({ status, meta }: Task, context: PlanContext): number {
   const withWorker = taskStateRank[status.state] >= taskStateRank.assigned;
   const since = withWorker ? Math.max(meta.createdAt, meta.updatedAt) : meta.createdAt;
   return surelyDueAt(since, UPDATE_START_DEADLINE_MS, context);
 }
 
-/** The mark as it should now read. */
+/** The task's updated mark. */
 function nextMark(
   task: Task,
   mark: TaskUpdateMark,
@@ -62,8 +63,8 @@ function nextMark(
 }
 
 /**
- * Reads the progress of the update, and plans the marks that are due.
- * @param ending ids of tasks that this plan asks to stop, should the update go on.
+ * Computes the update's progress, and plans the changes to task marks.
+ * @param ending ids of the tasks that this plan shuts down if the update continues.
  */
 export function readProgress(
   draft: PlanBuilder,

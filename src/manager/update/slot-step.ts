@@ -1,8 +1,8 @@
 /**
- * PURE: the change of one slot from old tasks to new ones.
+ * Updates one slot from its old tasks to a new one.
  *
- * Invariants: stop-first makes the new task in the plan that stops the old ones, and it starts after they stopped;
- * start-first stops the old ones only once a new one is up, unless it cannot be placed beside them.
+ * Stop-first creates the new task in the same plan that stops the old ones, and starts it after they have stopped.
+ * Start-first stops the old ones only once the new one is up, unless it cannot be placed beside them.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
@@ -14,7 +14,7 @@ import { newTask } from '../orchestrator/task-factory.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Makes the new task of a slot that has none yet. */
+/** Creates the new task for a slot that has none yet. */
 export function replaceSlot(
   draft: PlanBuilder,
   service: Service,
@@ -43,7 +43,10 @@ export function replaceSlot(
   }
 }
 
-/** Stops all of several equals but the one that is up, else has not ended, else is the oldest; returns that one. */
+/**
+ * Keeps and returns one of several equivalent tasks, and stops the rest. It prefers up, then not terminated, then
+ * oldest.
+ */
 function keepBest(draft: PlanBuilder, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);
   const best =
@@ -53,8 +56,8 @@ function keepBest(draft: PlanBuilder, tasks: readonly Task[]): Task | undefined 
 }
 
 /**
- * Clears a slot that has more than one wanted task.
- * @param order null: no update is under way, an old task goes only once a new one is up.
+ * Reduces a slot with several active tasks towards one.
+ * @param order null if no update is in progress; an old task then stops only once a new one is up.
  */
 export function clearSlot(
   draft: PlanBuilder,
@@ -64,9 +67,9 @@ export function clearSlot(
   isDirty: (task: Task) => boolean,
   order: UpdateConfig['order'] | null,
 ): void {
-  // The orchestrator ends what a drain began.
+  // The orchestrator completes a drain.
   if (handingOver(view, service, slot.active) !== undefined) return;
-  // The rebalancer ends the moves it began: the old task goes once the new one is up.
+  // The rebalancer completes its own moves.
   if (
     order === null &&
     slot.active.some((task) => task.movedFrom !== undefined && !isUp(task) && !isDirty(task))

@@ -1,8 +1,8 @@
 /**
- * PURE: what the API does to a service object to begin an update or a rollback. `planUpdates` does the rest.
+ * The changes to a service object that start an update or a rollback. `planUpdates` does the rest.
  *
- * Invariants: a spec version is never used twice, so equal versions mean equal specs, but for a number of tasks that was found
- * by autoscaling and outlives updates and rollbacks; the previous spec is one deep.
+ * Invariants: a spec version is never reused, so equal versions mean equal specs, except for an autoscaled replica
+ * count, which survives updates and rollbacks. Only one previous spec is kept.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
@@ -13,19 +13,19 @@ import { updateFailureText } from '../../model/status-texts.ts';
 import { scheduled, withRun } from '../orchestrator/schedules.ts';
 import { isJob } from '../orchestrator/slots.ts';
 
-/** The job after a change of its spec: it runs again, but where a schedule is, or was, what says when. */
+/** A job runs again after a spec change, unless the old or the new spec has a schedule. */
 function rerun(service: Service, spec: ServiceSpec, nowMs: number): Service {
   if (!isJob(spec)) return service;
   if (service.spec.schedule === undefined && spec.schedule === undefined) return runAgain(service, nowMs);
   return { ...service, scheduleStatus: scheduled(spec.schedule, service, nowMs) };
 }
 
-/** A job without a schedule runs again, and forgets the one that it had. */
+/** Reruns a job without a schedule, dropping any former schedule status. */
 function runAgain({ scheduleStatus: _former, ...service }: Service, nowMs: number): Service {
   return withRun(service, nowMs);
 }
 
-/** The service with another spec, its former one kept to go back to. Any update under way is superseded. */
+/** The service with a new spec, keeping the current one for rollback. Supersedes any update in progress. */
 function withSpec(service: Service, spec: ServiceSpec, nowMs: number): Service {
   const { updateStatus: _superseded, ...rest } = rerun(service, spec, nowMs);
   return {
@@ -39,8 +39,8 @@ function withSpec(service: Service, spec: ServiceSpec, nowMs: number): Service {
 }
 
 /**
- * `changed` with what `service` can go back to. A rollback keeps the number of tasks of a service that finds it, and after a
- * change of that number alone would do nothing.
+ * `changed`, with the service's existing rollback target. A rollback preserves an autoscaled replica count, so rolling
+ * back a change of only that count would do nothing.
  */
 function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: Service): Service {
   const { previousSpec: _same, previousSpecVersion: _version, ...rest } = changed;
@@ -52,12 +52,12 @@ function withFormerOf({ previousSpec, previousSpecVersion }: Service, changed: S
 }
 
 /**
- * The service as updated to `spec`. With the same spec: a paused update or rollback goes on, a job runs again, and
- * anything else stays exactly as it is (also an update under way). A job with a schedule runs now only when it is forced
- * to. Mode and name are the caller's to check.
+ * The service as updated to `spec`. If the spec is unchanged, a paused update or rollback resumes, a job runs again,
+ * and anything else is left as it is, including an update in progress. A scheduled job runs now only if forced. The
+ * caller must check that mode and name are unchanged.
  */
 export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number): Service {
-  // The same settings, written differently by a Docker client, are no update.
+  // The same settings, spelled differently by a Docker client, do not trigger an update.
   const isRewritten = deepEqual({ ...current.spec, dockerEcho: '' }, { ...spec, dockerEcho: '' });
   const service = isRewritten && current.spec.dockerEcho !== spec.dockerEcho ? { ...current, spec } : current;
   if (!deepEqual(service.spec, spec)) {
@@ -79,7 +79,7 @@ export function startUpdate(current: Service, spec: ServiceSpec, nowMs: number):
   }
 }
 
-/** The service as rolled back to its previous spec; the two swap, so a second rollback goes forward again. */
+/** The service as rolled back to its previous spec. The two specs swap, so a second rollback undoes the first. */
 export function startRollback(service: Service, nowMs: number): Result<Service> {
   if (service.previousSpec === undefined) {
     return refuse(`service ${service.spec.name} does not have a previous spec to roll back to`);
@@ -96,12 +96,12 @@ function manualRollback(service: Service, nowMs: number): NonNullable<Service['u
   };
 }
 
-/** `nowMs`, or just after the update before: the start of an update tells its tasks from those of another. */
+/** `nowMs`, but strictly after the previous update's start, because the start time identifies an update's tasks. */
 export function laterThan(before: number | undefined, nowMs: number): number {
   return before === undefined ? nowMs : Math.max(nowMs, before + 1);
 }
 
-/** The service as rolled back by a failed update; null when there is no previous spec. Not to be undone. */
+/** The service as rolled back by a failed update, which cannot be undone. Null if there is no previous spec. */
 export function automaticRollback(service: Service, taskId: string, nowMs: number): Service | null {
   if (service.previousSpec === undefined) return null;
   const { previousSpec: _restored, previousSpecVersion: _version, ...rest } = service;

@@ -1,14 +1,13 @@
 /**
- * PURE: rolling updates and rollbacks of replicated and global services.
+ * Rolling updates and rollbacks of replicated and global services. The only state is `service.updateStatus` and the
+ * marks on tasks (`task.update`).
  *
- * Data used: `service.updateStatus`, and the marks on tasks (`task.update`); nothing else is remembered.
  * Invariants:
- * 1. At most `parallelism` slots have a task of the update on its way to RUNNING, or settled for less than `delay`.
- * 2. A paused update makes no further tasks until the API goes on with it; one that is over begins again only for
- *    slots it could not come to (nodes of a global service that were paused), and then stays what it was, an update
- *    or a rollback.
+ * 1. At most `parallelism` slots have a new task that is still starting, or that settled less than `delay` ago.
+ * 2. A paused update creates no tasks until the API resumes it. A completed update or rollback restarts, as the same
+ *    kind, only for slots that it could not reach (paused nodes of a global service).
  * 3. A rollback is never rolled back. An automatic one leaves nothing to roll back to.
- * 4. The present spec is the only target: another update supersedes this one by replacing the service.
+ * 4. The current spec is the only target: a newer update supersedes this one by replacing the service.
  */
 import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
@@ -32,7 +31,7 @@ import { readProgress, type UpdateProgress } from './progress.ts';
 import { clearSlot, replaceSlot } from './slot-step.ts';
 import { automaticRollback, laterThan } from './start.ts';
 
-/** Plans the next step of every update. Runs after the orchestrators, which keep slots and restart tasks. */
+/** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
   const draft = newPlanBuilder(context);
   for (const service of eachService(draft, view)) {
@@ -43,7 +42,6 @@ export function planUpdates(view: StateView, context: PlanContext): Plan {
   return finishPlan(draft);
 }
 
-/** Whether the status is one of a rollback. */
 function isRollback(status: UpdateStatus): boolean {
   return status.state.startsWith('rollback');
 }
@@ -52,7 +50,7 @@ function isUnderWay(status: UpdateStatus): boolean {
   return status.state === 'updating' || status.state === 'rollback_started';
 }
 
-/** The slots the updater may change: those of nodes that a global service has left are not its to fill. */
+/** The slots that the updater may change. A global service's slots count only on nodes where it should run. */
 function updatableSlots(view: StateView, service: Service): Slot[] {
   const slots = slotsOf(view, service).filter(isOccupied);
   if (service.spec.mode.kind !== 'global') return slots;
@@ -63,7 +61,7 @@ function updatableSlots(view: StateView, service: Service): Slot[] {
   });
 }
 
-/** Whether all tasks are of the present spec, and no two are wanted in one slot: as a rule they are. */
+/** Fast path for the usual case: all tasks have the current spec, and no slot has two active tasks. */
 function isUniform(view: StateView, service: Service): boolean {
   const ofNodes = isGlobal(service);
   const taken = new Set<string | number>();
@@ -84,7 +82,7 @@ function planService(draft: PlanBuilder, view: StateView, service: Service): voi
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);
   const dirty = slots.filter((slot) => isDirtySlot(slot, isDirty));
-  // Once an update is over, only what it never came to (a node that was paused meanwhile) begins it again.
+  // A completed update restarts only for slots that it never reached, such as on a node that was paused.
   const isOver = status !== undefined && !isUnderWay(status);
   const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;
   if (begins || (status !== undefined && !isOver)) {
@@ -96,14 +94,14 @@ function planService(draft: PlanBuilder, view: StateView, service: Service): voi
   }
 }
 
-/** Whether the slot has a clean task that is wanted, or its last one ended for good: `clearSlot` sees to the rest. */
+/** Whether the slot has an up-to-date task that is active or finished for good. `clearSlot` handles any others. */
 function wasTried(slot: Slot, isDirty: (task: Task) => boolean): boolean {
   const last = slot.tasks.at(-1);
   if (last?.finished === true && !isDirty(last)) return true;
   return slot.active.some((task) => !isDirty(task));
 }
 
-/** The status the update goes on with: a new one, or the stored one with its slots counted. */
+/** The status to continue with: a new one, or the stored one with its slot count filled in. */
 function begin(draft: PlanBuilder, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
   if (status !== undefined && isUnderWay(status))
     return status.slots === undefined ? { ...status, slots: dirtySlots } : status;
@@ -130,7 +128,7 @@ function runUpdate(
   work: Work,
 ): void {
   const config = isRollback(status) ? service.spec.rollback : service.spec.update;
-  // What goes on beside the update is planned first, and dropped if the update stops here.
+  // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
   const clearing = newPlanBuilder(draft.context);
   for (const slot of work.slots) {
     if (slot.active.length > 1) clearSlot(clearing, view, service, slot, work.isDirty, config.order);
@@ -142,7 +140,7 @@ function runUpdate(
   const progress = readProgress(draft, service, status, config, tasks, ending);
   const stopped = failureAction(draft, service, status, config, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
-    // The way back begins at once; its plan stores the service.
+    // The rollback starts at once, and its plan writes the service.
     planService(draft, view, stopped);
     return;
   }
@@ -157,7 +155,7 @@ function runUpdate(
   if (next !== service.updateStatus) updateService(draft, { ...service, updateStatus: next });
 }
 
-/** The service as paused or rolled back, when the failures ask for it; else null. */
+/** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */
 function failureAction(
   draft: PlanBuilder,
   service: Service,
@@ -190,7 +188,7 @@ function failureAction(
   };
 }
 
-/** Begins as many slots as there is room for, lowest first; returns how many. */
+/** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */
 function startSlots(
   draft: PlanBuilder,
   service: Service,
@@ -203,9 +201,9 @@ function startSlots(
   let started = 0;
   for (const slot of work.dirty) {
     if (started >= places) break;
-    // A clean task is there already: made for this update, by a restart, or by one that went the other way.
+    // The slot already has an up-to-date task: from this update, from a restart, or from before a reverted update.
     if (slot.active.some((task) => !work.isDirty(task))) continue;
-    // Its new task ended for good beside an old one (start-first): this update does not try it again.
+    // Its new task finished for good beside an old one (start-first), and this update does not retry it.
     if (progress.attempted.has(slot.key) && wasTried(slot, work.isDirty)) continue;
     replaceSlot(draft, service, slot, status, config.order);
     started++;
@@ -213,7 +211,7 @@ function startSlots(
   return started;
 }
 
-/** The status once nothing is left to change: completed when the last task was watched for the monitor time. */
+/** The status once no slot is left to change: completed after the last task has been monitored for long enough. */
 function completion(
   draft: PlanBuilder,
   status: UpdateStatus,

@@ -152,7 +152,7 @@ describe('certificate renewal', () => {
     await untilDue(it);
     const warned = () => it.lines.filter((line) => line.level === 'warn').length;
     await waitFor('the warning', () => warned() === 1, quick);
-    assert.match(String(it.lines[0]?.fields['error']), /m2:2 answered with an unusable certificate/);
+    assert.match(String(it.lines[0]?.fields['error']), /m2:2 returned an invalid certificate/);
     assert.equal(it.current(), credentials);
     assert.ok(!it.events.includes('written'));
     it.clock.advance(59_000);

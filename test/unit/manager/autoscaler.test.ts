@@ -94,7 +94,7 @@ describe('autoscaler', () => {
     await look();
     assert.deepEqual(asked, ['n1 worker.stats web-n1', 'n2 worker.stats web-n2']);
     assert.equal(log.batches.length, 1, 'one look tells nothing');
-    assert.match(scaler.views().get('web' as ServiceId)?.held ?? '', /no task has figures yet/);
+    assert.match(scaler.views().get('web' as ServiceId)?.held ?? '', /no task has reported stats yet/);
     await look();
     const { meta: _changed, autoscaleStatus, spec, ...rest } = web();
     const { meta: _meta, spec: specBefore, ...restBefore } = before;

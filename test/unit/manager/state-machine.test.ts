@@ -159,7 +159,7 @@ describe('state machine', () => {
     assert.equal(heard, 2);
     assert.deepEqual(
       lines.map((line) => line.message),
-      ['a listener of the state failed'],
+      ['state listener failed'],
     );
     machine.subscribe(() => {
       throw new AssertionError('an invariant');

@@ -1,8 +1,10 @@
 /**
- * PURE: what one node should hold, read from the state.
+ * Computes a node's assignments from the state.
  *
- * Invariants: a task is assigned to exactly the node it names; an endpoint exists exactly while its task runs,
- * is healthy, is wanted and its node is not down; a network is assigned to exactly the nodes attached to it.
+ * Invariants:
+ * - A task is assigned only to the node that it names.
+ * - A task has an endpoint exactly while it is running, not unhealthy, meant to run, and on a node that is not down.
+ * - A network is assigned to exactly the nodes attached to it.
  */
 import { endpointNames } from '../../../model/network/endpoint-names.ts';
 import { containersOn, withPeers } from '../../../model/network/peers.ts';
@@ -30,7 +32,7 @@ import { withDefaultUser } from './default-user.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
-/** Whether the node should know of the task: placed on it, and its networks are up to receive it there. */
+/** Whether the task can be sent to its node: it is assigned, and the node is attached to all its networks. */
 export function isDispatchable(view: StateView, task: Task): boolean {
   if (task.nodeId === '' || compareTaskStates(task.status.state, 'assigned') < 0) return false;
   if (task.status.state === 'orphaned') return false;
@@ -41,7 +43,7 @@ export function isDispatchable(view: StateView, task: Task): boolean {
   );
 }
 
-/** Whether two versions of a task are the same work for its node (what the node itself reported is left out). */
+/** Whether two versions of a task are the same assignment, ignoring the status that the node itself reported. */
 export function sameAssignment(a: Task, b: Task): boolean {
   return (
     a.desiredState === b.desiredState &&
@@ -54,7 +56,7 @@ export function sameAssignment(a: Task, b: Task): boolean {
   );
 }
 
-/** The endpoint of a task, or null while it must not be reached. */
+/** The endpoint of a task, or null while it must not receive traffic. */
 export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
   if (task.status.state !== 'running' || task.status.healthy === false) return null;
   if (taskStateRank[task.desiredState] > taskStateRank.running || task.nodeId === '') return null;
@@ -66,7 +68,7 @@ export function endpointOf(view: StateView, task: Task): EndpointRecord | null {
     slot: task.slot,
     nodeId: task.nodeId,
     nodeAddress: node.status.address,
-    // A process has addresses of its own only where its node can give them; elsewhere it is reached at the node.
+    // A process has its own addresses only on an overlay-capable node. Elsewhere it is reached at the node's address.
     networks:
       task.spec.runtime === 'docker' || node.description.networkRung === 'overlay'
         ? task.networks
@@ -104,7 +106,7 @@ function imagesOf({ spec, previousSpec }: Service): readonly string[] {
   return [...new Set(images)].filter((image) => image !== '');
 }
 
-/** The node as those see it that share a network with it; null: it is on none, or cannot be reached. */
+/** The node's record for its network peers; null if it has no attachment or no address. */
 export function peerOf(node: ClusterNode | null): PeerRecord | null {
   if (node === null || node.attachments.length === 0 || node.status.address === '') return null;
   const { wireguardKey } = node.description;
@@ -123,13 +125,13 @@ function peersOf(view: StateView): PeerRecord[] {
   return [...view.all('node')].flatMap((node) => peerOf(node) ?? []);
 }
 
-/** The message for a worker that knows no items of the kind `peer`: its networks have their peers in them. */
+/** Converts a message for an older worker, which has no `peer` items and expects peers inside each network. */
 export function withPeersInside(
   view: StateView,
   nodeId: NodeId,
   message: AssignmentMessage,
 ): AssignmentMessage {
-  // Lists that many nodes get stay the same ones, to be encoded once.
+  // Preserve the identity of shared lists, so that they are encoded only once.
   if (![...message.put, ...message.remove].some(({ kind }) => kind === 'peer' || kind === 'network'))
     return message;
   const put = message.put
@@ -157,7 +159,7 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
     internal: network.spec.internal,
     ingress: network.spec.ingress,
     ...(encrypted ? { encrypted: true as const } : {}),
-    // The way out of another network is a router of its own.
+    // Networks other than overlays route through an external gateway.
     gateway: driver === 'overlay' ? own.address : (network.spec.gateway ?? ''),
     ...(driver === 'overlay' ? {} : { driver }),
     ...(Object.keys(driverOptions).length === 0 ? {} : { options: driverOptions }),
@@ -167,10 +169,10 @@ export function assignedNetworkOf(view: StateView, id: NetworkId, node: ClusterN
   };
 }
 
-/** What is sent only to nodes that run a user of it, and kept there in memory. */
+/** Sensitive items: sent only to nodes with a task that uses them, and kept there in memory. */
 type FileKind = 'secret' | 'config' | 'credential';
 
-/** A secret, config or credential as its users' nodes get it; null where it is gone. */
+/** The assignment item of a secret, config or credential; null if it was deleted. */
 function fileItem(view: StateView, kind: FileKind, id: string): AssignmentItem | null {
   if (kind === 'credential') {
     const object = view.get('credential', id);
@@ -208,7 +210,7 @@ export function servicesOf(view: StateView, items: readonly AssignmentItem[]): A
   });
 }
 
-/** What a node is told that was sent the files `sent`, and is to have `next`; see {@link sentFiles}. */
+/** The changes that take a node from the files `sent` to the files `next`; see {@link sentFiles}. */
 export function fileChanges(
   view: StateView,
   sent: ReadonlyMap<string, number>,
@@ -228,12 +230,12 @@ export function fileChanges(
   };
 }
 
-/** Everything a node should hold: the content of a COMPLETE set. */
+/** All assignments of a node: the content of a COMPLETE set. */
 export function completeSet(view: StateView, node: ClusterNode): AssignmentItem[] {
   return [...commonSet(view), ...ownSet(view, node)];
 }
 
-/** What all nodes hold alike: nodes on networks, services, and the endpoints of their tasks. */
+/** The assignments common to all nodes: peers, services and endpoints. */
 export function commonSet(view: StateView): AssignmentItem[] {
   const items: AssignmentItem[] = [];
   for (const value of peersOf(view)) items.push({ kind: 'peer', id: value.nodeId, value });
@@ -245,7 +247,7 @@ export function commonSet(view: StateView): AssignmentItem[] {
   return items;
 }
 
-/** What is this node's own: files first, tasks last. */
+/** The assignments specific to this node: files first, then networks, then tasks. */
 export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
   const items = fileChanges(view, new Map(), sentFiles(view, node.id)).put;
   for (const attachment of node.attachments) {
@@ -259,7 +261,7 @@ export function ownSet(view: StateView, node: ClusterNode): AssignmentItem[] {
   return items;
 }
 
-/** The managers workers may turn to, in a stable order. */
+/** The managers that workers may connect to, in a stable order. */
 export function managerPeers(view: StateView): ManagerPeer[] {
   const peers: ManagerPeer[] = [];
   for (const node of view.all('node')) {
@@ -268,7 +270,7 @@ export function managerPeers(view: StateView): ManagerPeer[] {
   return peers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
 }
 
-/** The same message with what its tasks have in common written once; itself where it has no tasks. */
+/** Deduplicates the parts that a message's tasks have in common. A message without tasks is returned as is. */
 export function sharingParts(message: AssignmentMessage): AssignmentMessage {
   if (!message.put.some(({ kind }) => kind === 'task')) return message;
   const writer = new PartsWriter();

@@ -1,28 +1,28 @@
 /**
- * PURE: what all nodes are told alike, kept once instead of once a node.
+ * A versioned log of the assignments common to all nodes, stored once rather than per session. It keeps the latest
+ * value of each object that some session has not been sent yet.
  *
- * Data owned: the newest value of each object that some session has not been told of yet. Invariants: numbers of news
- * only rise; sessions that were told the same so far get the very same lists, so that they can be encoded once.
+ * Invariants: versions only increase; sessions at the same version get the identical lists, which can be encoded once.
  */
 import type { AssignmentItem, AssignmentKind, SessionMessage } from '../../../model/session/messages.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
-/** What one message of a set carries. */
+/** The content of one message of an assignment set. */
 export type Part = Pick<AssignmentMessage, 'put' | 'remove'>;
 
 /** Approximate bytes of items in one message; the RPC message limit is well above it. */
 const MESSAGE_BYTES_TARGET = 512 * 1024;
-/** What an item without a payload is taken to weigh. */
+/** Assumed size of an item without a payload. */
 const ITEM_BYTES_ESTIMATE = 2_048;
-/** Removals in one message: about as many bytes as a message of endpoints has. */
+/** Removals per message, which makes about as many bytes as a full message of endpoints. */
 const REMOVALS_MAX = 1_024;
 
 function weightOf(item: AssignmentItem): number {
   return item.kind === 'secret' || item.kind === 'config' ? item.value.data.length : ITEM_BYTES_ESTIMATE;
 }
 
-/** Cuts a difference into parts of bounded size; none when there is nothing in it. */
+/** Splits a diff into parts of bounded size. An empty diff has no parts. */
 export function partsOf(put: readonly AssignmentItem[], remove: Part['remove']): readonly Part[] {
   if (put.length + remove.length === 0) return [];
   const chunks: AssignmentItem[][] = [[]];
@@ -43,7 +43,7 @@ export function partsOf(put: readonly AssignmentItem[], remove: Part['remove']):
   }));
 }
 
-/** The messages of one set: all but the last say that more follow, the last carries the notes. */
+/** The messages of one set. All but the last have `more` set; the last carries `notes`. */
 export function messages(
   type: AssignmentMessage['type'],
   sequence: number,
@@ -63,22 +63,22 @@ export function messages(
   }));
 }
 
-/** The object that a key `kind/id` names. */
+/** Parses a `kind/id` key. */
 function keyed(key: string): { readonly kind: AssignmentKind; readonly id: string } {
   const slash = key.indexOf('/');
   return { kind: key.slice(0, slash) as AssignmentKind, id: key.slice(slash + 1) };
 }
 
-/** News without a new session after which the whole set is not kept up any more. */
+/** Number of updates without a new session after which the cached full set is dropped. */
 const NEWS_UNASKED_MAX = 10_000;
 
 interface Page {
   readonly items: Map<string, AssignmentItem>;
-  /** Null since an item changed. */
+  /** The cached list of `items`; null after one of them changed. */
   part: Part | null;
 }
 
-/** Everything that all nodes hold, in pages: news between two new sessions has only its own page encoded again. */
+/** All common assignments, in pages, so that an update invalidates the cached encoding of only one page. */
 class WholeSet {
   readonly #pages: Page[] = [];
   readonly #withRoom = new Set<Page>();
@@ -115,19 +115,19 @@ class WholeSet {
   }
 }
 
-/** The news of one term of leadership. */
+/** The broadcast log of one leadership term. */
 export class Broadcasts {
-  /** Number of the newest news. */
+  /** Version of the latest update. */
   version = 0;
-  /** Oldest news first; null: removed. */
+  /** Updates by key, oldest first. A null item is a removal. */
   readonly #news = new Map<string, { readonly version: number; readonly item: AssignmentItem | null }>();
-  /** Parts by the version after which they begin, for the present `version`. */
+  /** Cached results of `since`, valid for the current `version`. */
   readonly #parts = new Map<number, readonly Part[]>();
   #whole: WholeSet | null = null;
-  /** `version` when it was asked for last. */
+  /** The `version` at which the full set was last read. */
   #wholeAsked = 0;
 
-  /** Tells all nodes of an object by its key `kind/id`; what they were to be told of it before is void. */
+  /** Records an update to the object with key `kind/id`, superseding any earlier one. */
   put(key: string, item: AssignmentItem | null): void {
     this.version += 1;
     this.#news.delete(key);
@@ -137,14 +137,14 @@ export class Broadcasts {
     this.#whole?.put(key, item);
   }
 
-  /** Everything as of now, for a new session. `read` takes it from the state, where it is not at hand. */
+  /** The full set, for a new session. `read` loads it from the state if it is not cached. */
   whole(read: () => readonly AssignmentItem[]): readonly Part[] {
     this.#wholeAsked = this.version;
     this.#whole ??= new WholeSet(read());
     return this.#whole.parts;
   }
 
-  /** Everything after news number `version`. */
+  /** All updates after `version`. */
   since(version: number): readonly Part[] {
     if (version === this.version) return [];
     const known = this.#parts.get(version);
@@ -161,7 +161,7 @@ export class Broadcasts {
     return parts;
   }
 
-  /** Forgets what every session was told. */
+  /** Discards the updates up to a version that every session has been sent. */
   forget(upTo: number): void {
     for (const [key, { version }] of this.#news) {
       if (version > upTo) return;

@@ -1,4 +1,4 @@
-/** PURE: which nodes a change of the state concerns, and what they are sent. */
+/** Maps state changes to the nodes that they affect and the items that those nodes are sent. */
 import { deepEqual } from '../../../base/deep-equal.ts';
 import type { NetworkId, NodeId, ServiceId } from '../../../model/ids.ts';
 import type { ClusterNode, Service, Task } from '../../../model/objects.ts';
@@ -46,7 +46,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
         if (change.after !== null) networkChanged(sink, view, change.after.id);
         break;
       case 'credential':
-        // It goes along with tasks; those that still try to pull need it now.
+        // Credentials are sent with tasks. Tasks that may still be pulling need the new one now.
         for (const task of view.tasksOfService(change.id as ServiceId))
           if (compareTaskStates(task.status.state, 'ready') < 0) taskChanged(sink, view, null, task);
         break;
@@ -62,7 +62,7 @@ export function routeChanges(view: StateView, changes: readonly Change[], sink: 
 
 function serviceChanged(sink: ChangeSink, id: string, before: Service | null, after: Service | null): void {
   const item = after && serviceItem(after);
-  // Nodes know little of a service: not its number of tasks, nor how far its update is.
+  // Most changes, such as replica counts and update progress, are not in the record that nodes get.
   if (deepEqual(before && serviceItem(before), item)) return;
   sink.broadcast(`service/${id}`, item, before !== null);
 }
@@ -75,7 +75,7 @@ function taskChanged(sink: ChangeSink, view: StateView, before: Task | null, aft
   if (oldNode !== '' && oldNode !== newNode) sink.mark(oldNode, 'task', id, null);
   if (newNode !== '' && after !== null && isDispatchable(view, after)) {
     const known = before !== null && oldNode === newNode && sameAssignment(before, after);
-    // A status below ASSIGNED was never sent, so the step to ASSIGNED is news even when nothing else changed.
+    // A task below ASSIGNED was never sent, so reaching ASSIGNED is an update even if nothing else changed.
     const wasSent = known && before.status.state !== 'new' && before.status.state !== 'pending';
     if (!wasSent)
       sink.mark(newNode, 'task', id, { kind: 'task', id: after.id, value: withDefaultUser(view, after) });
@@ -121,7 +121,7 @@ function nodeChanged(
   if (!attachmentsChanged && !endpointsChanged) return;
   for (const task of view.tasksOfNode(id)) {
     if (endpointsChanged) endpointChanged(sink, view, task.id, task);
-    // A task waits for its node's addresses; it may be complete now.
+    // A task is held back until its node is attached to its networks, which may be the case now.
     if (attachmentsChanged && isDispatchable(view, task)) {
       sink.mark(id, 'task', task.id, { kind: 'task', id: task.id, value: withDefaultUser(view, task) });
     }

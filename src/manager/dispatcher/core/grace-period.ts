@@ -1,4 +1,4 @@
-/** PURE: how long a leader waits for a node that it does not hear. */
+/** Computes how long the leader waits for a silent node before it marks the node down. */
 import { type Liveness, aliveUntil } from '../../../model/session/liveness.ts';
 import { HEARTBEATS_MISSED_MAX } from '../../../model/defaults.ts';
 import {
@@ -8,20 +8,22 @@ import {
   noticeTransitMs,
 } from '../../../model/session/reconnect.ts';
 
-/** What a leader knows of a node that is silent. */
+/** The leader's liveness state for one node. */
 export interface Silence {
   readonly contact: Liveness;
   readonly heartbeatMs: number;
-  /** Time since it was heard of in which the leader itself did not run. */
+  /** Time since the last heartbeat during which the leader itself was stalled. */
   readonly excusedMs: number;
-  /** Time that the node was given to reconnect. Heartbeats do not shorten it: they may have been sent before it gave up. */
+  /**
+   * The grace period for reconnecting. Heartbeats do not shorten it: they may predate the node's giving up its session.
+   */
   readonly grace: { readonly fromMs: number; readonly untilMs: number } | null;
 }
 
 /** Grace period of a new leader for a manager whose port accepts no connection, in heartbeat periods. */
 const UNREACHABLE_MANAGER_PERIODS = 5;
 
-/** How long a node keeps its tasks after it said that its daemon restarts, in heartbeat periods. */
+/** How long a node keeps its tasks after announcing a daemon restart, in heartbeat periods. */
 export const RESTART_PERIODS_MAX = 30;
 
 /** How long a new leader waits for a manager that it cannot connect to, such as a predecessor whose machine is lost. */
@@ -29,14 +31,14 @@ export function unreachableManagerMs(heartbeatMs: number): number {
   return Math.max(heartbeatMs * UNREACHABLE_MANAGER_PERIODS, CONNECT_TIMEOUT_MS);
 }
 
-/** When the node counts as gone, should nothing be heard of it. */
+/** When the node expires unless a heartbeat arrives. */
 export function expiryOf({ contact, excusedMs, heartbeatMs, grace }: Silence): number {
   return Math.max(aliveUntil(contact) + excusedMs + heartbeatMs * HEARTBEATS_MISSED_MAX, grace?.untilMs ?? 0);
 }
 
 /**
- * By when the liveness notice has arrived of a node that lost only its path to the leader, and sends a keepalive byte by `dueMs`.
- * After a full heartbeat, a notice arrives by {@link expiryOf}.
+ * The latest arrival time of the liveness notice from a node that lost only its path to the leader and whose next
+ * keepalive byte is due at `dueMs`. After a full heartbeat, a notice arrives by {@link expiryOf}.
  */
 export function noticeDeadline({ excusedMs, heartbeatMs }: Silence, dueMs: number): number {
   return dueMs + excusedMs + noticeDelayMs(heartbeatMs, true) + noticeTransitMs(heartbeatMs);
@@ -65,14 +67,15 @@ export function afterPause(
   };
 }
 
-/** How long a node that arrives puts off the loss of any other, in heartbeat periods. */
+/** How long each newly connected node postpones the expiry of all others, in heartbeat periods. */
 const ARRIVAL_PERIODS = 0.05;
-/** How far ahead such patience reaches at most, in heartbeat periods. */
+/** Limit on that postponement, in heartbeat periods from now. */
 export const GRACE_PERIODS_MAX = 10;
 
 /**
- * Until when no node counts as gone, after one more has arrived. A crowd, as it comes to a new leader, keeps its own members
- * waiting; to replace their tasks would keep the rest waiting longer still. A few nodes make no difference.
+ * Extends the time until which no node expires, after another node has connected. In a reconnect storm, such as after a
+ * leader change, nodes queue behind one another, and replacing the tasks of the late ones would delay the rest further.
+ * A few connections have no noticeable effect.
  */
 export function graceUntil(untilMs: number, nowMs: number, heartbeatMs: number): number {
   const longer = Math.max(untilMs, nowMs) + heartbeatMs * ARRIVAL_PERIODS;

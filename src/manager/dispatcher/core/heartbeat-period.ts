@@ -1,45 +1,46 @@
 /**
- * PURE: how often the leader wants to hear of its nodes.
- *
- * A heartbeat costs it about 50 microseconds, most of that for waking up and TLS. So it wants a certain number a second:
- * with more nodes than that, those with a watch are heard of more rarely (ADR 16).
+ * Chooses heartbeat intervals. A heartbeat costs the leader about 50 microseconds, mostly for the wake-up and TLS, so
+ * it has a budget per second. In clusters that exceed the budget, nodes with a keepalive connection send less often
+ * (ADR 16).
  */
 
-/** What a node that was heard of is to do next. */
+/** The leader's instructions to a node in response to a heartbeat. */
 export interface NextHeartbeat {
   /** Time until its next heartbeat, milliseconds. */
   readonly nextMs: number;
-  /** How much longer than a period it may be silent. */
+  /** How much longer than one period the node may stay silent. */
   readonly restMs: number;
-  /** Whether it should open a watch now. */
+  /** Whether the node should open a keepalive connection now. */
   readonly wantsWatch: boolean;
-  /** Whether its next heartbeats may go over its watch. */
+  /** Whether its next heartbeats may be keepalive bytes on that connection. */
   readonly mayBeShort: boolean;
 }
 
-/** Heartbeats a second that a leader wants at most, unless it is told otherwise. */
+/** The leader's default heartbeat budget. */
 export const HEARTBEATS_PER_SECOND = 100;
-/** Periods between two heartbeats at most: they alone show that a daemon hangs while its machine answers. */
+/** Most periods between heartbeats. Only heartbeats reveal a hung daemon on a machine that answers TCP keepalives. */
 export const HEARTBEAT_PERIODS_MAX = 8;
-/** The shortest period with watches: the loss of one shows after two seconds, so heartbeats that are closer see more. */
+/**
+ * Shortest period that uses keepalive connections. Losing one takes two seconds to detect; faster heartbeats beat that.
+ */
 export const KEEPALIVE_HEARTBEAT_MS_MIN = 1_000;
-/** Moments at which nodes are heard of, in the time from one heartbeat to the next. */
+/** Number of points per interval to which heartbeats are aligned. */
 const BEATS_TOGETHER = 4;
 
-/** Whether a watch shows more than heartbeats do. */
+/** Whether a keepalive connection detects failures sooner than heartbeats do. */
 export function keepalivesHelp(heartbeatMs: number): boolean {
   return heartbeatMs >= KEEPALIVE_HEARTBEAT_MS_MIN;
 }
 
 /**
- * How much longer than a period a node may be silent whose machine answers, milliseconds: a daemon that is starved, and would be
- * more so by the work of replacing its tasks, is not lost.
+ * How much longer than one period a node may stay silent while its keepalive connection is up. A daemon that is starved
+ * of CPU is not dead, and replacing its tasks would starve it further.
  */
 export function restOfWatched(heartbeatMs: number): number {
   return (HEARTBEAT_PERIODS_MAX - 1) * heartbeatMs;
 }
 
-/** Periods between the heartbeats of a node with a watch, in a cluster of so many nodes; 1: watches are of no use. */
+/** Periods between the heartbeats of a node with a keepalive connection, in a cluster of `nodes` nodes. */
 export function heartbeatPeriods(
   nodes: number,
   heartbeatMs: number,
@@ -50,12 +51,12 @@ export function heartbeatPeriods(
   return Math.min(HEARTBEAT_PERIODS_MAX, Math.max(1, wanted));
 }
 
-/** Part of a period after which nodes are heard of where they are few. */
+/** Heartbeat interval in small clusters, as a fraction of the period. */
 const SOON = 0.65;
 
 /**
- * Time between the heartbeats of a node without a watch. In a small cluster it is shorter than a period: by that a node
- * that is cut off knows within a second that it does not hear of tasks that end (ADR 11).
+ * Heartbeat interval of a node without a keepalive connection. In a small cluster it is shorter than a period, so that
+ * a partitioned node learns within a second that it is missing endpoint withdrawals (ADR 11).
  */
 export function plainHeartbeat(
   nodes: number,
@@ -67,18 +68,20 @@ export function plainHeartbeat(
 }
 
 /**
- * Time until a node that is heard of now should send its next heartbeat: at most `intervalMs`, and together with many
- * others, since to wake up a thousand times costs the leader several times what a thousand heartbeats do.
+ * Delay until a node's next heartbeat: at most `intervalMs`, and aligned with those of other nodes, because a thousand
+ * separate wake-ups cost the leader several times as much as a thousand heartbeats.
  */
 export function nextHeartbeat(nowMs: number, intervalMs: number): number {
   const apartMs = intervalMs / BEATS_TOGETHER;
   return Math.max(1, Math.floor((nowMs + intervalMs) / apartMs) * apartMs - nowMs);
 }
 
-/** Watches that nodes may open a second, so that a thousand that find a new leader do not all come to it twice at once. */
+/** Keepalive connections offered per second, so that they do not double the reconnect storm at a new leader. */
 const OFFERS_A_SECOND = 100;
 
-/** Says who may open a watch now. What was not used is kept for a moment, since heartbeats come in groups. */
+/**
+ * A token bucket for offering keepalive connections. It allows a one-second burst, since heartbeats arrive in groups.
+ */
 export class KeepaliveOffers {
   #nextMs = 0;
 

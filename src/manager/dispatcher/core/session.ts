@@ -1,4 +1,4 @@
-/** PURE: what the leader keeps of one node's session, and the differences that are that node's alone. */
+/** The leader's state for one node's session, including the pending changes specific to that node. */
 import type { Liveness } from '../../../model/session/liveness.ts';
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 import type { AssignmentItem } from '../../../model/session/messages.ts';
@@ -19,33 +19,36 @@ export interface Session {
   isWatched: boolean;
   /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
   keepalive: { readonly everyMs: number; readonly dueMs: number } | null;
-  /** Managers are few, and a new leader must soon know whether the last one's node is lost: they are heard of often. */
+  /**
+   * Managers send heartbeats every period: they are few, and a new leader must learn quickly if its predecessor is
+   * down.
+   */
   isManager: boolean;
-  /** Time since then in which this leader itself did not run, and so could not hear the node. */
+  /** Time since the last heartbeat during which the leader itself was stalled. */
   excusedMs: number;
   grace: Silence['grace'];
   readonly dialsConcurrently: boolean;
-  /** The time between heartbeats that the node was told. */
+  /** The heartbeat period last sent to the node. */
   heartbeatMs: number;
   sequence: number;
-  /** Number of the last news to all nodes that it was sent. */
+  /** The last broadcast version sent to the node. */
   told: number;
-  /** Pending differences of its own by id; null value: remove. */
+  /** Unsent node-specific changes by id. Null is a removal. */
   readonly pending: Readonly<Record<OwnKind, Map<string, AssignmentItem | null>>>;
   /** Version of each secret, config and credential the node was sent, by `kind/id`. */
   files: ReadonlyMap<string, number>;
-  /** Number of the last withdrawal it was sent. */
+  /** The last withdrawal version sent to the node. */
   withdrawal: number;
-  /** Tasks of the node that no node routes to any more, to be told. */
+  /** The node's tasks that no node routes to any more, and that it has yet to be notified of. */
   unrouted: TaskId[];
 }
 
-/** Whether something waits that only this node is to be told. */
+/** Whether node-specific changes are pending. */
 export function hasOwnUpdates({ pending, unrouted }: Session): boolean {
   return pending.network.size + pending.task.size + unrouted.length > 0;
 }
 
-/** Takes the pending differences, with the files that its tasks need now. */
+/** Removes and returns the pending changes, with the files that the node's tasks now need. */
 export function takePending(view: StateView, session: Session): Part {
   const files = session.pending.task.size > 0 ? sentFiles(view, session.nodeId) : session.files;
   const { put, remove } = fileChanges(view, session.files, files);

@@ -1,17 +1,20 @@
 /**
- * PURE: sessions, heartbeats and per-node assignment differences of the leader.
+ * The dispatcher's pure core: one session per connected node, its liveness, and its unsent assignment changes.
  *
- * Data owned: one session per connected node, and what changed for it since its last message.
  * Invariants:
- * 1. A node has at most one session; a newer one ends the older.
+ * 1. A node has at most one session; a newer one replaces the older.
  * 2. The first message of a session is a COMPLETE set; each later one has the next sequence number.
- * 3. Applying a session's messages in order gives exactly `completeSet` of the state they were made from.
- * 4. A node of which nothing was heard for `heartbeatMs * HEARTBEATS_MISSED_MAX` is expired, once. While a watch stands
- *    its heartbeats may be further apart (heartbeat-period.ts); the loss of one expires nobody before a heartbeat was asked for.
- *    While a crowd of nodes arrives, none expires (grace-period.ts). One that restarts has `RESTART_PERIODS_MAX`.
- *    A new leader, and one that stalled, waits for the slowest possible reconnect (model/session/reconnect.ts).
- *    No node expires before its liveness notice could arrive through a follower, and one that sent it may reconnect (ADR 34).
- * 5. A task that is to end is called unrouted, to its node, once no node that is in reach sends new connections to it.
+ * 3. Applying a session's messages in order gives exactly `completeSet` of the state they were computed from.
+ * 4. A node that is silent for `heartbeatMs * HEARTBEATS_MISSED_MAX` expires, once, with the exceptions below.
+ * 5. A stopping task is reported as unrouted to its node once no reachable node sends new connections to it.
+ *
+ * Exceptions to expiry:
+ * - With a keepalive connection, heartbeats may be further apart (heartbeat-period.ts). Losing that connection does not
+ *   expire a node before a heartbeat is due.
+ * - No node expires during a reconnect storm (grace-period.ts). A restarting node has `RESTART_PERIODS_MAX`.
+ * - A new or stalled leader waits for the slowest possible reconnect (model/session/reconnect.ts).
+ * - No node expires before its liveness notice could arrive through a follower, and one that sent a notice gets time to
+ *   reconnect (ADR 34).
  */
 import { withoutKeepalive } from '../../../model/session/liveness.ts';
 import type { NodeId } from '../../../model/ids.ts';
@@ -54,20 +57,20 @@ type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 export interface DispatcherCoreOptions {
   readonly heartbeatMs: number;
   readonly nowMs: number;
-  /** Heartbeats a second from which on nodes are to have watches; default {@link HEARTBEATS_PER_SECOND}. */
+  /** The heartbeat budget; default {@link HEARTBEATS_PER_SECOND}. */
   readonly beatsASecond?: number | undefined;
-  /** The leader's own node: with it this leader is lost, too, so that it is heard of rarely. */
+  /** The leader's own node. It cannot fail without the leader, so its heartbeats are infrequent. */
   readonly ownNode?: NodeId | undefined;
 }
 
 /** The dispatcher's state. One for each term of leadership. */
 export class DispatcherCore {
   readonly #sessions = new Map<NodeId, Session>();
-  /** Nodes that the next flush looks at, also where it does not tell all. */
+  /** Nodes that the next flush visits even if it does not broadcast. */
   readonly #due = new Set<NodeId>();
-  /** Nodes that are expected to open a session: when their grace period ends. */
+  /** Nodes expected to open a session, with the end of their grace period. */
   readonly #awaited = new Map<NodeId, number>();
-  /** No node expires before. */
+  /** No node expires before this time. */
   #patientUntilMs = 0;
   #heartbeatMs: number;
   #managers: number;
@@ -75,7 +78,7 @@ export class DispatcherCore {
   readonly #ownNode: NodeId | undefined;
   readonly #withdrawals = new Withdrawals();
   readonly #broadcasts = new Broadcasts();
-  /** Number of the latest news that cannot wait. */
+  /** Version of the latest urgent broadcast. */
   #urgent = 0;
   readonly #offers = new KeepaliveOffers();
   readonly #sink: ChangeSink = {
@@ -85,9 +88,9 @@ export class DispatcherCore {
     memberChanged: (id, before, after) => this.#memberChanged(id, before, after),
   };
 
-  /** Whether something that nodes are told alike waits for a flush that tells all. */
+  /** Whether a broadcast is pending. */
   isBehind = false;
-  /** Whether some node may lack more than new services without tasks, which nobody can reach yet. */
+  /** Whether the pending broadcast holds more than new services, which have no endpoints yet. */
   isUrgent = false;
 
   /** `nowMs` is monotonic time here and in every method. */
@@ -108,12 +111,12 @@ export class DispatcherCore {
       this.#awaited.set(node.id, options.nowMs + graceMs);
       this.#withdrawals.join(node.id);
     }
-    // What the last leader had withdrawn some nodes may not have heard of.
+    // Some nodes may have missed the previous leader's withdrawals.
     for (const task of view.all('task')) this.#withdraw(task);
     this.#withdrawals.seal();
   }
 
-  /** Opens a session; its messages are the COMPLETE set. The node's older session, if any, is over. */
+  /** Opens a session, replacing any older one of the node, and returns the messages of its COMPLETE set. */
   open(
     view: StateView,
     node: ClusterNode,
@@ -123,7 +126,7 @@ export class DispatcherCore {
   ): AssignmentMessage[] {
     const items = ownSet(view, node);
     const files = sentFiles(view, node.id);
-    // One that only renews its session does not count: it could go on for ever.
+    // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
     if (this.#sessions.get(node.id)?.excusedMs !== 0)
       this.#patientUntilMs = graceUntil(this.#patientUntilMs, nowMs, this.#heartbeatMs);
     this.#awaited.delete(node.id);
@@ -161,18 +164,18 @@ export class DispatcherCore {
     return this.#heartbeatMs;
   }
 
-  /** Changes the time between heartbeats; each session keeps to its own until it was told, by its next heartbeat. */
+  /** Changes the heartbeat period. Each session keeps its old period until its next heartbeat response. */
   setHeartbeat(heartbeatMs: number): void {
     this.#heartbeatMs = heartbeatMs;
   }
 
-  /** The node was heard of. Null: not in its current session. */
+  /** Records a heartbeat. Returns null if `sessionId` is not the node's current session. */
   heartbeat(nodeId: NodeId, sessionId: string, nowMs: number): NextHeartbeat | null {
     const session = this.#sessions.get(nodeId);
     if (session === undefined || session.id !== sessionId) return null;
     const heartbeatMs = this.#heartbeatMs;
     const periods = this.#periodsOf(session);
-    // Those of managers are as close as in a small cluster, but among many others they cost nothing over the watch.
+    // Managers send as often as in a small cluster, but in a large one their keepalive bytes add almost no cost.
     const mayBeShort = session.isWatched && (periods > 1 || this.#beatPeriods(this.#sessions.size) > 1);
     const plainMs = plainHeartbeat(this.#sessions.size, heartbeatMs, this.#beatsASecond);
     const nextMs = mayBeShort ? heartbeatMs * periods : nextHeartbeat(nowMs, plainMs);
@@ -185,7 +188,9 @@ export class DispatcherCore {
     return { nextMs, restMs, wantsWatch, mayBeShort };
   }
 
-  /** The node was heard of over its watch. Returns the periods that its heartbeats are to be apart; 0 without a session. */
+  /**
+   * Records a keepalive byte. Returns the current number of periods between the node's heartbeats; 0 without a session.
+   */
   heard(nodeId: NodeId, nowMs: number): number {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return 0;
@@ -220,12 +225,17 @@ export class DispatcherCore {
     if (this.isAwaited(node.id)) this.#await(node.id, nowMs + reconnectMs);
   }
 
-  /** The node requests a session. It is alive, however long this leader needs to write that and to open the session. */
+  /**
+   * Records a session request. The node counts as alive however long the leader takes to register it and open the
+   * session.
+   */
   requested(nodeId: NodeId, nowMs: number): void {
     this.#await(nodeId, nowMs + WELCOME_TIMEOUT_MS + this.#reconnectMs(true, 0));
   }
 
-  /** The node sent a liveness notice, and gets the time to reconnect. False: not in its current session. */
+  /**
+   * Records a liveness notice, which gives the node time to reconnect. False if `sessionId` is not its current session.
+   */
   alive(nodeId: NodeId, sessionId: string, nowMs: number): boolean {
     if (!this.isCurrent(nodeId, sessionId)) return false;
     this.#await(nodeId, nowMs + NOTICE_INTERVAL_MS + this.#reconnectMs(true, 0));
@@ -236,7 +246,7 @@ export class DispatcherCore {
     this.#awaited.set(nodeId, Math.max(untilMs, this.#awaited.get(nodeId) ?? 0));
   }
 
-  /** The leader's own worker is slow at worst, so it has as long as one that restarts. */
+  /** The leader's own worker is at worst slow, so it gets as long as a restarting node. */
   #expiryOf(session: Session): number {
     const ownMs = session.nodeId === this.#ownNode ? session.heartbeatMs * RESTART_PERIODS_MAX : 0;
     const { keepalive, dialsConcurrently } = session;
@@ -246,15 +256,15 @@ export class DispatcherCore {
     return Math.max(expiryOf(session), session.contact.heardMs + ownMs, noticeMs);
   }
 
-  /** A watch of the node stands from now on. */
+  /** Records that the node has opened a keepalive connection. */
   watched(nodeId: NodeId): void {
     const session = this.#sessions.get(nodeId);
     if (session !== undefined) session.isWatched = true;
   }
 
   /**
-   * The node's watch is lost; its machine answered last at `seenMs`. It has to be heard of, or expires.
-   * `isSilent`: the watch timed out and was not closed, so the node may not know yet.
+   * Records the loss of a keepalive connection, whose peer last responded at `seenMs`. The node now expires unless it
+   * sends a heartbeat. `isSilent` means that the connection timed out instead of closing, so the node may not know yet.
    */
   unwatched(nodeId: NodeId, seenMs: number, isSilent = false): void {
     const session = this.#sessions.get(nodeId);
@@ -266,7 +276,7 @@ export class DispatcherCore {
       : null;
   }
 
-  /** The node's routes follow that withdrawal. True when it was the last one some task waited for: flush. */
+  /** Records that the node has applied a withdrawal. True if that released a task, so that a flush is needed. */
   confirm(nodeId: NodeId, withdrawal: number): boolean {
     return this.#release(this.#withdrawals.confirm(nodeId, withdrawal));
   }
@@ -276,17 +286,20 @@ export class DispatcherCore {
     return this.#sessions.get(nodeId)?.id === sessionId;
   }
 
-  /** The node's session ends with its daemon, which is waited for. Its routes stay as they are, so withdrawals wait for it, too. */
+  /**
+   * Ends the session of a restarting daemon and waits for its return. Its routes stay in place, so withdrawals wait
+   * too.
+   */
   restarts(nodeId: NodeId, nowMs: number): void {
     this.#sessions.delete(nodeId);
     this.#awaited.set(nodeId, nowMs + this.#heartbeatMs * RESTART_PERIODS_MAX);
   }
 
-  /** Ids of nodes whose time is over. Their sessions end; each is returned once. */
+  /** Ends the sessions of expired nodes and returns their ids, each only once. */
   expire(nowMs: number): NodeId[] {
     if (nowMs < this.#patientUntilMs) return [];
     const gone: NodeId[] = [];
-    // A request that was abandoned says nothing about the session that the node has.
+    // An abandoned session request must not expire the session that the node already has.
     for (const [nodeId, until] of this.#awaited)
       if (nowMs >= until && this.#sessions.has(nodeId)) this.#awaited.delete(nodeId);
     for (const session of this.#sessions.values()) {
@@ -297,7 +310,7 @@ export class DispatcherCore {
     return gone;
   }
 
-  /** This leader did not run for that long. */
+  /** Extends heartbeat deadlines after this process stalled for `pausedMs`. */
   excuse(pausedMs: number, nowMs: number): void {
     for (const session of this.#sessions.values()) {
       const reconnectMs = this.#reconnectMs(session.dialsConcurrently, 1);
@@ -306,7 +319,7 @@ export class DispatcherCore {
     for (const [nodeId, untilMs] of this.#awaited) this.#awaited.set(nodeId, untilMs + pausedMs);
   }
 
-  /** Lets the node expire once more, after one heartbeat period: what its expiry asked for could not be done. */
+  /** Makes the node expire again after one heartbeat period, because it could not be marked down. */
   expireAgain(nodeId: NodeId, nowMs: number): void {
     if (!this.#sessions.has(nodeId)) this.#await(nodeId, nowMs + this.#heartbeatMs);
   }
@@ -319,12 +332,12 @@ export class DispatcherCore {
       if (!this.#awaited.has(session.nodeId) && (next === null || at < next)) next = at;
     }
     for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
-    // A patient leader still wakes up: only a timer that is late shows it that it did not run.
+    // Wake up during the grace period too: only a late timer reveals that the leader stalled.
     const patientMs = Math.min(this.#patientUntilMs, nowMs + this.#heartbeatMs / 4);
     return next === null ? null : Math.max(next, patientMs);
   }
 
-  /** Takes note of one applied batch. `view` is the state after it. */
+  /** Processes one applied batch. `view` is the state after it. */
   changed(view: StateView, changes: readonly Change[]): void {
     const networks = routeChanges(view, changes, this.#sink);
     if (networks.size === 0) return;
@@ -333,9 +346,11 @@ export class DispatcherCore {
   }
 
   /**
-   * The messages that bring every changed node up to date; afterwards nothing is pending for them. Nodes that do not
-   * accept now are left out: their differences go on gathering, at most one an object, until {@link acceptsAgain}. Without
-   * `tellsAll` nodes hear only of differences of their own, and of the services of their tasks; others are not looked at.
+   * Returns the messages that bring each changed node up to date, and clears what was pending for it.
+   *
+   * Nodes for which `accepts` is false are skipped (backpressure); their changes are coalesced per object until
+   * {@link acceptsAgain}. Without `broadcast`, only nodes with changes of their own are visited, and they get only
+   * those changes and the services of their tasks.
    */
   flush(
     view: StateView,
@@ -360,13 +375,13 @@ export class DispatcherCore {
     this.#due.clear();
     if (tellsAll) {
       this.#broadcasts.forget(told);
-      // What a node lacks that cannot be told anyway is no reason to tell the others sooner.
+      // A skipped node's backlog is no reason to broadcast to the others sooner.
       this.isBehind = this.isUrgent = false;
     }
     return out;
   }
 
-  /** A node that may have been left out takes messages again. True when it lacks something: flush. */
+  /** Records that a node can take messages again. True if it is behind, so that a flush is needed. */
   acceptsAgain(nodeId: NodeId): boolean {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return false;
@@ -381,7 +396,7 @@ export class DispatcherCore {
     return withdrawal === this.#withdrawals.version && told === this.#broadcasts.version;
   }
 
-  /** What the node is told now; afterwards nothing of its own is pending. */
+  /** Builds the node's incremental set and clears its own pending changes. */
   #difference(view: StateView, session: Session, tellsAll: boolean): AssignmentMessage[] {
     const { put, remove } = takePending(view, session);
     session.sequence += 1;
@@ -421,14 +436,14 @@ export class DispatcherCore {
     this.#release(this.#withdrawals.leave(nodeId));
   }
 
-  /** Takes back the routes to a task that is to end. */
+  /** Withdraws the routes to a stopping task. */
   #withdraw(task: Task): void {
     if (task.nodeId === '' || !isLeaving(task)) return;
     this.#withdrawals.withdraw({ id: task.id, nodeId: task.nodeId });
     this.isBehind = this.isUrgent = true;
   }
 
-  /** Whether there was anything to tell. */
+  /** Queues `unrouted` notices for the tasks' nodes. True if there were any. */
   #release(tasks: readonly LeavingTask[]): boolean {
     for (const { id, nodeId } of tasks) {
       this.#sessions.get(nodeId)?.unrouted.push(id);

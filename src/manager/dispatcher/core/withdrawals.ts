@@ -1,11 +1,11 @@
 /**
- * PURE: which tasks that are to end some node may still send new connections to.
+ * Tracks the stopping tasks to which some node may still send new connections.
  *
- * Withdrawals are numbered. The message that takes endpoints back from a node carries the newest number, and the node
- * confirms it with its next heartbeat, once its routes follow. One number covers everything withdrawn since the last
- * flush, so a node confirms a flush, not a task.
- * Invariants: a task is released once, when every node that was there at its withdrawal has confirmed it or is gone;
- * a node's confirmed number only rises.
+ * Withdrawals are versioned. A message that removes endpoints carries the latest version, and the node confirms that
+ * version in a heartbeat once its routes are updated. One version covers everything withdrawn since the previous flush.
+ *
+ * Invariants: a task is released once, when every node present at its withdrawal has confirmed it or left; a node's
+ * confirmed version only increases.
  */
 import type { NodeId, TaskId } from '../../../model/ids.ts';
 
@@ -18,27 +18,27 @@ export interface LeavingTask {
 interface Withdrawal {
   readonly version: number;
   readonly tasks: readonly LeavingTask[];
-  /** Nodes that have not confirmed it. */
+  /** Number of nodes that have not confirmed it. */
   waiting: number;
 }
 
 /** The withdrawals of one term of leadership. */
 export class Withdrawals {
-  /** Number of the newest withdrawal; 0: none yet. */
+  /** Version of the latest withdrawal; 0 before the first. */
   version = 0;
-  /** By node that may route: the newest number it has confirmed. */
+  /** The latest confirmed version of each node that may route traffic. */
   readonly #confirmed = new Map<NodeId, number>();
   /** Oldest first. */
   #open: Withdrawal[] = [];
   #gathered: LeavingTask[] = [];
   readonly #waiting = new Set<TaskId>();
 
-  /** A node that routes from now on. What was withdrawn before it came it never had. */
+  /** Adds a node. It never had the routes withdrawn before it joined, so it need not confirm those. */
   join(nodeId: NodeId): void {
     if (!this.#confirmed.has(nodeId)) this.#confirmed.set(nodeId, this.version);
   }
 
-  /** Takes back the routes to a task. */
+  /** Adds a task to the next withdrawal. */
   withdraw(task: LeavingTask): void {
     if (this.#waiting.has(task.id)) return;
     this.#waiting.add(task.id);
@@ -50,7 +50,7 @@ export class Withdrawals {
     return this.#waiting.has(taskId);
   }
 
-  /** Numbers what was withdrawn since the last call. Returns what is released at once, with no node to wait for. */
+  /** Assigns a version to the tasks withdrawn since the last call. Returns them if there is no node to wait for. */
   seal(): readonly LeavingTask[] {
     if (this.#gathered.length === 0) return [];
     this.version += 1;
@@ -59,7 +59,7 @@ export class Withdrawals {
     return this.#released();
   }
 
-  /** The node's routes follow everything up to `version`. Returns the tasks that no node routes to any more. */
+  /** Records that the node has applied all withdrawals up to `version`. Returns the tasks that this releases. */
   confirm(nodeId: NodeId, version: number): readonly LeavingTask[] {
     const before = this.#confirmed.get(nodeId);
     if (before === undefined || version <= before) return [];
@@ -68,7 +68,7 @@ export class Withdrawals {
     return this.#countDown(before, reached);
   }
 
-  /** The node is gone or out of reach: nobody waits for it. Returns the tasks that are released by that. */
+  /** Stops waiting for a removed or unreachable node. Returns the tasks that this releases. */
   leave(nodeId: NodeId): readonly LeavingTask[] {
     const before = this.#confirmed.get(nodeId);
     if (before === undefined) return [];

@@ -73,7 +73,7 @@ describe('one look', () => {
     assert.equal(atFirst(4, using(0.9)).view.needed, 4);
     assert.equal(atFirst(4, using(0)).view.needed, 3, 'the other three count as busy');
     const { replicas, view } = atFirst(4, []);
-    assert.deepEqual([replicas, view], [4, { needed: 4, measured: 0, held: 'no task has figures yet' }]);
+    assert.deepEqual([replicas, view], [4, { needed: 4, measured: 0, held: 'no task has reported stats yet' }]);
   });
 
   test('what young tasks do to begin is no reason for more of them', () => {
