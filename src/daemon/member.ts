@@ -43,10 +43,9 @@ import {
   writeIdentity,
 } from './identity/identity.ts';
 import { type KeyLock, logKeysOf, UNLOCKED } from './identity/key-file.ts';
-import { leaveRaftCluster } from './leave-raft.ts';
 import { type DoctorParts, examineMember, withDoctorCalls } from './member-doctor.ts';
 import { memberMetrics, memberInfo } from './member-view.ts';
-import type { Membership } from './membership.ts';
+import { leaveRaftCluster, type Membership } from './membership.ts';
 import { ENDPOINT_METHOD } from './consensus/peer-links.ts';
 import { rootDigest } from '../pki/join-token.ts';
 import { authorityOf, CertificateRenewal } from './identity/renewal.ts';

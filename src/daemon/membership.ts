@@ -6,13 +6,13 @@
  */
 import { hostname } from 'node:os';
 import { systemClock } from '../base/clock.ts';
-import { SwarmdError } from '../base/errors.ts';
+import { errorMessage, SwarmdError } from '../base/errors.ts';
 import { SUPPORTED_FEATURE_LEVEL } from '../base/feature-level.ts';
 import type { Logger } from '../base/log.ts';
 import type { Random } from '../base/random.ts';
 import { initialActions } from '../manager/initial-state.ts';
 import { newRaftId } from '../manager/membership/raft-id.ts';
-import type { ManagerOptions } from '../manager/manager.ts';
+import type { Manager, ManagerOptions } from '../manager/manager.ts';
 import { defaultClusterSpec } from '../model/defaults.ts';
 import { type ClusterId, newId, type NodeId } from '../model/ids.ts';
 import type { JoinResponse, JoinRequest } from '../model/session/messages.ts';
@@ -52,6 +52,7 @@ export interface Membership {
 }
 
 const JOIN_TIMEOUT_MS = 20_000;
+const LEAVE_TIMEOUT_MS = 30_000;
 
 /** Loads or creates the node's membership. Every error names the command to use instead. */
 export async function becomeMember(
@@ -234,5 +235,35 @@ async function joinCluster(
     };
   } finally {
     connection.close('joined');
+  }
+}
+
+/**
+ * Removes a manager from the Raft cluster before its node leaves. Throws FAILED_PRECONDITION without `force`. A manager
+ * that is partitioned from the others still leaves, and must then be removed on their side.
+ */
+export async function leaveRaftCluster(
+  manager: Manager,
+  nodeId: string,
+  force: boolean,
+  log: Logger,
+): Promise<void> {
+  const voters = manager.status().members.filter((member) => member.voter).length;
+  if (!force) {
+    throw new SwarmdError(
+      'FAILED_PRECONDITION',
+      voters <= 1
+        ? 'You are attempting to leave the swarm on a node that is participating as a manager. It is the last manager: leaving erases all current state of the swarm. Use --force to ignore this message'
+        : `You are attempting to leave the swarm on a node that is participating as a manager. The quorum changes: ${voters} voters now. Use --force to ignore this message`,
+    );
+  }
+  if (voters <= 1) return;
+  try {
+    await manager.leaveGroup(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
+  } catch (error) {
+    log.warn('the node leaves without the other managers; remove it there with "swarmd node rm --force"', {
+      node: nodeId,
+      error: errorMessage(error),
+    });
   }
 }

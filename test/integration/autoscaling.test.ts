@@ -54,7 +54,7 @@ describe('autoscaling', () => {
     await rm(load);
     await replicas('the least again', (count) => count === 1);
     const { autoscaleStatus, previousSpec } = await leader.call('service.inspect', { ref: 'work' });
-    assert.match(autoscaleStatus?.reason ?? '', /fewer tasks did for 30 s$/);
+    assert.match(autoscaleStatus?.reason ?? '', /below target for 30 s$/);
     assert.equal(previousSpec, undefined, 'there is nothing to roll back to');
   });
 });

@@ -5,7 +5,8 @@
  * first change. Invariant: a call whose change was applied before answers as the first one did, or would now.
  */
 import { SwarmdError } from '../../base/errors.ts';
-import { isOutcomeKey, type Outcome } from '../state/idempotency-keys.ts';
+import type { Outcome } from '../state/actions.ts';
+import { isOutcomeKey } from '../state/idempotency-keys.ts';
 import type { StateView } from '../state/view.ts';
 
 /** The key of one call; the first change of the call uses it up. */

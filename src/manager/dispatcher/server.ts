@@ -35,7 +35,7 @@ import { StallTimer } from './stall-timer.ts';
 import { managerPeers, sharingParts } from './core/assignments.ts';
 import { type ListenProbe, probeManagers } from './manager-probes.ts';
 import { NodeWrites } from './node-writes.ts';
-import { BroadcastPace } from './core/broadcast-pace.ts';
+import { BroadcastPace } from './core/broadcasts.ts';
 import { StatusBatcher } from './status-batcher.ts';
 import { KeepaliveResponder } from './keepalives.ts';
 import { Throttle } from './throttle.ts';

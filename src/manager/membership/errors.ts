@@ -42,7 +42,7 @@ export function leaderRefusal(error: unknown, method: LeaderMethod, params: unkn
     return error;
   return new SwarmdError(
     'FAILED_PRECONDITION',
-    `the leader runs an older version that does not support this request; upgrade all managers, then try again (leader's error:${error.message})`,
+    `the leader runs an older version that does not support this request; upgrade all managers, then try again (leader's error: ${error.message})`,
     { cause: error },
   );
 }

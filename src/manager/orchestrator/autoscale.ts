@@ -125,7 +125,7 @@ export function decideScale(
   const used = asked.texts.join(', ');
   return {
     replicas: next,
-    reason: next < replicas ? `${used}; below target for${timeText(config.shrinkAfterMs)}` : used,
+    reason: next < replicas ? `${used}; below target for ${timeText(config.shrinkAfterMs)}` : used,
     view: {
       needed: asked.needed,
       measured: uses.length,

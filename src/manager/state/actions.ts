@@ -5,7 +5,6 @@
  */
 import type { NodeId, TaskId } from '../../model/ids.ts';
 import type { TableName, Tables, Task, TaskStatus } from '../../model/objects.ts';
-import type { Outcome } from './idempotency-keys.ts';
 
 /** The task fields that managers change individually, so as not to overwrite what the worker reports. */
 export type TaskPatch = Partial<
@@ -80,6 +79,19 @@ export interface Batch {
   readonly actions: readonly Action[];
   /** Idempotency key: the batch applies at most once. See idempotency-keys.ts. */
   readonly once?: string;
+}
+
+/** The result of a batch with an idempotency key. Rejected batches are not recorded. */
+export interface Outcome {
+  /** The idempotency key. */
+  readonly id: string;
+  /** The log entry that was applied. */
+  readonly index: number;
+  /** The leader's wall-clock timestamp on that entry. */
+  readonly at: number;
+  /** The table and object of the batch's first action. */
+  readonly table: TableName;
+  readonly objectId: string;
 }
 
 export type Refusal =

@@ -4,21 +4,7 @@
  * The records are part of the replicated state: they change only with the log and by its timestamps, and checkpoints
  * include them. They are bounded in number and age; once a record is evicted, its key would apply again.
  */
-import type { TableName } from '../../model/objects.ts';
-import type { Action } from './actions.ts';
-
-/** The result of a batch with an idempotency key. Rejected batches are not recorded. */
-export interface Outcome {
-  /** The idempotency key. */
-  readonly id: string;
-  /** The log entry that was applied. */
-  readonly index: number;
-  /** The leader's wall-clock timestamp on that entry. */
-  readonly at: number;
-  /** The table and object of the batch's first action. */
-  readonly table: TableName;
-  readonly objectId: string;
-}
+import type { Action, Outcome } from './actions.ts';
 
 /** Limit on recorded keys; the oldest is evicted first. */
 export const OUTCOMES_MAX = 10_000;

@@ -1,13 +1,13 @@
-/** PURE: secrets and configs are the only objects that can be large one by one. */
+/** Measures secrets and configs, the only objects that can be individually large. */
 import type { StateView } from './view.ts';
 
-/** Characters of the payload of a secret or config, which is nearly all of it; 0 for other objects. */
+/** The payload length of a secret or config, which is nearly its whole size; 0 for other objects. */
 export function payloadLength(object: object): number {
   const { spec } = object as { readonly spec?: { readonly data?: unknown } };
   return typeof spec?.data === 'string' ? spec.data.length : 0;
 }
 
-/** The same of all secrets and configs together. */
+/** The total payload length of all secrets and configs. */
 export function payloadsLength(view: StateView): number {
   let characters = 0;
   for (const table of ['secret', 'config'] as const)

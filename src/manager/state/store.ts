@@ -14,7 +14,7 @@ import { deepEqual } from '../../base/deep-equal.ts';
 import { compareTaskStates } from '../../model/task-state.ts';
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { type Meta, type TableName, type Tables, tableNames, type Task } from '../../model/objects.ts';
-import type { Action, ApplyResult, Batch, Change, Refusal, StateCheck } from './actions.ts';
+import type { Action, ApplyResult, Batch, Change, Outcome, Refusal, StateCheck } from './actions.ts';
 import { ContentDigests, differ } from './digest.ts';
 import {
   admissionRefusal,
@@ -26,7 +26,7 @@ import {
   rewriteRefusal,
 } from './feature-levels.ts';
 import { coalesceActions, type PatchAction, patchedTask } from './coalesce-actions.ts';
-import { type Outcome, Outcomes } from './idempotency-keys.ts';
+import { Outcomes } from './idempotency-keys.ts';
 import { type AnyObject, IndexedTables, nameOf, type Row } from './tables.ts';
 import type { Follower, NamedTable, StateView } from './view.ts';
 

@@ -1,8 +1,7 @@
 /** The read side of the store: what planners and the API see. */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import type { TableName, Tables, Task } from '../../model/objects.ts';
-import type { Change } from './actions.ts';
-import type { Outcome } from './idempotency-keys.ts';
+import type { Change, Outcome } from './actions.ts';
 
 export type NamedTable = 'service' | 'network' | 'secret' | 'config';
 

@@ -156,7 +156,7 @@ describe('folder lock', () => {
   it('says what is wrong with a folder that cannot be used', async () => {
     const file = join(folder, 'file');
     await writeFile(file, '');
-    await assert.rejects(lockDataDir(file), { code: 'INVALID_ARGUMENT', message: /is not a folder/ });
+    await assert.rejects(lockDataDir(file), { code: 'INVALID_ARGUMENT', message: /is not a directory/ });
     await assert.rejects(lockDataDir(join(file, 'below')), { code: 'INVALID_ARGUMENT' });
   });
 });
@@ -214,7 +214,7 @@ describe('identity', () => {
       );
       await assert.rejects(readIdentity(folder), {
         code: 'CORRUPT',
-        message: /restore the folder, or run "swarmd leave --force"/,
+        message: /restore the directory, or run "swarmd leave --force"/,
       });
     }
     await writeIdentity(folder, identity, credentials);

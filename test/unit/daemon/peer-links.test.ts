@@ -23,7 +23,7 @@ it('a manager that was heard of is connected to without waiting for the next att
       calls: {
         [ENDPOINT_METHOD]: async (_params, { connection }) => {
           asked += 1;
-          if (asked === 1) throw new SwarmdError('UNAVAILABLE', 'consensus does not run here yet');
+          if (asked === 1) throw new SwarmdError('UNAVAILABLE', 'Raft is not running on this node yet');
           // This connection is closed once the direct one stands; only the loss of that one is examined.
           void connection.closed.then(() => (isDirect = true));
           return { port: server.address.port };

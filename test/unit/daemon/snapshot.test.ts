@@ -100,9 +100,9 @@ describe('a snapshot file', () => {
     }
     assert.match(
       JSON.stringify(decodeSnapshotFile(Buffer.concat([bytes, Buffer.alloc(1)]))),
-      /cut short or added/,
+      /truncated or appended/,
     );
-    assert.match(JSON.stringify(decodeSnapshotFile(Buffer.from('hello'))), /no swarmd snapshot/);
+    assert.match(JSON.stringify(decodeSnapshotFile(Buffer.from('hello'))), /not a swarmd snapshot/);
   });
 });
 

@@ -329,12 +329,56 @@ describe('control loop', () => {
     await loop.stop();
   });
 
-  it('stops before it started, and in the middle of a pause', async () => {
-    const unstarted = setUp([() => emptyPlan]);
-    await unstarted.loop.stop();
-    const idle = setUp([() => emptyPlan]);
-    idle.loop.start();
+  it('never plans if it is stopped before it starts', async () => {
+    let plans = 0;
+    const { loop } = setUp([
+      () => {
+        plans += 1;
+        return emptyPlan;
+      },
+    ]);
+    await loop.stop();
+    loop.start();
     await settle();
-    await idle.loop.stop();
+    assert.equal(plans, 0);
+  });
+
+  it('stops while it waits for a deadline, and cancels the timer', async () => {
+    const manual = new ManualClock();
+    const timers = new Set<object>();
+    const clock: Clock = {
+      nowMs: () => manual.nowMs(),
+      monotonicMs: () => manual.monotonicMs(),
+      setTimer(delayMs, callback) {
+        const timer = manual.setTimer(delayMs, callback);
+        timers.add(timer);
+        return {
+          cancel() {
+            timers.delete(timer);
+            timer.cancel();
+          },
+        };
+      },
+    };
+    const plannedAt: number[] = [];
+    const planner: Planner = (_view, { nowMs }) => {
+      plannedAt.push(nowMs);
+      return planOf([], 500);
+    };
+    const { loop } = setUp([planner], new MemoryLog(), clock);
+    loop.start();
+    await settle();
+    assert.equal(timers.size, 1);
+
+    let isStopped = false;
+    const stopping = loop.stop().then(() => (isStopped = true));
+    await settle();
+    assert.equal(isStopped, true, 'stop() must not wait for the deadline');
+    assert.equal(timers.size, 0);
+    await stopping;
+
+    manual.advance(500);
+    await settle();
+    assert.deepEqual(plannedAt, [0]);
   });
 });

@@ -112,7 +112,7 @@ describe('calls at the leader', () => {
     const other = it.ask();
     await settle();
     it.calls.stop();
-    await assert.rejects(other, { code: 'UNAVAILABLE', message: /stopping; ask another manager/ });
+    await assert.rejects(other, { code: 'UNAVAILABLE', message: /stopping; try another manager/ });
     await assert.rejects(it.ask(), { code: 'UNAVAILABLE' });
     assert.equal(it.calls.waiting, 0);
   });

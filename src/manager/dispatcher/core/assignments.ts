@@ -28,7 +28,6 @@ import type {
 } from '../../../model/session/messages.ts';
 import { PartsWriter } from '../../../model/shared-parts.ts';
 import type { StateView } from '../../state/view.ts';
-import { withDefaultUser } from './default-user.ts';
 
 type AssignmentMessage = Extract<SessionMessage, { kind: 'assignments' }>;
 
@@ -278,4 +277,16 @@ export function sharingParts(message: AssignmentMessage): AssignmentMessage {
     item.kind === 'task' ? ({ ...item, value: writer.write(item.value) } as unknown as AssignmentItem) : item,
   );
   return { ...message, put, parts: writer.parts };
+}
+
+/**
+ * Applies the cluster's default user to a process task. This is done on dispatch, so that workers of any version honor
+ * it. A node reads the user once, when it creates the task.
+ */
+export function withDefaultUser(view: StateView, task: Task): Task {
+  const { runtime, container } = task.spec;
+  if (runtime !== 'process' || (container.user ?? '') !== '') return task;
+  const [cluster] = view.all('cluster');
+  const user = cluster?.spec.defaultProcessUser;
+  return user === undefined ? task : { ...task, spec: { ...task.spec, container: { ...container, user } } };
 }

@@ -7,7 +7,6 @@ import { type AssignmentItem, awaitsUnrouting } from '../../../model/session/mes
 import type { Change } from '../../state/actions.ts';
 import type { StateView } from '../../state/view.ts';
 import type { OwnKind } from './session.ts';
-import { withDefaultUser } from './default-user.ts';
 import {
   assignedNetworkOf,
   endpointOf,
@@ -15,6 +14,7 @@ import {
   peerOf,
   sameAssignment,
   serviceItem,
+  withDefaultUser,
 } from './assignments.ts';
 
 /** Receives the effects of changes. A null item is a removal. */

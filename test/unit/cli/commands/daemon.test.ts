@@ -237,7 +237,7 @@ describe('--detach', () => {
         return { pid: 1, exitCode: () => null };
       };
       const { stderr } = await cli.run('init', '-d', '--data-dir', 'd', '--metrics-addr', address);
-      assert.equal(/metrics are open to whoever reaches their address/.test(stderr), isOpen, address);
+      assert.equal(/metrics are served without authentication/.test(stderr), isOpen, address);
     }
   });
 

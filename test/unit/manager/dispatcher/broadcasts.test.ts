@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { partsOf } from '../../../../src/manager/dispatcher/core/broadcasts.ts';
 import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
 import { completeSet } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { BroadcastPace } from '../../../../src/manager/dispatcher/core/broadcast-pace.ts';
+import { BroadcastPace } from '../../../../src/manager/dispatcher/core/broadcasts.ts';
 import { Throttle } from '../../../../src/manager/dispatcher/throttle.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';

@@ -65,7 +65,7 @@ describe('one look', () => {
     assert.match(atFirst(8, using(8, 8, 8, 8, 8, 8, 8, 8)).view.held, /step by step/);
     assert.equal(atFirst(5, using(8, 8, 8, 8, 8), configOf({ growMax: 2 })).replicas, 7);
     const { replicas, view } = atFirst(5, using(8, 8, 8, 8, 8), configOf({ max: 6 }));
-    assert.deepEqual([replicas, view.needed, view.held], [6, 80, '6 tasks are the most it may have']);
+    assert.deepEqual([replicas, view.needed, view.held], [6, 80, 'at the maximum of 6 tasks']);
   });
 
   test('tasks without figures neither add tasks nor take any away', () => {
