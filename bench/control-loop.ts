@@ -76,7 +76,7 @@ function settle(store: Store): Settling {
     planMs += plannedMs - startedMs;
     applyMs += performance.now() - plannedMs;
     actions += planned.length;
-    if (planned.length === 0 && !store.derived(dirtySetOf).isOpen)
+    if (planned.length === 0 && !store.derived(dirtySetOf).hasBacklog)
       return { turns, actions, planMs, applyMs, longestTurnMs, byPlanner };
   }
   throw new Error(`the planners did not come to rest in ${TURNS_MAX} turns`);

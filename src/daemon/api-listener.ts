@@ -68,18 +68,18 @@ export class ApiListener {
 
   async #serveAsMember(): Promise<void> {
     const { clock, log } = this.#options;
-    let told = false;
+    let hasWarned = false;
     while (!this.#stop.signal.aborted) {
       let waitMs = RENEW_MS;
       this.#renewNow = new AbortController();
       try {
         this.#issued = await this.#issue();
         await this.#serve(this.#issued, API_CLIENT_UNIT);
-        told = false;
+        hasWarned = false;
       } catch (error) {
-        if (!told && !this.#stop.signal.aborted)
+        if (!hasWarned && !this.#stop.signal.aborted)
           log.warn('the API is not served on TCP yet', { error: errorMessage(error) });
-        told = true;
+        hasWarned = true;
         waitMs = RETRY_MS;
       }
       await sleep(clock, waitMs, AbortSignal.any([this.#stop.signal, this.#renewNow.signal])).catch(() => {});
@@ -122,10 +122,8 @@ async function readCredentials({ cert, key, ca }: NonNullable<ApiAddress['files'
     );
     return { certificatePem: certificatePem ?? '', privateKeyPem: privateKeyPem ?? '', caPem: caPem ?? '' };
   } catch (cause) {
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `failed to read the API certificates: ${errorMessage(cause)}`,
-      { cause },
-    );
+    throw new SwarmdError('INVALID_ARGUMENT', `failed to read the API certificates: ${errorMessage(cause)}`, {
+      cause,
+    });
   }
 }

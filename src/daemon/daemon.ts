@@ -83,7 +83,7 @@ class Daemon implements RunningNode {
   readonly #taskApi: TaskApiSocket;
   readonly #scrapes = new ScrapeCache(
     clock,
-    async (signal) => (await this.#member?.figures(signal)) ?? NO_MEMBER,
+    async (signal) => (await this.#member?.metrics(signal)) ?? NO_MEMBER,
   );
   readonly #metrics: MetricsListener | null;
   /** The queue that serializes joins and leaves. */
@@ -136,7 +136,7 @@ class Daemon implements RunningNode {
 
   async #startWith(mode: StartMode): Promise<void> {
     const isAlone = mode.kind === 'resume' && !(await this.#isMember());
-    if (!isAlone) await this.#enter({ options: this.#options, mode });
+    if (!isAlone) await this.#startMember({ options: this.#options, mode });
     try {
       this.#http = await HttpServer.listen(this.#httpOptions());
       await this.#serveOnTcp();
@@ -166,7 +166,7 @@ class Daemon implements RunningNode {
     return this.#stopping;
   }
 
-  async #enter({ options, mode }: MembershipRequest, unlockKey: string | null = null): Promise<void> {
+  async #startMember({ options, mode }: MembershipRequest, unlockKey: string | null = null): Promise<void> {
     const membership = await becomeMember(options, mode, { random, log: this.#log, unlockKey });
     const failed = Promise.withResolvers<never>();
     const member = new Member(options, membership, {
@@ -225,8 +225,8 @@ class Daemon implements RunningNode {
         parseParams(method, params);
         return await (this.#member?.examine(signal) ?? examineDaemonHost(this.#options, signal));
       case 'node.init': {
-        const asked = parseParams(method, params);
-        return await this.#changeTo(asked.force, initRequest(this.#options, asked));
+        const request = parseParams(method, params);
+        return await this.#changeTo(request.force, initRequest(this.#options, request));
       }
       case 'node.join':
         return await this.#changeTo(false, joinRequest(this.#options, parseParams(method, params)));
@@ -268,7 +268,7 @@ class Daemon implements RunningNode {
   }
 
   /** Runs a membership change after those already queued. */
-  #next<T>(change: () => Promise<T>): Promise<T> {
+  #enqueue<T>(change: () => Promise<T>): Promise<T> {
     const done = this.#change.then(async () => {
       if (this.#stopping === null) return await change();
       throw new SwarmdError('UNAVAILABLE', 'the daemon is stopping; try again when it is back');
@@ -281,8 +281,8 @@ class Daemon implements RunningNode {
    * Creates or joins a cluster with the first of `requests` that succeeds. `isForced` continues the current cluster
    * with this node as its only manager.
    */
-  #changeTo(isForced: boolean, entries: readonly MembershipRequest[]): Promise<InfoView> {
-    return this.#next(async () => {
+  #changeTo(isForced: boolean, requests: readonly MembershipRequest[]): Promise<InfoView> {
+    return this.#enqueue(async () => {
       const before = this.#member;
       if (this.#isLocked) this.#requireMember();
       if (before !== null && !isForced) {
@@ -298,7 +298,7 @@ class Daemon implements RunningNode {
         );
       }
       if (before !== null) await this.#withdraw(before, () => before.stop());
-      await this.#enterOneOf(entries, before?.unlockKey ?? null);
+      await this.#tryRequests(requests, before?.unlockKey ?? null);
       // Deferred, because the listener may be carrying this response.
       setImmediate(() => this.#restartTcp());
       return this.#info();
@@ -306,28 +306,28 @@ class Daemon implements RunningNode {
   }
 
   #unlock(key: string): Promise<InfoView> {
-    return this.#next(async () => {
+    return this.#enqueue(async () => {
       if (!this.#isLocked) throw new SwarmdError('FAILED_PRECONDITION', 'swarm is not locked');
-      await this.#enter({ options: this.#options, mode: { kind: 'resume' } }, key);
+      await this.#startMember({ options: this.#options, mode: { kind: 'resume' } }, key);
       this.#isLocked = false;
       setImmediate(() => this.#restartTcp());
       return this.#info();
     });
   }
 
-  async #enterOneOf(entries: readonly MembershipRequest[], unlockKey: string | null): Promise<void> {
+  async #tryRequests(requests: readonly MembershipRequest[], unlockKey: string | null): Promise<void> {
     let failure: unknown = new SwarmdError(
       'INVALID_ARGUMENT',
       'no manager specified; give the address of one',
     );
-    for (const entry of entries) {
+    for (const request of requests) {
       try {
-        await this.#enter(entry, unlockKey);
+        await this.#startMember(request, unlockKey);
         return;
       } catch (error) {
         failure = error;
-        const isSilent = error instanceof SwarmdError && ['UNAVAILABLE', 'TIMEOUT'].includes(error.code);
-        if (!isSilent) break;
+        const isUnreachable = error instanceof SwarmdError && ['UNAVAILABLE', 'TIMEOUT'].includes(error.code);
+        if (!isUnreachable) break;
       }
     }
     throw failure;
@@ -341,7 +341,7 @@ class Daemon implements RunningNode {
         'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
       );
     }
-    await this.#next(() => abandonMembership(this.#options, this.#log));
+    await this.#enqueue(() => abandonMembership(this.#options, this.#log));
     this.#isLocked = false;
     if (stay !== true) setImmediate(() => void this.stop());
     return null;
@@ -353,7 +353,7 @@ class Daemon implements RunningNode {
     const member = this.#requireMember();
     await member.prepareToLeave(force);
     if (stay === true) {
-      await this.#next(() => this.#withdraw(member, () => member.leave()));
+      await this.#enqueue(() => this.#withdraw(member, () => member.leave()));
       setImmediate(() => this.#restartTcp());
       return null;
     }
@@ -371,7 +371,7 @@ class Daemon implements RunningNode {
   }
 
   #restartTcp(): void {
-    void this.#next(async () => {
+    void this.#enqueue(async () => {
       const before = this.#api;
       this.#api = null;
       await before?.stop();
@@ -391,8 +391,8 @@ class Daemon implements RunningNode {
 
   /** Exits at once after a fatal error, rather than serve a state that may not be durable. */
   #fail(error: Error): void {
-    const why = isDuplicate(error) ? 'another one runs as its node' : 'its manager cannot continue';
-    this.#log.error(`the daemon exits: ${why}`, { error: errorMessage(error) });
+    const cause = isDuplicate(error) ? 'another one runs as its node' : 'its manager cannot continue';
+    this.#log.error(`the daemon exits: ${cause}`, { error: errorMessage(error) });
     this.#exitCode = isDuplicate(error) ? DUPLICATE_EXIT_CODE : 1;
     void this.stop();
   }

@@ -27,7 +27,7 @@ export const ENGINE_LOST =
  */
 export function nodeDescriber(
   runtimes: readonly Runtime[],
-  rung: NetworkCapabilities & { readonly wireguard: { readonly publicKey: string } | null },
+  capabilities: NetworkCapabilities & { readonly wireguard: { readonly publicKey: string } | null },
   clock: Pick<Clock, 'monotonicMs' | 'setTimer'>,
   warnings: () => readonly string[],
   extra: GenericResources = { generic: {} },
@@ -37,11 +37,11 @@ export function nodeDescriber(
     { readonly facts: Partial<NodeDescription>; readonly failedMs: number | null }
   >();
   return async () => {
-    const tooLate = new AbortController();
-    const timer = clock.setTimer(DESCRIBE_TIMEOUT_MS, () => tooLate.abort());
+    const timeout = new AbortController();
+    const timer = clock.setTimer(DESCRIBE_TIMEOUT_MS, () => timeout.abort());
     await Promise.all(
       runtimes.map(async (runtime) => {
-        const facts = await runtime.describe(tooLate.signal).catch(() => null);
+        const facts = await runtime.describe(timeout.signal).catch(() => null);
         const last = known.get(runtime);
         if (facts !== null) known.set(runtime, { facts, failedMs: null });
         else if (last?.failedMs === null) known.set(runtime, { ...last, failedMs: clock.monotonicMs() });
@@ -58,7 +58,7 @@ export function nodeDescriber(
     const isEngineLost = runtimes.some(
       (runtime) => runtime.kind === 'docker' && known.has(runtime) && !present.includes(runtime),
     );
-    const isEnginePending = tooLate.signal.aborted && hasEngine && !kinds.includes('docker') && !isEngineLost;
+    const isEnginePending = timeout.signal.aborted && hasEngine && !kinds.includes('docker') && !isEngineLost;
     const base: NodeDescription = {
       hostname: hostname(),
       platform: { os: platform(), architecture: architectures[arch()] ?? arch() },
@@ -73,9 +73,9 @@ export function nodeDescriber(
       runsEarlySidecars: true,
       ...(isEnginePending ? { isEnginePending } : {}),
       // While its engine is unavailable a node has no task networks, whatever its kernel supports.
-      networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : rung.rung,
-      serviceRung: serviceRung(rung),
-      ...(rung.wireguard === null ? {} : { wireguardKey: rung.wireguard.publicKey }),
+      networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : capabilities.rung,
+      serviceRung: serviceRung(capabilities),
+      ...(capabilities.wireguard === null ? {} : { wireguardKey: capabilities.wireguard.publicKey }),
     };
     const facts = present.map((runtime) => known.get(runtime)?.facts ?? {});
     const described = Object.assign({}, base, ...facts) as NodeDescription;

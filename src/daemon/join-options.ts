@@ -20,7 +20,7 @@ function required<T>(result: Result<T>): T {
 
 const availabilities = ['active', 'pause', 'drain'] as const;
 
-function placed(
+function withAddresses(
   options: NodeOptions,
   { listen, advertise, dataPath, availability }: EnterParams,
 ): NodeOptions {
@@ -50,22 +50,22 @@ export function initRequest(
   options: NodeOptions,
   params: ApiParams<'node.init'>,
 ): readonly MembershipRequest[] {
-  if (params.force) return [forcedEntry(options, params)];
-  const { clusterSpec: own, ...place } = placed(options, params);
+  if (params.force) return [forcedRequest(options, params)];
+  const { clusterSpec: own, ...place } = withAddresses(options, params);
   const clusterSpec = params.spec === null ? own : required(parseClusterSpec(params.spec));
   const settings = clusterSpec === undefined ? {} : { clusterSpec };
   return [{ options: { ...place, ...settings }, mode: { kind: 'init' } }];
 }
 
 /** The node keeps its identity, except for any addresses given. */
-function forcedEntry(options: NodeOptions, params: ApiParams<'node.init'>): MembershipRequest {
+function forcedRequest(options: NodeOptions, params: ApiParams<'node.init'>): MembershipRequest {
   if (params.spec !== null) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
       'a forced new cluster keeps its settings; change them afterwards with cluster.update',
     );
   }
-  const { listen, advertise, dataPathAddress } = placed(options, params);
+  const { listen, advertise, dataPathAddress } = withAddresses(options, params);
   const move = {
     ...(params.listen === null ? {} : { listen }),
     ...(params.advertise === null ? {} : { advertise }),
@@ -79,7 +79,7 @@ export function joinRequest(
   options: NodeOptions,
   params: ApiParams<'node.join'>,
 ): readonly MembershipRequest[] {
-  const place = placed(options, params);
+  const place = withAddresses(options, params);
   return params.remotes.map((address: unknown) => {
     const remote = required(parseEndpoint(typeof address === 'string' ? address : '', defaultPort));
     return { options: place, mode: { kind: 'join', token: params.token, remote } };

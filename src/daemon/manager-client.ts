@@ -8,7 +8,7 @@ import type { RpcConnection, RpcHandlers } from '../rpc/types.ts';
 export const NO_HANDLERS: RpcHandlers = { calls: {}, streams: {}, notifications: {} };
 
 /** Errors after which the next manager is tried. */
-const NEXT: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'TIMEOUT', 'NO_LEADER']);
+const RETRYABLE: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'TIMEOUT', 'NO_LEADER']);
 
 /** Calls `method` on the first of `addresses` that responds. */
 export async function callManagers(
@@ -19,7 +19,7 @@ export async function callManagers(
   signal: AbortSignal,
 ): Promise<unknown> {
   const call = (connection: RpcConnection): Promise<unknown> => connection.call(method, params, { signal });
-  const isRetryable = (error: unknown): boolean => error instanceof SwarmdError && NEXT.has(error.code);
+  const isRetryable = (error: unknown): boolean => error instanceof SwarmdError && RETRYABLE.has(error.code);
   return await useFirstReachable(addresses, connect, signal, call, isRetryable);
 }
 

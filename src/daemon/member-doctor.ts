@@ -109,7 +109,7 @@ const NO_SESSION = {
 } as const;
 
 function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly): MemberFacts {
-  const { rung, networks, hadEngine } = worker.diagnostics();
+  const { capabilities, networks, hadEngine } = worker.diagnostics();
   const address = identity.dataPathAddress;
   const [device = '', own] =
     Object.entries(networkInterfaces())
@@ -118,12 +118,12 @@ function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly)
   return {
     role: identity.role,
     hasPeers: manager === null || [...manager.stateMachine.store.all('node')].length > 1,
-    networkMode: rung.rung,
+    networkMode: capabilities.rung,
     // Nodes on a loopback address do without these features on purpose.
     lackedAtStart: address.startsWith('127.')
       ? ''
-      : [rung.reason, ...rung.missing].filter(Boolean).join('; '),
-    servesDnsOnHost: rung.rung === 'overlay' && !redirectsDns(rung),
+      : [capabilities.reason, ...capabilities.missing].filter(Boolean).join('; '),
+    servesDnsOnHost: capabilities.rung === 'overlay' && !redirectsDns(capabilities),
     usesWireguard: networks.some(({ encrypted, peers }) => encrypted === true && peers.length > 0),
     hadEngine,
     // The name of a secondary address has a label after the device.
@@ -159,8 +159,8 @@ async function probeManager(
     const about = { nodeId, purpose, ...target };
     const connection = await connect({ ...options, ...target }).catch((error: unknown) => failure(error));
     if ('outcome' in connection) return [{ ...about, ...connection }];
-    const asksPort = purpose === 'cluster' && identity.role === 'manager';
-    const endpoint = asksPort
+    const probesRaftPort = purpose === 'cluster' && identity.role === 'manager';
+    const endpoint = probesRaftPort
       ? await connection
           .call(ENDPOINT_METHOD, null, { signal, timeoutMs: CONNECT_PROBE_MS })
           .catch(() => null)

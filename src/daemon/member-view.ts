@@ -62,8 +62,8 @@ export async function memberMetrics(parts: MemberParts, signal: AbortSignal): Pr
   const { identity, counters, manager, worker } = parts;
   const { certificatePem, rootPem } = parts.credentials;
   const [ofWorker, ofManager] = await Promise.all([
-    worker?.figures(signal),
-    manager?.metrics.figures(signal),
+    worker?.metrics(signal),
+    manager?.metrics.collect(signal),
   ]);
   return {
     swarm_node_info: [[1, identity.clusterId, identity.nodeId]],

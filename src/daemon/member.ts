@@ -39,7 +39,7 @@ import {
   type Credentials,
   removeIdentity,
   type Identity,
-  type Known,
+  type StoredIdentity,
   writeIdentity,
 } from './identity/identity.ts';
 import { type KeyLock, logKeysOf, UNLOCKED } from './identity/key-file.ts';
@@ -92,7 +92,7 @@ export class Member {
   #credentials: Credentials;
   #lock: KeyLock;
   /** The last unlock key seen in the cluster's state. */
-  #wantedKey: string | null;
+  #desiredUnlockKey: string | null;
   #saving: Promise<void> = Promise.resolve();
   #authority: { readonly of: Credentials; readonly digest: string | null } | null = null;
   /** Digest of the signing root that the leader last announced. */
@@ -105,7 +105,8 @@ export class Member {
   #consensus: ConsensusThread | null = null;
   #worker: WorkerAssembly | null = null;
   #stopping: Promise<void> | null = null;
-  readonly #reach = (address: string, signal: AbortSignal) => this.#connect(address, NO_HANDLERS, signal);
+  readonly #connectToManager = (address: string, signal: AbortSignal) =>
+    this.#connect(address, NO_HANDLERS, signal);
   readonly #addresses = (): string[] => [
     ...new Set([...this.#managers.map((one) => one.address), ...this.#ownManagerFirst().managers]),
   ];
@@ -123,7 +124,7 @@ export class Member {
     this.advertised = formatAddress(identity.advertise.host, identity.advertise.port);
     this.#credentials = membership.credentials;
     this.#lock = membership.lock ?? UNLOCKED;
-    this.#wantedKey = this.#lock.unlockKey;
+    this.#desiredUnlockKey = this.#lock.unlockKey;
     this.#pool = new ConnectionPool({
       credentials: () => ({ kind: 'node', ...this.#credentials, expectRole: 'manager' }),
       // The leader calls back on these connections, to reach nodes whose sessions this manager relays.
@@ -139,12 +140,12 @@ export class Member {
       current: () => this.#credentials,
       replace: (credentials) => this.#replace(credentials),
       managers: this.#addresses,
-      connect: this.#reach,
+      connect: this.#connectToManager,
     });
   }
 
   /** Writes a change to the identity files, after earlier ones. It takes effect in memory only once it is durable. */
-  #save(change: Partial<Known>): Promise<void> {
+  #save(change: Partial<StoredIdentity>): Promise<void> {
     const saved = this.#saving.then(async () => {
       const next = { identity: this.#identity, credentials: this.#credentials, lock: this.#lock, ...change };
       await writeIdentity(this.#options.dataDir, next.identity, next.credentials, next.lock);
@@ -171,7 +172,7 @@ export class Member {
       credentials,
       handlers: this.#handlers,
       admit: (peer) => this.#manager?.admit(peer) ?? ok(peer),
-      onWatch: (token, watch) => this.#manager?.watch(token, watch) ?? false,
+      onWatch: (token, keepalive) => this.#manager?.acceptKeepalive(token, keepalive) ?? false,
       clock,
       log: this.#log,
       counters: this.#counters,
@@ -271,7 +272,7 @@ export class Member {
   ): Promise<ConsensusThread['node']> {
     const { host, port } = this.#identity.listen;
     const settings = {
-      folder: join(this.#options.dataDir, 'raft'),
+      directory: join(this.#options.dataDir, 'raft'),
       options,
       host,
       ports: port === defaultPort ? [CONSENSUS_PORT, 0] : [0],
@@ -293,8 +294,8 @@ export class Member {
   /** Applies a change of the cluster's autolock setting or unlock key to the key file and the log. */
   #followLock(manager: Manager): void {
     const [cluster] = manager.stateMachine.store.all('cluster');
-    if (cluster === undefined || (cluster.unlockKey ?? null) === this.#wantedKey) return;
-    this.#wantedKey = cluster.unlockKey ?? null;
+    if (cluster === undefined || (cluster.unlockKey ?? null) === this.#desiredUnlockKey) return;
+    this.#desiredUnlockKey = cluster.unlockKey ?? null;
     // A starting manager replays old states, and those must not unlock its keys.
     void manager.untilCurrent().then((isCurrent) => {
       if (isCurrent) this.#setLock(manager);
@@ -316,7 +317,7 @@ export class Member {
         this.#log.info(unlockKey === null ? 'the keys are no longer locked' : 'the keys are locked');
       })
       .catch((error: unknown) => {
-        this.#wantedKey = this.#lock.unlockKey;
+        this.#desiredUnlockKey = this.#lock.unlockKey;
         this.#log.error('failed to apply the autolock setting to the keys', { error: errorMessage(error) });
       });
   }
@@ -396,7 +397,7 @@ export class Member {
     this.#consensus = null;
     const managers = this.#managers.map((peer) => peer.address);
     // Only managers are locked.
-    this.#wantedKey = null;
+    this.#desiredUnlockKey = null;
     await this.#save({
       identity: { ...this.#identity, role: 'worker', raftId: 0, managers },
       lock: UNLOCKED,
@@ -420,7 +421,13 @@ export class Member {
 
   async call(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (this.#manager === null && isForOwnContainers(method))
-      return callManagers(this.#addresses(), this.#reach, OWN_CONTAINERS_METHOD, { method, params }, signal);
+      return callManagers(
+        this.#addresses(),
+        this.#connectToManager,
+        OWN_CONTAINERS_METHOD,
+        { method, params },
+        signal,
+      );
     if (method === 'cluster.snapshot') return await this.requireManager().checkpoint(signal);
     return await this.requireManager().call(method, params, signal);
   }
@@ -436,7 +443,7 @@ export class Member {
   }
 
   /** The member's metrics. Components that do not respond before `signal` aborts are omitted. */
-  figures(signal: AbortSignal): Promise<MetricValues> {
+  metrics(signal: AbortSignal): Promise<MetricValues> {
     return memberMetrics(this.#parts(), signal);
   }
 

@@ -31,7 +31,7 @@ import {
   type Credentials,
   removeIdentity,
   type Identity,
-  type Known,
+  type StoredIdentity,
   readIdentity,
 } from './identity/identity.ts';
 import type { KeyLock } from './identity/key-file.ts';
@@ -94,17 +94,21 @@ export async function becomeMember(
   }
   await removeIdentity(options.dataDir);
   return mode.kind === 'init'
-    ? await makeCluster(options, dependencies.random)
+    ? await createCluster(options, dependencies.random)
     : await joinCluster(options, mode, dependencies.log);
 }
 
-function resumed(options: NodeOptions, known: Known, start: Membership['start']): Membership {
+function resumed(options: NodeOptions, known: StoredIdentity, start: Membership['start']): Membership {
   const identity = movedIdentity(known.identity, options.move ?? {});
   return { ...known, identity, start, isNew: false, isMoved: identity !== known.identity };
 }
 
 /** The membership for a forced new cluster. The data directory must belong to a manager. */
-async function survivor(options: NodeOptions, known: Known | null, log: Logger): Promise<Membership> {
+async function survivor(
+  options: NodeOptions,
+  known: StoredIdentity | null,
+  log: Logger,
+): Promise<Membership> {
   if (known === null) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
@@ -122,7 +126,7 @@ async function survivor(options: NodeOptions, known: Known | null, log: Logger):
   );
 }
 
-async function makeCluster(options: NodeOptions, random: Random): Promise<Membership> {
+async function createCluster(options: NodeOptions, random: Random): Promise<Membership> {
   const nowMs = systemClock().nowMs();
   const advertiseHost = resolveAdvertiseHost(options.advertise.host, options.listen.host);
   const listenPort = await reservePort(options.listen.host, options.listen.port);
@@ -208,28 +212,28 @@ async function joinCluster(
     signal,
   });
   try {
-    const answer = (await connection.call('node.join', request, {
+    const response = (await connection.call('node.join', request, {
       signal,
       timeoutMs: JOIN_TIMEOUT_MS,
     })) as JoinResponse;
-    const host = request.address === '' ? answer.observedAddress : request.address;
+    const host = request.address === '' ? response.observedAddress : request.address;
     const managers = [
       formatAddress(mode.remote.host, mode.remote.port),
-      ...answer.managers.map((peer) => peer.address),
+      ...response.managers.map((peer) => peer.address),
     ];
     return {
       identity: {
         format: 1,
-        nodeId: answer.nodeId,
-        clusterId: answer.clusterId,
-        role: answer.role,
-        raftId: answer.raftId,
+        nodeId: response.nodeId,
+        clusterId: response.clusterId,
+        role: response.role,
+        raftId: response.raftId,
         listen: { host: options.listen.host, port: listenPort },
         advertise: { host, port: request.port },
         dataPathAddress: options.dataPathAddress || host,
         managers: [...new Set(managers)],
       },
-      credentials: { rootPem: answer.rootPem, certificatePem: answer.certificatePem, keyPem },
+      credentials: { rootPem: response.rootPem, certificatePem: response.certificatePem, keyPem },
       start: { kind: 'join' },
       isNew: true,
     };
@@ -259,7 +263,7 @@ export async function leaveRaftCluster(
   }
   if (voters <= 1) return;
   try {
-    await manager.leaveGroup(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
+    await manager.leaveRaft(AbortSignal.timeout(LEAVE_TIMEOUT_MS));
   } catch (error) {
     log.warn('the node leaves without the other managers; remove it there with "swarmd node rm --force"', {
       node: nodeId,

@@ -28,8 +28,8 @@ export async function portOwner(port: number): Promise<string | null> {
   return null;
 }
 
-function names(folder: string): Promise<string[]> {
-  return readdir(folder).catch(() => []);
+function names(directory: string): Promise<string[]> {
+  return readdir(directory).catch(() => []);
 }
 
 function readText(path: string): Promise<string> {

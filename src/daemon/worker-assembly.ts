@@ -74,7 +74,7 @@ export class WorkerAssembly {
   readonly #identity: Identity;
   readonly #runtimes: readonly Runtime[];
   readonly #networks: OverlayNetworks;
-  readonly #rung: NetworkCapabilities;
+  readonly #capabilities: NetworkCapabilities;
   readonly #monitor: OverlayMonitor;
   readonly #dataPlane: DataPlane;
   readonly #resolvers: TaskResolvers;
@@ -102,17 +102,22 @@ export class WorkerAssembly {
     const facts = { isRoot, hasEngine, address: identity.dataPathAddress, vxlanPort: DATA_PATH_PORT };
     // Each command has its own timeout. A deadline for all of them would end the daemon on a host that is merely slow.
     const { signal } = new AbortController();
-    const rung = await detectCapabilities(facts, commands, signal);
-    if (rung.rung !== 'overlay' && hasEngine) {
-      dependencies.log.warn('overlay networking is unavailable: task networks are local to this node, and published ports use its address', {
-        reason: rung.reason,
+    const capabilities = await detectCapabilities(facts, commands, signal);
+    if (capabilities.rung !== 'overlay' && hasEngine) {
+      dependencies.log.warn(
+        'overlay networking is unavailable: task networks are local to this node, and published ports use its address',
+        {
+          reason: capabilities.reason,
+        },
+      );
+    }
+    if (capabilities.missing.length > 0) {
+      dependencies.log.info('the kernel lacks features used for service networking', {
+        missing: capabilities.missing,
       });
     }
-    if (rung.missing.length > 0) {
-      dependencies.log.info('the kernel lacks features used for service networking', { missing: rung.missing });
-    }
-    const wireguard = rung.rung === 'overlay' ? await Wireguard.detect(commands, signal) : null;
-    return new WorkerAssembly(options, identity, dependencies, environment, { ...rung, wireguard });
+    const wireguard = capabilities.rung === 'overlay' ? await Wireguard.detect(commands, signal) : null;
+    return new WorkerAssembly(options, identity, dependencies, environment, { ...capabilities, wireguard });
   }
 
   private constructor(
@@ -120,7 +125,7 @@ export class WorkerAssembly {
     identity: Identity,
     dependencies: WorkerAssemblyDependencies,
     environment: { readonly path: string; readonly hostname: string },
-    rung: NetworkCapabilities & { readonly wireguard: Wireguard | null },
+    capabilities: NetworkCapabilities & { readonly wireguard: Wireguard | null },
   ) {
     const { clock, random, log } = dependencies;
     const { nodeId } = identity;
@@ -165,7 +170,7 @@ export class WorkerAssembly {
           ]
         : []),
     ];
-    const overlay = rung.rung === 'overlay';
+    const overlay = capabilities.rung === 'overlay';
     const commands = systemCommands();
     const executor = kernelExecutor(commands);
     const engine = engineHost === null ? null : dockerEngineNetworks(engineAddress(engineHost));
@@ -173,10 +178,10 @@ export class WorkerAssembly {
       {
         nodeId,
         address: identity.dataPathAddress,
-        rung,
+        rung: capabilities,
         vxlanPort: DATA_PATH_PORT,
         ownBridges: engine === null,
-        redirectsDns: redirectsDns(rung),
+        redirectsDns: redirectsDns(capabilities),
       },
       {
         engine: this.#predecessors.claiming(engine ?? (overlay ? kernelNetworks(commands, executor) : null)),
@@ -184,7 +189,7 @@ export class WorkerAssembly {
         view: kernelView(commands),
         executor,
         nft: nftSession(commands),
-        wireguard: rung.wireguard,
+        wireguard: capabilities.wireguard,
         watch: (listener) => kernelMonitor(clock, listener),
         clock,
         logger: log.child({ part: 'network' }),
@@ -193,7 +198,7 @@ export class WorkerAssembly {
         onChange: () => void this.#configureDns(),
       },
     );
-    this.#rung = rung;
+    this.#capabilities = capabilities;
     this.#monitor = new OverlayMonitor(nodeId, {
       clock,
       log: log.child({ part: 'network' }),
@@ -201,7 +206,7 @@ export class WorkerAssembly {
       isInformed: () => this.#agent.hearsManagers,
       probe: unansweredPaths,
     });
-    const dataPath = { nodeId, address: identity.dataPathAddress, mtu: rung.pathMtu };
+    const dataPath = { nodeId, address: identity.dataPathAddress, mtu: capabilities.pathMtu };
     this.vxlanProbe = new VxlanProbe(dataPath, systemCommands(), clock);
     this.#dataPlane = new DataPlane(
       {
@@ -217,14 +222,14 @@ export class WorkerAssembly {
         onForeignPorts: () => this.#networks.refresh(),
       },
     );
-    this.#resolvers = new TaskResolvers(rung, {
+    this.#resolvers = new TaskResolvers(capabilities, {
       networks: this.#networks,
       tasks: () => this.#agent.tasks(),
       publish: () => this.#configureDns(),
     });
     const describe = nodeDescriber(
       this.#runtimes,
-      rung,
+      capabilities,
       clock,
       () => this.#warnings(),
       options.genericResources,
@@ -275,7 +280,7 @@ export class WorkerAssembly {
 
   async start(): Promise<void> {
     await this.#dataPlane.start();
-    if (this.#rung.rung === 'overlay') {
+    if (this.#capabilities.rung === 'overlay') {
       await this.vxlanProbe.clear();
       this.#monitor.start();
     }
@@ -286,17 +291,22 @@ export class WorkerAssembly {
 
   /** What `swarmd doctor` needs to know. `networks` are the overlay networks that are built here. */
   diagnostics(): {
-    readonly rung: NetworkCapabilities;
+    readonly capabilities: NetworkCapabilities;
     readonly networks: readonly AssignedNetwork[];
     readonly hadEngine: boolean;
     readonly isConnected: boolean;
   } {
     const isConnected = this.#agent.connected || this.#agent.hearsManagers;
-    return { rung: this.#rung, networks: this.#builtOverlays(), hadEngine: this.#hadEngine, isConnected };
+    return {
+      capabilities: this.#capabilities,
+      networks: this.#builtOverlays(),
+      hadEngine: this.#hadEngine,
+      isConnected,
+    };
   }
 
   #builtOverlays(): AssignedNetwork[] {
-    if (this.#rung.rung !== 'overlay') return [];
+    if (this.#capabilities.rung !== 'overlay') return [];
     return this.#networks
       .status()
       .flatMap(({ networkId, state }) =>
@@ -338,7 +348,7 @@ export class WorkerAssembly {
   }
 
   /** The worker's metrics. Tasks whose runtime does not respond before `signal` aborts are omitted. */
-  async figures(signal: AbortSignal): Promise<MetricValues> {
+  async metrics(signal: AbortSignal): Promise<MetricValues> {
     return {
       ...(await taskMetrics(this.#agent.tasks(), this.#runtimes, signal)),
       swarmd_node_connected: this.#agent.connected ? 1 : 0,
@@ -388,7 +398,7 @@ export class WorkerAssembly {
   async #close(): Promise<void> {
     await this.#predecessors.close();
     await this.#monitor.close();
-    if (this.#rung.rung === 'overlay') await this.vxlanProbe.clear();
+    if (this.#capabilities.rung === 'overlay') await this.vxlanProbe.clear();
     await this.#networks.close();
     for (const runtime of this.#runtimes) await runtime.close();
   }

@@ -42,10 +42,10 @@ export interface AutoscalerDependencies {
 }
 
 /** Tasks per stats request, to bound the load on the node's engine. */
-const ASKED_AT_ONCE = 16;
+const STATS_BATCH_SIZE = 16;
 
-interface Known {
-  readonly looks: SampleHistory;
+interface ServiceState {
+  readonly history: SampleHistory;
   readonly view: AutoscaleView;
 }
 
@@ -53,25 +53,25 @@ interface Known {
 export class Autoscaler {
   readonly #dependencies: AutoscalerDependencies;
   /** The state of each autoscaled service; null before its first evaluation. */
-  readonly #services = new Map<ServiceId, Known | null>();
+  readonly #services = new Map<ServiceId, ServiceState | null>();
   #samples: ReadonlyMap<string, Sample> = new Map();
   readonly #abort = new AbortController();
   #timer: Timer | null = null;
-  #looking: Promise<void> | null = null;
+  #polling: Promise<void> | null = null;
 
   constructor(dependencies: AutoscalerDependencies) {
     this.#dependencies = dependencies;
-    for (const service of dependencies.view.all('service')) this.#bind(service.id, service);
-    this.#lookIn(0);
+    for (const service of dependencies.view.all('service')) this.#track(service.id, service);
+    this.#schedulePoll(0);
   }
 
   /** The change feed: call after each applied batch. */
   changed(changes: readonly Change[]): void {
     const before = this.#services.size;
     for (const { table, id, after } of changes)
-      if (table === 'service') this.#bind(id as ServiceId, after as Service | null);
+      if (table === 'service') this.#track(id as ServiceId, after as Service | null);
     if (this.#services.size === 0) this.#timer?.cancel();
-    else if (before === 0) this.#lookIn(0);
+    else if (before === 0) this.#schedulePoll(0);
   }
 
   /** The result of each service's last evaluation. Services that have not been evaluated are omitted. */
@@ -82,29 +82,29 @@ export class Autoscaler {
   async stop(): Promise<void> {
     this.#abort.abort(new Error('no longer the leader'));
     this.#timer?.cancel();
-    await this.#looking;
+    await this.#polling;
   }
 
-  #bind(id: ServiceId, service: Service | null): void {
+  #track(id: ServiceId, service: Service | null): void {
     if (service?.spec.autoscale === undefined || service.pendingDelete) this.#services.delete(id);
     else if (!this.#services.has(id)) this.#services.set(id, null);
   }
 
-  #lookIn(delayMs: number): void {
-    if (this.#services.size === 0 || this.#looking !== null || this.#abort.signal.aborted) return;
+  #schedulePoll(delayMs: number): void {
+    if (this.#services.size === 0 || this.#polling !== null || this.#abort.signal.aborted) return;
     const { clock } = this.#dependencies;
     this.#timer?.cancel();
     this.#timer = clock.setTimer(delayMs, () => {
       const nextMs = clock.monotonicMs() + SAMPLE_INTERVAL_MS;
-      this.#looking = this.#look().finally(() => {
-        this.#looking = null;
-        this.#lookIn(Math.max(0, nextMs - clock.monotonicMs()));
+      this.#polling = this.#poll().finally(() => {
+        this.#polling = null;
+        this.#schedulePoll(Math.max(0, nextMs - clock.monotonicMs()));
       });
     });
   }
 
   /** Never rejects. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { view } = this.#dependencies;
     const before = this.#samples;
     const tasks = new Map([...this.#services.keys()].map((id) => [id, [...view.tasksOfService(id)]]));
@@ -119,25 +119,25 @@ export class Autoscaler {
   /** Samples the running tasks. A task for which no stats arrive keeps its previous sample. */
   async #sample(tasks: readonly Task[]): Promise<ReadonlyMap<string, Sample>> {
     const samples = new Map<string, Sample>();
-    const asked = tasks.filter((task) => isActive(task) && isUp(task));
-    for (const { id } of asked) {
+    const running = tasks.filter((task) => isActive(task) && isUp(task));
+    for (const { id } of running) {
       const last = this.#samples.get(id);
       if (last !== undefined) samples.set(id, last);
     }
-    const byNode = Map.groupBy(asked, ({ nodeId, spec }) => `${nodeId} ${spec.runtime}`);
-    await Promise.all(Array.from(byNode.values(), (ofNode) => this.#ask(ofNode, samples)));
+    const byNode = Map.groupBy(running, ({ nodeId, spec }) => `${nodeId} ${spec.runtime}`);
+    await Promise.all(Array.from(byNode.values(), (ofNode) => this.#sampleNode(ofNode, samples)));
     return samples;
   }
 
   /** Adds the stats of one node's tasks to `samples`, stopping at the first failed request. */
-  async #ask(tasks: readonly Task[], samples: Map<string, Sample>): Promise<void> {
+  async #sampleNode(tasks: readonly Task[], samples: Map<string, Sample>): Promise<void> {
     const { clock, log } = this.#dependencies;
     const nodeId = tasks[0]?.nodeId as NodeId;
     try {
-      for (let start = 0; start < tasks.length; start += ASKED_AT_ONCE) {
-        const ids = tasks.slice(start, start + ASKED_AT_ONCE).map(({ id }) => id);
-        const answer = await requestStats(this.#dependencies, nodeId, ids, this.#abort.signal);
-        for (const stats of answer) samples.set(stats.taskId, { stats, heardMs: clock.monotonicMs() });
+      for (let start = 0; start < tasks.length; start += STATS_BATCH_SIZE) {
+        const ids = tasks.slice(start, start + STATS_BATCH_SIZE).map(({ id }) => id);
+        const response = await requestStats(this.#dependencies, nodeId, ids, this.#abort.signal);
+        for (const stats of response) samples.set(stats.taskId, { stats, receivedMs: clock.monotonicMs() });
       }
     } catch (error) {
       log.debug('failed to get task stats from node', { node: nodeId, error: errorMessage(error) });
@@ -145,19 +145,19 @@ export class Autoscaler {
   }
 
   /** Never rejects: a failure is retried at the next poll. */
-  async #scale(id: ServiceId, uses: readonly TaskUsage[]): Promise<void> {
+  async #scale(id: ServiceId, usages: readonly TaskUsage[]): Promise<void> {
     const { view, proposer, random, clock, log } = this.#dependencies;
     const context = { view, proposer, random, nowMs: () => clock.nowMs() };
-    const before = this.#services.get(id)?.looks ?? null;
-    const found: { known: Known | null; change: LogFields | null } = { known: null, change: null };
+    const before = this.#services.get(id)?.history ?? null;
+    const found: { known: ServiceState | null; change: LogFields | null } = { known: null, change: null };
     const build = (): readonly Action[] => {
       found.known = found.change = null;
       const service = view.get('service', id);
       const config = service?.spec.autoscale;
       if (service === undefined || config === undefined || service.pendingDelete) return [];
-      const judgement = decideScale(service, config, uses, clock.monotonicMs(), before);
-      found.known = judgement;
-      const object = withDecision(service, judgement, clock.nowMs());
+      const decision = decideScale(service, config, usages, clock.monotonicMs(), before);
+      found.known = decision;
+      const object = withDecision(service, decision, clock.nowMs());
       if (object === service) return [];
       found.change = { service: service.spec.name, ...object.autoscaleStatus };
       return [{ kind: 'update', table: 'service', object, expect: service.meta.version }];

@@ -67,14 +67,14 @@ export function clusterMetrics(
   return {
     swarmd_nodes: Array.from(nodes, ([kind, count]) => [count, ...kind.split(' ')]),
     swarmd_pending_tasks: samplesOf(pendingTasks(view)),
-    ...serviceFigures(view, failures),
-    ...autoscaleFigures(view, autoscaling),
+    ...serviceMetrics(view, failures),
+    ...autoscaleMetrics(view, autoscaling),
   };
 }
 
 function pendingTasks(view: StateView): Map<string, number> {
   const waiting = view.derived(waitingTasks);
-  // Thousands of tasks say the same.
+  // Group by text first, since thousands of tasks share one.
   const texts = countBy(waiting.pending.values(), [], ({ status }) => status.error);
   const counts = new Map([
     ['allocation', waiting.new.size],
@@ -86,25 +86,25 @@ function pendingTasks(view: StateView): Map<string, number> {
   return counts;
 }
 
-function serviceFigures(view: StateView, failures: ReadonlyMap<string, number>): MetricValues {
+function serviceMetrics(view: StateView, failures: ReadonlyMap<string, number>): MetricValues {
   const desired: Sample[] = [];
   const tasks: Sample[] = [];
   const failed: Sample[] = [];
   const paused: Sample[] = [];
   const lastRuns: Sample[] = [];
   const failedRuns: Sample[] = [];
-  let leftOut = 0;
+  let omitted = 0;
   for (const service of view.all('service')) {
     // A service that is being deleted has released its name, which another service may have taken.
     if (service.pendingDelete) continue;
     if (desired.length === MEASURED_SERVICES_MAX) {
-      leftOut++;
+      omitted++;
       continue;
     }
     const { name } = service.spec;
     const { waiting, starting, done } = progressOf(service, view.tasksOfService(service.id));
     const counts = taskCountsOf(view, service);
-    desired.push([wantedNow(service, counts, done), name]);
+    desired.push([desiredNow(service, counts, done), name]);
     tasks.push([waiting, name, 'waiting'], [starting, name, 'starting'], [counts.running, name, 'running']);
     failed.push([failures.get(service.id) ?? 0, name]);
     paused.push([isPaused(service) ? 1 : 0, name]);
@@ -120,12 +120,12 @@ function serviceFigures(view: StateView, failures: ReadonlyMap<string, number>):
     swarmd_service_update_paused: paused,
     swarmd_job_last_run_timestamp_seconds: lastRuns,
     swarmd_job_last_run_failed: failedRuns,
-    swarmd_metrics_services_left_out: leftOut,
+    swarmd_metrics_services_left_out: omitted,
   };
 }
 
 /** The replica limits of autoscaled services, and the number of tasks that they need. */
-function autoscaleFigures(view: StateView, autoscaling: Autoscaling): MetricValues {
+function autoscaleMetrics(view: StateView, autoscaling: Autoscaling): MetricValues {
   const min: Sample[] = [];
   const max: Sample[] = [];
   const needed: Sample[] = [];
@@ -170,7 +170,7 @@ function progressOf({ specVersion }: Service, tasks: Iterable<Task>): Progress {
 }
 
 /** The number of tasks that should be running now; zero for a completed job. */
-function wantedNow(
+function desiredNow(
   { spec: { mode }, scheduleStatus }: Service,
   { desired, completed }: ReturnType<typeof taskCountsOf>,
   done: number,

@@ -13,9 +13,9 @@ export function isForOwnContainers(method: unknown): method is 'network.connect'
 /** The API call that `peer` requests, forced to apply to `peer` itself whichever node it names. */
 export function ownContainersCall(
   peer: PeerIdentity | null,
-  asked: unknown,
+  request: unknown,
 ): { readonly method: string; readonly params: unknown } {
-  const { method, params } = (asked ?? {}) as Readonly<Record<string, unknown>>;
+  const { method, params } = (request ?? {}) as Readonly<Record<string, unknown>>;
   if (peer === null || !isForOwnContainers(method))
     throw new SwarmdError('PERMISSION_DENIED', 'a node may only connect or disconnect its own containers');
   return { method, params: { ...(params as object | null), node: peer.nodeId } };

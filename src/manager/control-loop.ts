@@ -31,7 +31,7 @@ export interface ControlLoopDependencies {
 /** Delay before planning again after a proposal failed. */
 const RETRY_MS = 100;
 /** Consecutive rejected plans before a delay, so that a plan that is always rejected cannot fill the log. */
-const REFUSALS_MAX = 10;
+const REJECTIONS_MAX = 10;
 /**
  * Drift between the wall clock and the monotonic clock, from one iteration to the next, that counts as a clock jump.
  */
@@ -49,7 +49,7 @@ export class ControlLoop {
   readonly #abort = new AbortController();
   #wakeTimer: Timer | null = null;
   #dirty = true;
-  #refusals = 0;
+  #rejections = 0;
   /** Wall clock minus monotonic clock at the last iteration, which may have been the previous leader's. */
   #clockOffsetMs: number | null;
   #steadySinceMs = Number.NEGATIVE_INFINITY;
@@ -88,7 +88,7 @@ export class ControlLoop {
       this.#wakeTimer?.cancel();
       this.#wakeTimer = null;
       try {
-        await this.#turn(signal);
+        await this.#iterate(signal);
       } catch (error) {
         if (signal.aborted) break;
         this.#logDefect('planning failed', error, {});
@@ -123,42 +123,42 @@ export class ControlLoop {
     });
   }
 
-  async #turn(signal: AbortSignal): Promise<void> {
+  async #iterate(signal: AbortSignal): Promise<void> {
     const { store, clock, log, proposer } = this.#dependencies;
     const nowMs = clock.nowMs();
-    const attention = store.derived(dirtySetOf);
+    const dirtySet = store.derived(dirtySetOf);
     if (this.#hasJumped(nowMs)) {
       // Deadlines computed before the jump may be days away.
-      attention.lookAtEverything();
+      dirtySet.markAll();
       this.#steadySinceMs = nowMs;
     }
     const actions = store.tentatively(nowMs, (apply, conclude) =>
-      this.#plan(nowMs, attention, apply, conclude),
+      this.#plan(nowMs, dirtySet, apply, conclude),
     );
     const plannedMs = clock.nowMs();
-    const wakeAt = attention.nextWake;
+    const wakeAt = dirtySet.nextWake;
     if (wakeAt !== null) this.#wakeAt(wakeAt);
     if (actions.length === 0) {
-      this.#dirty ||= attention.isOpen;
+      this.#dirty ||= dirtySet.hasBacklog;
       return;
     }
     const interruption = await proposeAll(proposer, byNode(actions), signal);
     const failed = interruption?.result;
     // Later batches build on earlier ones: a task must not carry a port that its service did not get.
-    if (interruption !== null) attention.lookAgain(interruption.rest);
+    if (interruption !== null) dirtySet.markActions(interruption.rest);
     this.#dirty = true;
     if (failed === undefined) {
       const times = { planningMs: plannedMs - nowMs, applyingMs: clock.nowMs() - plannedMs };
       log.debug('plan applied', { actions: actions.length, ...times });
-      this.#refusals = 0;
+      this.#rejections = 0;
       return;
     }
     // A rejection means that the state changed, so plan again at once. Other failures mean that the log is unavailable.
     if (failed.kind === 'refused') {
       log.debug('plan refused', { refusal: failed.refusal });
-      this.#refusals += 1;
-      if (this.#refusals % REFUSALS_MAX !== 0) return;
-      log.warn('plans are being rejected repeatedly', { refusal: failed.refusal, times: this.#refusals });
+      this.#rejections += 1;
+      if (this.#rejections % REJECTIONS_MAX !== 0) return;
+      log.warn('plans are being rejected repeatedly', { refusal: failed.refusal, times: this.#rejections });
       this.#dirty = false;
       this.#wakeAfter(DEFECT_RETRY_MS);
       return;
@@ -183,30 +183,30 @@ export class ControlLoop {
   }
 
   /** Runs the planners in order, each on the tentative result of those before it. */
-  #plan(nowMs: number, attention: DirtySet, apply: Step, conclude: Step): void {
+  #plan(nowMs: number, dirtySet: DirtySet, apply: Step, conclude: Step): void {
     const { store, planners, random, log } = this.#dependencies;
-    const scope = attention.begin(nowMs);
+    const scope = dirtySet.begin(nowMs);
     const clock = { nowMs, steadySinceMs: this.#steadySinceMs };
     const context = { ...clock, random, ...(scope === undefined ? {} : { scope }) };
-    let isWhole = true;
+    let isComplete = true;
     for (const planner of planners) {
       try {
         const plan = planner.plan(store, context);
         for (const note of plan.notes) log.info(note.message, { planner: planner.name, ...note.fields });
-        if (plan.wakes !== undefined) attention.wake(plan.wakes);
-        else if (plan.wakeAt !== null) attention.wake([['', plan.wakeAt]]);
+        if (plan.wakes !== undefined) dirtySet.wake(plan.wakes);
+        else if (plan.wakeAt !== null) dirtySet.wake([['', plan.wakeAt]]);
         const step = planner.concludes ? conclude : apply;
         const refusal = plan.actions.length === 0 ? null : step(plan.actions);
         if (refusal !== null) log.error('plan does not apply', { planner: planner.name, refusal });
       } catch (error) {
         // An object that breaks one planner must not stop the others.
         this.#logDefect('a planner failed', error, { planner: planner.name });
-        attention.wake([['', nowMs + DEFECT_RETRY_MS]]);
-        isWhole = false;
+        dirtySet.wake([['', nowMs + DEFECT_RETRY_MS]]);
+        isComplete = false;
       }
     }
-    attention.end();
-    if (!isWhole) attention.lookAtEverything();
+    dirtySet.end();
+    if (!isComplete) dirtySet.markAll();
   }
 
   #logDefect(message: string, error: unknown, fields: LogFields): void {

@@ -25,15 +25,15 @@ export const LEADER_WAIT_MS = 5_000;
 /** How long after its start a call that lost its leader is still retried. */
 export const CALL_RETRY_MS = 20_000;
 /** Delay before retrying the same leader after it was unreachable or denied being leader. */
-const ASK_AGAIN_MS = 100;
+const RETRY_DELAY_MS = 100;
 
 /**
  * A call to run on the leader, locally or over a connection. It must be idempotent: a read, or a change with an
  * idempotency key.
  */
 export interface AtLeader<T> {
-  here(): Promise<T>;
-  there(connection: RpcConnection): Promise<T>;
+  local(): Promise<T>;
+  remote(connection: RpcConnection): Promise<T>;
 }
 
 /** The errors of a call during which the leader stopped, stepped down or was partitioned. */
@@ -89,23 +89,25 @@ export class LeaderForwarder {
   async atLeader<T>(signal: AbortSignal, call: AtLeader<T>): Promise<T> {
     const { clock } = this.#dependencies;
     const beganMs = clock.monotonicMs();
-    let lookUntilMs = beganMs + LEADER_WAIT_MS;
-    let loss: unknown = null;
+    let deadlineMs = beganMs + LEADER_WAIT_MS;
+    let leaderLostError: unknown = null;
     for (;;) {
-      const reached = await this.#reach(signal, lookUntilMs - clock.monotonicMs()).catch((error: unknown) => {
-        throw loss ?? error;
-      });
+      const reached = await this.#connectToLeader(signal, deadlineMs - clock.monotonicMs()).catch(
+        (error: unknown) => {
+          throw leaderLostError ?? error;
+        },
+      );
       const leader = this.#leaderName();
       try {
-        return await (reached === 'self' ? call.here() : call.there(reached));
+        return await (reached === 'self' ? call.local() : call.remote(reached));
       } catch (error) {
         const code = error instanceof SwarmdError ? error.code : 'INTERNAL';
         const wasLost = LEADER_LOST.has(code);
         const nowMs = clock.monotonicMs();
-        if (wasLost && nowMs < beganMs + CALL_RETRY_MS) lookUntilMs = nowMs + LEADER_WAIT_MS;
-        if (wasLost) loss = error;
+        if (wasLost && nowMs < beganMs + CALL_RETRY_MS) deadlineMs = nowMs + LEADER_WAIT_MS;
+        if (wasLost) leaderLostError = error;
         else if (code !== 'NO_LEADER') throw error;
-        if (signal.aborted || nowMs >= lookUntilMs) throw loss ?? error;
+        if (signal.aborted || nowMs >= deadlineMs) throw leaderLostError ?? error;
       }
       await this.#anotherLeader(leader, signal);
     }
@@ -139,7 +141,7 @@ export class LeaderForwarder {
   async #anotherLeader(leader: string | null, signal: AbortSignal): Promise<void> {
     const enough = new AbortController();
     const end = (): void => enough.abort();
-    const timer = this.#dependencies.clock.setTimer(ASK_AGAIN_MS, end);
+    const timer = this.#dependencies.clock.setTimer(RETRY_DELAY_MS, end);
     signal.addEventListener('abort', end, { once: true });
     while (!enough.signal.aborted && this.#leaderName() === leader) await this.changed(enough.signal);
     timer.cancel();
@@ -152,7 +154,7 @@ export class LeaderForwarder {
   }
 
   /** Connects to the leader, retrying for `waitMs`. */
-  async #reach(signal: AbortSignal, waitMs: number): Promise<RpcConnection | 'self'> {
+  async #connectToLeader(signal: AbortSignal, waitMs: number): Promise<RpcConnection | 'self'> {
     const { clock, connect } = this.#dependencies;
     if (this.#dependencies.leader() === 'self' && !signal.aborted && !this.#stop.signal.aborted)
       return 'self';

@@ -37,7 +37,7 @@ export interface RaftCluster {
 export interface LeadershipDependencies {
   readonly stateMachine: StoreStateMachine;
   readonly proposer: Proposer;
-  readonly group: RaftCluster;
+  readonly raft: RaftCluster;
   /** The node of this manager. */
   readonly ownNode: NodeId;
   /** Whether a member's removal is in progress. */
@@ -47,7 +47,7 @@ export interface LeadershipDependencies {
   readonly log: Logger;
   /** @see ControlLoopDependencies */
   readonly lastClockOffsetMs: number | null;
-  readonly beatsASecond?: number;
+  readonly heartbeatsPerSecond?: number;
   /** @see DispatcherDependencies */
   readonly isListening?: ListenProbe;
 }
@@ -74,7 +74,7 @@ export class Leadership {
   #addAgain = false;
   #retry: Timer | null = null;
   /** The last seen Raft membership, as JSON. */
-  #group = '';
+  #membership = '';
   #rotating: Promise<void> | null = null;
 
   constructor(term: number, dependencies: LeadershipDependencies) {
@@ -112,10 +112,10 @@ export class Leadership {
    * Call when the Raft membership may have changed. A change that an earlier leader began commits with this term's
    * first entry, so it can appear after leadership began: for example a removal whose node is still in the state.
    */
-  groupChanged(): void {
-    const group = JSON.stringify(this.#dependencies.group.status().members);
-    if (group === this.#group) return;
-    this.#group = group;
+  membershipChanged(): void {
+    const membership = JSON.stringify(this.#dependencies.raft.status().members);
+    if (membership === this.#membership) return;
+    this.#membership = membership;
     this.#addManagers();
   }
 
@@ -179,7 +179,7 @@ export class Leadership {
   async #addMissing(): Promise<void> {
     const { log, clock } = this.#dependencies;
     const tried = new Set<number>();
-    await this.#retireExpelled();
+    await this.#retireForceRemoved();
     for (;;) {
       const missing = this.#missing();
       const next = missing.find((member) => !tried.has(member.id));
@@ -207,11 +207,11 @@ export class Leadership {
     }
   }
 
-  async #retireExpelled(): Promise<void> {
-    const { group, stateMachine, proposer, random, clock, log } = this.#dependencies;
+  async #retireForceRemoved(): Promise<void> {
+    const { raft, stateMachine, proposer, random, clock, log } = this.#dependencies;
     const context = { view: stateMachine.store, proposer, random, nowMs: () => clock.nowMs() };
     try {
-      await retireForceRemoved(context, group.status().expelled, this.#abort.signal);
+      await retireForceRemoved(context, raft.status().expelled, this.#abort.signal);
     } catch (error) {
       // Raft refuses to add a force-removed member, and that failure schedules a retry of this too.
       if (!this.#abort.signal.aborted)
@@ -221,7 +221,7 @@ export class Leadership {
 
   /** Completes demotions that an earlier leader began: managers whose spec says worker. False if any remains. */
   async #finishDemotions(): Promise<boolean> {
-    const { group, stateMachine, proposer, random, clock, log, isLeaving } = this.#dependencies;
+    const { raft, stateMachine, proposer, random, clock, log, isLeaving } = this.#dependencies;
     const { store } = stateMachine;
     let isDone = true;
     for (const node of [...store.all('node')]) {
@@ -237,13 +237,13 @@ export class Leadership {
         proposer,
         random,
         nowMs: () => clock.nowMs(),
-        removeMember: (id: number, signal: AbortSignal) => group.removeMember(id, signal),
+        removeMember: (id: number, signal: AbortSignal) => raft.removeMember(id, signal),
       };
       try {
         // A leader is demoted by its successor.
-        if (node.manager.raftId === group.status().memberId) {
+        if (node.manager.raftId === raft.status().memberId) {
           // The other managers were lost during the demotion, so this one must stay a manager.
-          if (!(await this.#handOver())) await keepAsManager(context, node.id, this.#abort.signal);
+          if (!(await this.#transferLeadership())) await keepAsManager(context, node.id, this.#abort.signal);
         } else await finishDemotion(context, node.id, this.#abort.signal);
       } catch (error) {
         if (this.#abort.signal.aborted) return false;
@@ -255,16 +255,16 @@ export class Leadership {
   }
 
   /** Transfers leadership; false if there is no other voter. */
-  async #handOver(): Promise<boolean> {
-    const { group } = this.#dependencies;
-    const { members, memberId } = group.status();
+  async #transferLeadership(): Promise<boolean> {
+    const { raft } = this.#dependencies;
+    const { members, memberId } = raft.status();
     if (!members.some(({ id, voter }) => voter && id !== memberId)) return false;
-    await group.transferLeadership(null, this.#abort.signal);
+    await raft.transferLeadership(null, this.#abort.signal);
     return true;
   }
 
   async #add(member: RaftMember): Promise<void> {
-    const { group, clock } = this.#dependencies;
+    const { raft, clock } = this.#dependencies;
     const attempt = new AbortController();
     const end = (): void => attempt.abort(this.#abort.signal.reason);
     const timer = clock.setTimer(MEMBERSHIP_ATTEMPT_MS, () => {
@@ -272,7 +272,7 @@ export class Leadership {
     });
     this.#abort.signal.addEventListener('abort', end, { once: true });
     try {
-      await group.addMember(member, attempt.signal);
+      await raft.addMember(member, attempt.signal);
     } finally {
       timer.cancel();
       this.#abort.signal.removeEventListener('abort', end);
@@ -281,9 +281,9 @@ export class Leadership {
 
   /** Managers in the state that are not voters yet, or whose address in the Raft membership is outdated. */
   #missing(): RaftMember[] {
-    const { group, stateMachine, isLeaving } = this.#dependencies;
+    const { raft, stateMachine, isLeaving } = this.#dependencies;
     const voters = new Map<number, string>();
-    for (const { id, address, voter } of group.status().members) if (voter) voters.set(id, address);
+    for (const { id, address, voter } of raft.status().members) if (voter) voters.set(id, address);
     const missing: RaftMember[] = [];
     const level = clusterLevel(stateMachine.store);
     for (const node of stateMachine.store.all('node')) {

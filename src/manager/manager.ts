@@ -30,7 +30,7 @@ import { isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
 import type { NodeApiContext } from './api/nodes.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
-import { BlockedNodes, leaderRefusal, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
+import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';
 import { LeaderForwarder } from './leader-forwarder.ts';
 import { ManagerMetrics } from './metrics.ts';
 import { KeyedLock } from './keyed-lock.ts';
@@ -72,7 +72,7 @@ export interface ManagerDependencies {
   /** Receives the ids of the nodes removed from the cluster, at startup and on every change. */
   readonly onBlocked?: (nodeIds: readonly string[]) => void;
   /** Overrides the leader's default heartbeat budget. */
-  readonly beatsASecond?: number;
+  readonly heartbeatsPerSecond?: number;
   /** Default: a TCP probe. The simulator supplies its own. */
   readonly isListening?: ListenProbe;
 }
@@ -161,7 +161,7 @@ export class Manager {
     }
     this.#opened = true;
     const { onBlocked } = this.#dependencies;
-    if (onBlocked !== undefined) this.stateMachine.subscribe(this.#blocked.teller(onBlocked));
+    if (onBlocked !== undefined) this.stateMachine.subscribe(this.#blocked.notifier(onBlocked));
     this.stateMachine.subscribe(() => {
       const { lastEntryAt } = this.stateMachine;
       if (lastEntryAt !== null) this.#leaderClockMs = lastEntryAt - clock.monotonicMs();
@@ -225,7 +225,7 @@ export class Manager {
         random,
         log,
         onStatus: (status) => {
-          this.metrics.groupChanged(status);
+          this.metrics.statusChanged(status);
           this.#onStatus();
         },
         onFatal,
@@ -262,12 +262,12 @@ export class Manager {
     if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
     // An idempotency key makes it safe to retry a change after a leader failure.
     const keyed = withKey(method, params, () => newId(this.#dependencies.random));
-    const here = (): Promise<unknown> => this.#callHere(method, keyed, signal);
-    const there = (connection: RpcConnection): Promise<unknown> =>
+    const local = (): Promise<unknown> => this.#callLocal(method, keyed, signal);
+    const remote = (connection: RpcConnection): Promise<unknown> =>
       connection.call('api.call', { method, params: keyed }, { signal }).catch((error: unknown) => {
-        throw leaderRefusal(error, method, keyed);
+        throw translateLeaderError(error, method, keyed);
       });
-    return await this.#calls.atLeader(signal, { here, there: isRead(method) ? here : there });
+    return await this.#calls.atLeader(signal, { local, remote: isRead(method) ? local : remote });
   }
 
   /** The RPC methods that this manager serves to other nodes. */
@@ -281,7 +281,7 @@ export class Manager {
       api: () => this.#apiContext(),
       announcement: () => this.#announcement(),
       call: (method, params, signal) => this.call(method, params, signal),
-      callHere: (method, params, signal) => this.#callHere(method, params, signal),
+      callLocal: (method, params, signal) => this.#callLocal(method, params, signal),
       dispatcher: () => this.#dispatcher(),
     });
   }
@@ -309,7 +309,7 @@ export class Manager {
   }
 
   /** Removes this manager from the Raft cluster, transferring leadership first. */
-  async leaveGroup(signal: AbortSignal): Promise<void> {
+  async leaveRaft(signal: AbortSignal): Promise<void> {
     const { self } = this.#options;
     if (this.#raft.status().leaderId === self.id) await this.#raft.transferLeadership(null, signal);
     await this.call('node.remove', { ref: self.nodeId, force: true }, signal);
@@ -322,11 +322,11 @@ export class Manager {
 
   /** Transfers leadership if possible, stops everything and closes the log. Idempotent. */
   stop(): Promise<void> {
-    this.#stopping ??= this.#end();
+    this.#stopping ??= this.#shutDown();
     return this.#stopping;
   }
 
-  async #end(): Promise<void> {
+  async #shutDown(): Promise<void> {
     this.#stop.abort(new SwarmdError('CANCELLED', 'the manager is stopping'));
     this.#calls.stop();
     this.tasks.links.stop();
@@ -348,28 +348,28 @@ export class Manager {
     // Leader duties start only after a new cluster's first entry is committed.
     if (!this.#opened || this.#stop.signal.aborted) return;
     this.#changing = this.#changing
-      .then(() => this.#takeUp())
+      .then(() => this.#reconcileLeadership())
       .catch((error: unknown) => {
         this.#dependencies.log.error('failed to start leading', { error: errorMessage(error) });
       });
   }
 
   /** Starts or stops the leader's components to match the Raft role. Runs after every status change. */
-  async #takeUp(): Promise<void> {
+  async #reconcileLeadership(): Promise<void> {
     const { term } = this.#raft.status();
     if (this.#leadership !== null && !this.#leads(this.#leadership.term)) {
       const ended = this.#leadership;
       this.#leadership = null;
       await ended.stop();
     }
-    this.#leadership?.groupChanged();
+    this.#leadership?.membershipChanged();
     if (this.#leadership !== null || !this.#leads(term) || !(await this.#catchUp(term))) return;
     this.#leadership = new Leadership(term, {
       isListening: (address, signal) => isListening(address, this.#dependencies.clock, signal),
       ...this.#dependencies,
       stateMachine: this.stateMachine,
       proposer: this.#proposer,
-      group: this.#raft,
+      raft: this.#raft,
       ownNode: this.#options.self.nodeId as NodeId,
       isLeaving: (raftId) => this.#leaving.has(raftId),
       lastClockOffsetMs: this.#leaderClockMs,
@@ -414,7 +414,7 @@ export class Manager {
     };
   }
 
-  async #callHere(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
+  async #callLocal(method: string, params: unknown, signal: AbortSignal): Promise<unknown> {
     if (!isLeaderMethod(method)) throw new SwarmdError('NOT_FOUND', `there is no API method ${method}`);
     // ReadIndex makes the call linearizable: it sees everything acknowledged before it.
     await this.#raft.readIndex(signal);
@@ -422,8 +422,8 @@ export class Manager {
   }
 
   /** Accepts a worker's keepalive connection. False if this manager did not offer the token. */
-  watch(token: string, watch: KeepaliveConnection): boolean {
-    return this.#leadership?.dispatcher.watch(token, watch) ?? false;
+  acceptKeepalive(token: string, keepalive: KeepaliveConnection): boolean {
+    return this.#leadership?.dispatcher.acceptKeepalive(token, keepalive) ?? false;
   }
 
   /** The dispatcher of this term. On a follower, throws an error with the leader's address. */

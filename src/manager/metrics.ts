@@ -53,7 +53,7 @@ export class ManagerMetrics {
   }
 
   /** Counts leader changes. */
-  groupChanged({ leaderId }: RaftStatus): void {
+  statusChanged({ leaderId }: RaftStatus): void {
     if (leaderId === null || leaderId === this.#leaderId) return;
     this.#leaderId = leaderId;
     this.#leaderChanges++;
@@ -78,7 +78,7 @@ export class ManagerMetrics {
   }
 
   /** The current values. The Raft driver's are omitted if it does not respond before `signal` aborts. */
-  async figures(signal: AbortSignal): Promise<MetricValues> {
+  async collect(signal: AbortSignal): Promise<MetricValues> {
     const { measure, status, leadership, stateMachine } = this.#dependencies;
     const measured = await measure(signal);
     const transactions = this.#transactions.read();
@@ -89,7 +89,7 @@ export class ManagerMetrics {
       swarm_raft_transaction_latency_seconds: transactions,
       swarm_store_write_tx_latency_seconds: transactions,
       swarm_dispatcher_scheduling_delay_seconds: this.#schedulingDelays.read(),
-      ...groupFigures(status()),
+      ...raftMetrics(status()),
       swarmd_raft_leader_changes_total: this.#leaderChanges,
       swarmd_raft_proposals_total: Object.entries(this.#outcomes).map(([outcome, count]) => [count, outcome]),
       ...(measured === null
@@ -109,7 +109,7 @@ export class ManagerMetrics {
   }
 }
 
-function groupFigures({ leaderId, term, commitIndex, appliedIndex, members }: RaftStatus): MetricValues {
+function raftMetrics({ leaderId, term, commitIndex, appliedIndex, members }: RaftStatus): MetricValues {
   const voters = members.filter(({ voter }) => voter).length;
   return {
     swarmd_raft_has_leader: leaderId === null ? 0 : 1,

@@ -33,7 +33,7 @@ export class ReverseConnections {
     if (nodeId === undefined) throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed');
     const link: Link = { connection, channels: 0, idle: null };
     this.#links.set(nodeId, link);
-    this.#rest(link);
+    this.#startIdleTimer(link);
     void connection.closed.then(() => {
       link.idle?.cancel();
       if (this.#links.get(nodeId) === link) this.#links.delete(nodeId);
@@ -46,13 +46,13 @@ export class ReverseConnections {
    * already. If it is mistaken, a second request forces a new connection.
    */
   async open(
-    summon: (isNew: boolean) => Promise<{ readonly nodeId: string; readonly request: ChannelRequest }>,
+    requestLink: (isNew: boolean) => Promise<{ readonly nodeId: string; readonly request: ChannelRequest }>,
     signal: AbortSignal,
   ): Promise<RpcStream> {
     this.#opening += 1;
     try {
       for (const isNew of [false, true]) {
-        const { nodeId, request } = await summon(isNew);
+        const { nodeId, request } = await requestLink(isNew);
         const link = this.#links.get(nodeId);
         if (link !== undefined) return this.#use(link, request, signal);
       }
@@ -74,15 +74,15 @@ export class ReverseConnections {
     const stream = link.connection.openStream('worker.channel', request, { signal });
     void stream.closed.then(() => {
       link.channels -= 1;
-      if (link.channels === 0) this.#rest(link);
+      if (link.channels === 0) this.#startIdleTimer(link);
     });
     return stream;
   }
 
-  #rest(link: Link): void {
+  #startIdleTimer(link: Link): void {
     link.idle?.cancel();
     link.idle = this.#clock.setTimer(LINK_IDLE_MS, () => {
-      if (this.#opening > 0) this.#rest(link);
+      if (this.#opening > 0) this.#startIdleTimer(link);
       else link.connection.close('no channel uses it');
     });
   }

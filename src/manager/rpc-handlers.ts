@@ -29,7 +29,7 @@ import type { TaskAccess } from './task-access.ts';
 export const RAFT_METHOD = 'raft';
 
 /** The parts of the manager that the handlers use. */
-export interface Serving {
+export interface RpcDependencies {
   readonly blocked: BlockedNodes;
   readonly calls: LeaderForwarder;
   readonly relay: SessionRelay;
@@ -40,25 +40,26 @@ export interface Serving {
   /** Serves an API call, forwarding it to the leader if necessary. */
   call(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
   /** Serves an API call that another manager forwarded. */
-  callHere(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
+  callLocal(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
   /** The dispatcher of this term. On a follower, throws an error with the leader's address. */
   dispatcher(): DispatcherServer;
 }
 
-export function nodeRpcHandlers(own: Serving): RpcHandlers {
+export function nodeRpcHandlers(manager: RpcDependencies): RpcHandlers {
   /** Requires the caller to be a manager, and returns its node id. */
   const requireManager = ({ connection: { peer } }: RpcContext): string => {
     if (peer?.role !== 'manager') throw new SwarmdError('PERMISSION_DENIED', 'only managers may do this');
-    own.blocked.refuse(peer);
+    manager.blocked.rejectIfBlocked(peer);
     return peer.nodeId;
   };
   const dispatcherFor = (context: RpcContext): DispatcherServer => {
-    own.blocked.refuse(context.connection.peer);
-    return own.dispatcher();
+    manager.blocked.rejectIfBlocked(context.connection.peer);
+    return manager.dispatcher();
   };
   /** Serves a call of a node's session here, or passes it to the leader if this manager relays that session. */
   const sessionCall = async (method: string, params: unknown, context: RpcContext): Promise<unknown> => {
-    if (own.relay.relays(context.connection)) return await own.relay.callLeader(method, params, context);
+    if (manager.relay.relays(context.connection))
+      return await manager.relay.callLeader(method, params, context);
     const dispatcher = dispatcherFor(context);
     if (method === 'dispatcher.heartbeat') return dispatcher.heartbeat(params, context);
     if (method === 'dispatcher.status') return await dispatcher.status(params, context);
@@ -71,60 +72,60 @@ export function nodeRpcHandlers(own: Serving): RpcHandlers {
       'api.call': (params, context) => {
         requireManager(context);
         const { method, params: inner } = params as { method: string; params: unknown };
-        return own.callHere(method, inner, context.signal);
+        return manager.callLocal(method, inner, context.signal);
       },
       'api.link': (params, context) => {
         requireManager(context);
-        return own.tasks.linkTask(params, context);
+        return manager.tasks.linkTask(params, context);
       },
       'manager.link': (_params, context) => {
-        own.blocked.refuse(context.connection.peer);
-        return own.tasks.links.accept(context);
+        manager.blocked.rejectIfBlocked(context.connection.peer);
+        return manager.tasks.links.accept(context);
       },
-      'node.join': (params, context) => join(own, params, context),
+      'node.join': (params, context) => join(manager, params, context),
       'node.join.forwarded': (params, context) => {
         requireManager(context);
         const { request, observed } = params as { request: JoinRequest; observed: string };
-        return admitNode(own.api(), request, observed, context.signal);
+        return admitNode(manager.api(), request, observed, context.signal);
       },
       [ANNOUNCE_METHOD]: (params, context) => {
         const nodeId = requireManager(context);
-        return takeAnnouncement(own.announcement(), parseAnnouncement(nodeId, params), context.signal);
+        return takeAnnouncement(manager.announcement(), parseAnnouncement(nodeId, params), context.signal);
       },
       [ANNOUNCE_FORWARDED_METHOD]: (params, context) => {
         requireManager(context);
         const { nodeId } = (params ?? {}) as { readonly nodeId?: unknown };
         // Forwarded only once: a former leader just records the address.
-        const here = { ...own.announcement(), tellLeader: async () => {} };
-        return takeAnnouncement(here, parseAnnouncement(nodeId, params), context.signal);
+        const local = { ...manager.announcement(), tellLeader: async () => {} };
+        return takeAnnouncement(local, parseAnnouncement(nodeId, params), context.signal);
       },
       'node.renew': async (params, context) => {
         const { peer } = context.connection;
         if (peer === null)
           throw new SwarmdError('UNAUTHENTICATED', 'a node certificate is needed to renew it');
-        own.blocked.refuse(peer);
-        return await renewCertificate(own.api(), peer.nodeId, (params as { csrPem: unknown }).csrPem);
+        manager.blocked.rejectIfBlocked(peer);
+        return await renewCertificate(manager.api(), peer.nodeId, (params as { csrPem: unknown }).csrPem);
       },
       [HOLDER_METHOD]: async (_params, context) =>
-        await findHolder(dispatcherFor(context), own.api().view, context),
+        await findHolder(dispatcherFor(context), manager.api().view, context),
       [FATES_METHOD]: async (params, context) => {
         requirePeer(context);
-        own.blocked.refuse(context.connection.peer);
+        manager.blocked.rejectIfBlocked(context.connection.peer);
         // Only the leader's state is certain to have every node.
         const { signal } = context;
-        return await own.calls.atLeader<unknown>(signal, {
-          here: () => Promise.resolve(nodeFates(own.api().view, params)),
-          there: (connection) => connection.call(FATES_METHOD, params, { signal }),
+        return await manager.calls.atLeader<unknown>(signal, {
+          local: () => Promise.resolve(nodeFates(manager.api().view, params)),
+          remote: (connection) => connection.call(FATES_METHOD, params, { signal }),
         });
       },
       [OWN_CONTAINERS_METHOD]: (params, context) => {
         const { method, params: inner } = ownContainersCall(context.connection.peer, params);
-        return own.call(method, inner, context.signal);
+        return manager.call(method, inner, context.signal);
       },
       [LIVENESS_METHOD]: async (params, context) => {
-        own.blocked.refuse(context.connection.peer);
-        if (await own.relay.passNotice(params, context)) return null;
-        return own.dispatcher().alive(params, context);
+        manager.blocked.rejectIfBlocked(context.connection.peer);
+        if (await manager.relay.passNotice(params, context)) return null;
+        return manager.dispatcher().alive(params, context);
       },
       'dispatcher.heartbeat': (params, context) => sessionCall('dispatcher.heartbeat', params, context),
       'dispatcher.restart': (params, context) => sessionCall('dispatcher.restart', params, context),
@@ -136,14 +137,14 @@ export function nodeRpcHandlers(own: Serving): RpcHandlers {
       },
       [RELAY_TO_NODE]: (envelope, context) => {
         requireManager(context);
-        return own.relay.callNode(envelope, context);
+        return manager.relay.callNode(envelope, context);
       },
     },
     streams: {
       'dispatcher.session': async (params, stream, context) => {
-        own.blocked.refuse(context.connection.peer);
-        if (!(await own.relay.relay(params, stream, context)))
-          await own.dispatcher().session(params, stream, context);
+        manager.blocked.rejectIfBlocked(context.connection.peer);
+        if (!(await manager.relay.relay(params, stream, context)))
+          await manager.dispatcher().session(params, stream, context);
       },
       [RELAY_TO_LEADER]: async (envelope, stream, context) => {
         requireManager(context);
@@ -152,29 +153,29 @@ export function nodeRpcHandlers(own: Serving): RpcHandlers {
       },
       [RELAY_TO_NODE]: (envelope, stream, context) => {
         requireManager(context);
-        return own.relay.streamNode(envelope, stream, context);
+        return manager.relay.streamNode(envelope, stream, context);
       },
       'api.logs': (params, stream, context) => {
         requireManager(context);
-        return own.tasks.streamLogs(params, stream, context);
+        return manager.tasks.streamLogs(params, stream, context);
       },
     },
     notifications: {
       [RAFT_METHOD]: (data, context) => {
         const { peer } = context.connection;
-        if (peer?.role === 'manager' && !own.blocked.has(peer.nodeId)) own.raft.receive(data);
-        else own.raft.refuseFrame();
+        if (peer?.role === 'manager' && !manager.blocked.has(peer.nodeId)) manager.raft.receive(data);
+        else manager.raft.refuseFrame();
       },
     },
   };
 }
 
-async function join(own: Serving, params: unknown, context: RpcContext): Promise<unknown> {
+async function join(manager: RpcDependencies, params: unknown, context: RpcContext): Promise<unknown> {
   const request = parseJoinRequest(params);
   const observed = hostOf(context.connection.remoteAddress);
   const { signal } = context;
-  return await own.calls.atLeader<unknown>(signal, {
-    here: () => admitNode(own.api(), request, observed, signal),
-    there: (connection) => connection.call('node.join.forwarded', { request, observed }, { signal }),
+  return await manager.calls.atLeader<unknown>(signal, {
+    local: () => admitNode(manager.api(), request, observed, signal),
+    remote: (connection) => connection.call('node.join.forwarded', { request, observed }, { signal }),
   });
 }

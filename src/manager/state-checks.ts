@@ -63,7 +63,8 @@ export class StateChecks {
       this.#left -= 1;
       this.#slice = (this.#slice + 1) % SLICES;
     } catch (error) {
-      if (!this.#abort.signal.aborted) log.debug('failed to propose a state check', { error: errorMessage(error) });
+      if (!this.#abort.signal.aborted)
+        log.debug('failed to propose a state check', { error: errorMessage(error) });
     }
   }
 }

@@ -35,10 +35,10 @@ const RESUME_WAIT_MS = 200;
 const RESUME_TRIES_MAX = 25;
 /** Time for a worker to open its reverse connection. */
 const LINK_WAIT_MS = 10_000;
-const passing: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_LEADER'];
+const transient: readonly ErrorCode[] = ['UNAVAILABLE', 'NO_LEADER'];
 
 /** A manager's request for a reverse connection from the worker of the task `ref`. */
-interface LinkWish extends LinkRequest {
+interface TaskLinkRequest extends LinkRequest {
   readonly ref: string;
 }
 
@@ -69,8 +69,8 @@ export class TaskAccess {
         }
         return;
       } catch (error) {
-        const isPassing = error instanceof SwarmdError && passing.includes(error.code);
-        if (!params.follow || !isPassing || signal.aborted || tries >= RESUME_TRIES_MAX) throw error;
+        const isTransient = error instanceof SwarmdError && transient.includes(error.code);
+        if (!params.follow || !isTransient || signal.aborted || tries >= RESUME_TRIES_MAX) throw error;
       }
       await sleep(this.#dependencies.clock, RESUME_WAIT_MS, signal);
     }
@@ -78,8 +78,8 @@ export class TaskAccess {
 
   #logs(params: ServiceLogsParams, signal: AbortSignal): Promise<AsyncIterable<ServiceLogBatch>> {
     return this.#dependencies.calls.atLeader(signal, {
-      here: () => Promise.resolve(this.#logsHere(params, signal)),
-      there: (connection) => {
+      local: () => Promise.resolve(this.#localLogs(params, signal)),
+      remote: (connection) => {
         const stream = connection.openStream('api.logs', params, { signal });
         stream.end();
         return Promise.resolve(stream as AsyncIterable<ServiceLogBatch>);
@@ -90,29 +90,29 @@ export class TaskAccess {
   /** Opens a channel to a task. Errors from its runtime surface in the channel. */
   async openChannel({ ref, purpose }: TaskChannelParams, signal: AbortSignal): Promise<TaskChannel> {
     const { calls, address, stateMachine } = this.#dependencies;
-    const summon = async (isNew: boolean) => {
-      const wish: LinkWish = { ref, address, isNew };
+    const requestLink = async (isNew: boolean) => {
+      const request: TaskLinkRequest = { ref, address, isNew };
       const { taskId, nodeId } = await calls.atLeader<Linked>(signal, {
-        here: () => this.#linkHere(wish, signal),
-        there: (connection) => connection.call('api.link', wish, { signal }) as Promise<Linked>,
+        local: () => this.#linkLocally(request, signal),
+        remote: (connection) => connection.call('api.link', request, { signal }) as Promise<Linked>,
       });
       const task = stateMachine.store.get('task', taskId);
       if (purpose.kind === 'exec' && purpose.container !== undefined && task !== undefined)
         requireContainer([task], ref, purpose.container);
       return { nodeId, request: { taskId, purpose } };
     };
-    return (await this.links.open(summon, signal)) as unknown as TaskChannel;
+    return (await this.links.open(requestLink, signal)) as unknown as TaskChannel;
   }
 
   /** On the leader: serves another manager's request for logs. */
   async streamLogs(params: unknown, stream: RpcStream, { signal }: RpcContext): Promise<void> {
-    for await (const batch of this.#logsHere(params as ServiceLogsParams, signal))
+    for await (const batch of this.#localLogs(params as ServiceLogsParams, signal))
       await stream.write(batch, signal);
   }
 
   /** On the leader: serves another manager's request for a reverse connection. */
   linkTask(params: unknown, { signal }: RpcContext): Promise<Linked> {
-    return this.#linkHere(params as LinkWish, signal);
+    return this.#linkLocally(params as TaskLinkRequest, signal);
   }
 
   #leadership(): Leadership {
@@ -122,7 +122,7 @@ export class TaskAccess {
   }
 
   /** Streams logs until they end or this term of leadership does. */
-  async *#logsHere(params: ServiceLogsParams, signal: AbortSignal): AsyncGenerator<ServiceLogBatch> {
+  async *#localLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncGenerator<ServiceLogBatch> {
     const { stateMachine, clock } = this.#dependencies;
     const { dispatcher, ended } = this.#leadership();
     const sources = {
@@ -137,11 +137,12 @@ export class TaskAccess {
   }
 
   /** Makes the task's worker connect to the requesting manager. */
-  async #linkHere({ ref, address, isNew }: LinkWish, signal: AbortSignal): Promise<Linked> {
+  async #linkLocally({ ref, address, isNew }: TaskLinkRequest, signal: AbortSignal): Promise<Linked> {
     const { store } = this.#dependencies.stateMachine;
     const { dispatcher } = this.#leadership();
     const { id: taskId, nodeId, ...task } = findReachableTask(store, ref);
-    if (nodeId === '') throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is not assigned to a node yet`);
+    if (nodeId === '')
+      throw new SwarmdError('FAILED_PRECONDITION', `task ${taskId} is not assigned to a node yet`);
     const connection = dispatcher.connectionOf(nodeId);
     if (connection === null) {
       const { hostname } = originOf(store, { id: taskId, nodeId, ...task });

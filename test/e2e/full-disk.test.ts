@@ -57,7 +57,7 @@ test('a full disk: a clear error and exit code 1; with space again, everything a
   const ballast = fill(disk, 'ballast');
   const refused = await daemon.attempt('init', ...FLAGS);
   assert.equal(refused.code, 1);
-  assert.match(refused.stderr, /no space is left for the data folder .*free some/);
+  assert.match(refused.stderr, /no space is left for the data directory .*free some/);
   rmSync(ballast);
 
   await daemon.start('init', ...FLAGS);

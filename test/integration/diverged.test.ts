@@ -49,5 +49,5 @@ test('a daemon that cannot go on ends with the reason, also while it starts', as
   await node.stop();
   const { code, stderr } = await manager.attempt('daemon');
   assert.equal(code, 1);
-  assert.match(stderr, /the state of this manager is not the leader's/);
+  assert.match(stderr, /the state of this manager differs from the leader's/);
 });

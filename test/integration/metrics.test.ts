@@ -89,7 +89,7 @@ describe('metrics', () => {
   test('an address that cannot work is refused, and nothing is left of the attempt', async () => {
     const bad: readonly (readonly [string, RegExp])[] = [
       [`127.0.0.1:${port}`, /process \d+\) listens there/],
-      ['192.0.2.7:9323', /no address of this machine/],
+      ['192.0.2.7:9323', /does not belong to this machine/],
       ['127.0.0.1:0', /port 0/],
       ['127.0.0.1:70000', /not host:port/],
     ];

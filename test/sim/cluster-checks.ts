@@ -16,7 +16,7 @@ import {
   takeClaim,
 } from '../../src/model/placement/resource-claims.ts';
 import { taskStateRank } from '../../src/model/task-state.ts';
-import { isMadeByUpdate, isUp } from '../../src/manager/orchestrator/slots.ts';
+import { isCreatedByUpdate, isUp } from '../../src/manager/orchestrator/slots.ts';
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 
@@ -241,7 +241,7 @@ export class ClusterChecks {
     const { updateStatus } = service;
     // One that was paused and goes on is another update: what the first left on its way is not counted.
     const made = [...store.tasksOfService(service.id)].filter(
-      (task) => updateStatus !== undefined && isMadeByUpdate(service, updateStatus, task),
+      (task) => updateStatus !== undefined && isCreatedByUpdate(service, updateStatus, task),
     );
     const down = slotsInChange(made);
     if (parallelism > 0 && state === 'updating' && down > parallelism)

@@ -8,7 +8,7 @@ import type { ServerCredentials } from '../../rpc/types.ts';
 /** The thread's startup settings. */
 export interface ConsensusSettings {
   /** Directory of the Raft log. */
-  readonly folder: string;
+  readonly directory: string;
   readonly options: Omit<RaftNodeOptions, 'storage'>;
   /** The thread listens for peers on this host, on the first free port in `ports`; 0 means any port. */
   readonly host: string;

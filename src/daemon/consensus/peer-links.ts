@@ -40,7 +40,7 @@ interface Link {
   readonly to: RaftMember;
   readonly stop: AbortController;
   /** The peer's Raft address, while a direct connection is open. */
-  straight: string | null;
+  direct: string | null;
   readonly backoff: Backoff;
   isWarned: boolean;
 }
@@ -64,20 +64,20 @@ export class PeerLinks {
 
   /** Keeps connections to these members, and to no others. */
   connect(members: readonly RaftMember[]): void {
-    const wanted = new Map(members.map((member) => [member.id, member]));
+    const desired = new Map(members.map((member) => [member.id, member]));
     for (const [id, link] of this.#links) {
       const { address, nodeId } = link.to;
-      const member = wanted.get(id);
-      if (member?.address === address && member.nodeId === nodeId) wanted.delete(id);
+      const member = desired.get(id);
+      if (member?.address === address && member.nodeId === nodeId) desired.delete(id);
       else this.#forget(link);
     }
-    for (const member of wanted.values()) this.#link(member);
+    for (const member of desired.values()) this.#link(member);
   }
 
   /** Cuts the backoff short for a manager that has just connected to this one, and so is likely reachable. */
-  heard(nodeId: string): void {
-    for (const { to, straight, backoff } of this.#links.values()) {
-      if (to.nodeId !== nodeId || straight !== null) continue;
+  peerConnected(nodeId: string): void {
+    for (const { to, direct, backoff } of this.#links.values()) {
+      if (to.nodeId !== nodeId || direct !== null) continue;
       this.#managers.hurry(to.address);
       backoff.hurry();
     }
@@ -86,8 +86,8 @@ export class PeerLinks {
   /** Sends frames to a member; never throws, never waits. */
   send(to: RaftMember, frames: readonly Uint8Array[]): void {
     const link = this.#links.get(to.id);
-    const straight = link?.straight ?? null;
-    const connection = straight === null ? null : this.#threads.current(straight);
+    const direct = link?.direct ?? null;
+    const connection = direct === null ? null : this.#threads.current(direct);
     if (connection !== null) connection.notifyNow(RAFT_METHOD, frames);
     else for (const frame of frames) this.#managers.notify(to.address, RAFT_METHOD, frame, to.nodeId);
   }
@@ -96,16 +96,16 @@ export class PeerLinks {
     const link: Link = {
       to,
       stop: new AbortController(),
-      straight: null,
+      direct: null,
       backoff: new Backoff(this.#options),
       isWarned: false,
     };
     this.#links.set(to.id, link);
-    void this.#keep(link);
+    void this.#maintain(link);
   }
 
   /** Keeps the link connected, reconnecting with backoff, until the member is removed. */
-  async #keep(link: Link): Promise<void> {
+  async #maintain(link: Link): Promise<void> {
     const { backoff, stop } = link;
     while (!stop.signal.aborted) {
       const connection = await this.#open(link);
@@ -113,40 +113,40 @@ export class PeerLinks {
       else {
         backoff.succeeded();
         await connection.closed;
-        void this.#lookWhy(link);
+        void this.#probePort(link);
       }
-      if (link.straight !== null) this.#threads.release(link.straight);
-      link.straight = null;
+      if (link.direct !== null) this.#threads.release(link.direct);
+      link.direct = null;
     }
   }
 
   /** Detects a killed process: its machine refuses connections to the port. */
-  async #lookWhy({ to, straight, stop }: Link): Promise<void> {
+  async #probePort({ to, direct, stop }: Link): Promise<void> {
     const { clock, onEnded } = this.#options;
-    if (straight !== null && (await isPortClosed(straight, clock, stop.signal))) onEnded?.(to.id);
+    if (direct !== null && (await isPortClosed(direct, clock, stop.signal))) onEnded?.(to.id);
   }
 
   /** Looks up the peer's Raft port and connects to it; frames then take that path. Null on failure. */
   async #open(link: Link): Promise<RpcConnection | null> {
     const { address, nodeId } = link.to;
     const signal = AbortSignal.any([link.stop.signal, AbortSignal.timeout(ATTEMPT_MS)]);
-    let straight: string | null = null;
+    let direct: string | null = null;
     try {
       const manager = await this.#managers.get(address, nodeId, signal);
-      const answer = (await manager.call(ENDPOINT_METHOD, null, { signal })) as { readonly port?: unknown };
-      straight = threadAddress(address, answer.port);
-      const connection = await this.#threads.get(straight, nodeId, signal);
-      link.straight = straight;
+      const response = (await manager.call(ENDPOINT_METHOD, null, { signal })) as { readonly port?: unknown };
+      direct = threadAddress(address, response.port);
+      const connection = await this.#threads.get(direct, nodeId, signal);
+      link.direct = direct;
       link.isWarned = false;
       this.#managers.release(address);
       return connection;
     } catch (error) {
-      if (straight !== null) this.#threads.release(straight);
-      if (straight !== null && !link.isWarned && !signal.aborted) {
+      if (direct !== null) this.#threads.release(direct);
+      if (direct !== null && !link.isWarned && !signal.aborted) {
         link.isWarned = true;
         this.#options.log.warn(
           'raft port of a peer is unreachable; falling back to its RPC port. Open this port between managers',
-          { to: nodeId, address: straight, error: errorMessage(error) },
+          { to: nodeId, address: direct, error: errorMessage(error) },
         );
       }
       return null;
@@ -156,7 +156,7 @@ export class PeerLinks {
   #forget(link: Link): void {
     link.stop.abort();
     if (this.#links.get(link.to.id) === link) this.#links.delete(link.to.id);
-    if (link.straight !== null) this.#threads.release(link.straight);
+    if (link.direct !== null) this.#threads.release(link.direct);
     this.#managers.release(link.to.address);
   }
 

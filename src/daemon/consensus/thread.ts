@@ -52,7 +52,7 @@ export class ConsensusThread {
       name: 'consensus',
       resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX },
     });
-    const batch = new MessageBatch((packed) => this.#tell({ kind: 'raft', packed }));
+    const batch = new MessageBatch((packed) => this.#post({ kind: 'raft', packed }));
     this.node = new RaftNode(events, (message) => {
       if (!this.#isEnded) batch.post(message);
       else if (message.kind === 'stop') queueMicrotask(() => this.node.take({ kind: 'stopped' }));
@@ -70,20 +70,20 @@ export class ConsensusThread {
   }
 
   setCredentials(credentials: ServerCredentials): void {
-    this.#tell({ kind: 'credentials', credentials });
+    this.#post({ kind: 'credentials', credentials });
   }
 
   /** Changes the log's encryption keys, or turns encryption off. */
   setKeys(keys: LogKeys): void {
-    this.#tell({ kind: 'keys', keys });
+    this.#post({ kind: 'keys', keys });
   }
 
   /** Makes the thread reject the nodes that were removed from the cluster. */
   block(nodeIds: readonly string[]): void {
-    this.#tell({ kind: 'blocked', nodeIds });
+    this.#post({ kind: 'blocked', nodeIds });
   }
 
-  #tell(message: ToConsensus): void {
+  #post(message: ToConsensus): void {
     if (this.#isEnded) return;
     this.#worker.postMessage(message, message.kind === 'raft' ? [message.packed.block.buffer] : []);
   }

@@ -28,7 +28,7 @@ const NICE = -10;
 const clock = systemClock();
 
 /** Tries to raise the thread's priority, which needs root and /proc/thread-self. */
-function prefer(log: Logger): void {
+function raisePriority(log: Logger): void {
   try {
     const thread = Number(readlinkSync('/proc/thread-self').split('/').at(-1));
     setPriority(thread, NICE);
@@ -37,20 +37,20 @@ function prefer(log: Logger): void {
   }
 }
 
-function forwardingLogger(tell: (message: FromConsensus) => void, base: LogFields = {}): Logger {
+function forwardingLogger(post: (message: FromConsensus) => void, base: LogFields = {}): Logger {
   const write = (level: LogLevel, message: string, fields: LogFields = {}): void => {
     const plain = Object.entries({ ...base, ...fields }).map(([key, value]) => [
       key,
       value instanceof Error ? value.message : value,
     ]);
-    tell({ kind: 'log', level, message, fields: Object.fromEntries(plain) as LogFields });
+    post({ kind: 'log', level, message, fields: Object.fromEntries(plain) as LogFields });
   };
   return {
     debug: (message, fields) => write('debug', message, fields),
     info: (message, fields) => write('info', message, fields),
     warn: (message, fields) => write('warn', message, fields),
     error: (message, fields) => write('error', message, fields),
-    child: (fields) => forwardingLogger(tell, { ...base, ...fields }),
+    child: (fields) => forwardingLogger(post, { ...base, ...fields }),
   };
 }
 
@@ -81,11 +81,11 @@ async function listenForPeers(
   throw new SwarmdError('PORT_IN_USE', `no free Raft port on ${host}`);
 }
 
-async function run(settings: ConsensusSettings, tell: (message: FromConsensus) => void): Promise<void> {
+async function run(settings: ConsensusSettings, post: (message: FromConsensus) => void): Promise<void> {
   assert(parentPort !== null, 'consensus runs in a thread of its own');
   const port = parentPort;
-  const log = forwardingLogger(tell);
-  prefer(log);
+  const log = forwardingLogger(post);
+  raisePriority(log);
   const random = systemRandom();
   let { credentials } = settings;
   const blocked = new Set<string>();
@@ -117,7 +117,7 @@ async function run(settings: ConsensusSettings, tell: (message: FromConsensus) =
     },
     (peer) => {
       if (blocked.has(peer.nodeId)) return refuse('this node was removed from the cluster');
-      links.heard(peer.nodeId);
+      links.peerConnected(peer.nodeId);
       return ok(peer);
     },
     log,
@@ -168,7 +168,7 @@ async function run(settings: ConsensusSettings, tell: (message: FromConsensus) =
     }
   });
   try {
-    storage = await LevelStorage.open(settings.folder, settings.keys);
+    storage = await LevelStorage.open(settings.directory, settings.keys);
     driver = await RaftDriver.open(
       { ...settings.options, storage },
       { transport: links, clock, random, log, emit },
@@ -180,11 +180,11 @@ async function run(settings: ConsensusSettings, tell: (message: FromConsensus) =
   for (const message of early) driver.take(message);
   // The previous run may have stopped partway through encrypting the log.
   if (settings.keys?.isSealing === true) seal(settings.keys);
-  tell({ kind: 'opened', port: server.address.port });
+  post({ kind: 'opened', port: server.address.port });
 }
 
-const tell = (message: FromConsensus): void => parentPort?.postMessage(message);
-run(workerData as ConsensusSettings, tell).catch((error: unknown) => {
-  tell({ kind: 'not-opened', error: packError(error instanceof Error ? error : toSwarmdError(error)) });
+const post = (message: FromConsensus): void => parentPort?.postMessage(message);
+run(workerData as ConsensusSettings, post).catch((error: unknown) => {
+  post({ kind: 'not-opened', error: packError(error instanceof Error ? error : toSwarmdError(error)) });
   parentPort?.close();
 });

@@ -20,7 +20,7 @@ import { connect } from '../../rpc/client.ts';
 import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 import { readManagers } from '../../worker/store.ts';
 import { NO_HANDLERS } from '../manager-client.ts';
-import type { Known } from './identity.ts';
+import type { StoredIdentity } from './identity.ts';
 
 /** The longest that the check delays a start if no peer responds: at the recorded address, and at a new one. */
 export const DUPLICATE_CHECK_MS = 1_500;
@@ -50,7 +50,7 @@ export function withIdentityCalls(
 /** Throws ALREADY_EXISTS if the node is running elsewhere: at its recorded address, or according to the leader. */
 export async function rejectCopy(
   dataDir: string,
-  known: Known,
+  known: StoredIdentity,
   isMoved: boolean,
   log: Logger,
 ): Promise<void> {
@@ -65,7 +65,7 @@ export async function rejectCopy(
   const done = new AbortController();
   const timeout = AbortSignal.timeout(isMoved ? DUPLICATE_CHECK_MOVED_MS : DUPLICATE_CHECK_MS);
   const signal = AbortSignal.any([done.signal, timeout]);
-  const ask = async (address: string): Promise<unknown> => {
+  const query = async (address: string): Promise<unknown> => {
     const connection = await dial(address, known, log, signal);
     try {
       if (connection.peer?.nodeId === nodeId) return address;
@@ -75,16 +75,16 @@ export async function rejectCopy(
     }
   };
   // Managers that do not lead reject the call.
-  const answers = [...new Set([recorded, ...remembered, ...managers])].map(ask);
-  const holder = await Promise.any(answers).catch(() => null);
+  const responses = [...new Set([recorded, ...remembered, ...managers])].map(query);
+  const holder = await Promise.any(responses).catch(() => null);
   done.abort();
-  await Promise.allSettled(answers);
+  await Promise.allSettled(responses);
   if (typeof holder === 'string') throw duplicateError(nodeId, holder);
 }
 
 async function dial(
   address: string,
-  { credentials }: Known,
+  { credentials }: StoredIdentity,
   log: Logger,
   signal: AbortSignal,
 ): Promise<RpcConnection> {

@@ -14,14 +14,14 @@ import { verifyNodeCertificate } from '../../pki/node-certificate.ts';
 import { createSigningRequest } from '../../pki/signing-request.ts';
 import { LevelStorage } from '../../raft/storage/level-storage.ts';
 import { readSnapshotState } from '../../raft/storage/interface.ts';
-import type { Known } from './identity.ts';
+import type { StoredIdentity } from './identity.ts';
 import { logKeysOf } from './key-file.ts';
 
 /** Lifetime of a self-issued certificate. */
-const OWN_LIFE_MS = 3_600_000;
+const SELF_ISSUED_LIFETIME_MS = 3_600_000;
 
 /** Whether the node's certificate has expired, so that no peer accepts it. */
-export function hasExpired({ credentials }: Known, nowMs: number): boolean {
+export function hasExpired({ credentials }: StoredIdentity, nowMs: number): boolean {
   const now = verifyNodeCertificate(credentials.certificatePem, credentials.rootPem, nowMs);
   return !now.ok && now.reason.kind === 'expired';
 }
@@ -29,9 +29,9 @@ export function hasExpired({ credentials }: Known, nowMs: number): boolean {
 /** `known` with a new certificate if its own has expired and this manager can issue one; otherwise unchanged. */
 export async function renewExpired(
   dataDir: string,
-  known: Known,
+  known: StoredIdentity,
   { nowMs, log }: { readonly nowMs: number; readonly log: Logger },
-): Promise<Known> {
+): Promise<StoredIdentity> {
   const { identity, credentials } = known;
   if (identity.role !== 'manager' || !hasExpired(known, nowMs)) return known;
   const state = await readState(dataDir, known, log);
@@ -44,7 +44,7 @@ export async function renewExpired(
     role: 'manager',
     clusterId: cluster.id,
     nowMs,
-    lifeMs: OWN_LIFE_MS,
+    lifeMs: SELF_ISSUED_LIFETIME_MS,
   });
   if (!certificate.ok) return known;
   log.info('the certificate of this manager had expired; it signed a new one');
@@ -53,7 +53,7 @@ export async function renewExpired(
 }
 
 /** Rebuilds the committed state from the local log. Rejects if the log cannot be opened or applied. */
-export async function readState(dataDir: string, { lock }: Known, log: Logger): Promise<Store> {
+export async function readState(dataDir: string, { lock }: StoredIdentity, log: Logger): Promise<Store> {
   const machine = new StoreStateMachine(log);
   const storage = await LevelStorage.open(join(dataDir, 'raft'), logKeysOf(lock));
   try {

@@ -47,7 +47,7 @@ const files = {
 } as const;
 
 /** The node's identity, credentials and key lock, as stored in the data directory. */
-export interface Known {
+export interface StoredIdentity {
   readonly identity: Identity;
   readonly credentials: Credentials;
   readonly lock: KeyLock;
@@ -64,7 +64,10 @@ export function isLocked(error: unknown): boolean {
  * - FAILED_PRECONDITION if they have a newer format, or are locked and no key is given;
  * - INVALID_ARGUMENT if the unlock key is wrong.
  */
-export async function readIdentity(dataDir: string, unlockKey: string | null = null): Promise<Known | null> {
+export async function readIdentity(
+  dataDir: string,
+  unlockKey: string | null = null,
+): Promise<StoredIdentity | null> {
   let text: string;
   try {
     text = await readFile(join(dataDir, files.identity), 'utf8');
@@ -111,7 +114,7 @@ export async function readLockedIdentity(dataDir: string): Promise<Identity> {
 function parseIdentity(dataDir: string, text: string): Identity {
   const identity = JSON.parse(text) as Identity;
   rejectNewerFormat(join(dataDir, files.identity), identity, IDENTITY_FORMAT);
-  const isWhole =
+  const isValid =
     typeof identity === 'object' &&
     identity !== null &&
     identity.format === IDENTITY_FORMAT &&
@@ -124,7 +127,7 @@ function parseIdentity(dataDir: string, text: string): Identity {
     typeof identity.dataPathAddress === 'string' &&
     Array.isArray(identity.managers) &&
     identity.managers.every((address) => typeof address === 'string');
-  if (!isWhole) throw new Error('identity.json has missing or invalid fields');
+  if (!isValid) throw new Error('identity.json has missing or invalid fields');
   return identity;
 }
 
@@ -145,9 +148,9 @@ export async function writeIdentity(
     await writeDurably(join(dataDir, files.certificate), credentials.certificatePem, 0o644);
     await writeDurably(join(dataDir, files.key), encodeKeys(credentials.keyPem, lock), 0o600);
     // The other files must be durable before identity.json is.
-    await syncFolder(dataDir);
+    await syncDirectory(dataDir);
     await writeDurably(join(dataDir, files.identity), `${JSON.stringify(identity, null, 2)}\n`, 0o600);
-    await syncFolder(dataDir);
+    await syncDirectory(dataDir);
   } catch (error) {
     throw dataDirError(dataDir, error);
   }
@@ -173,11 +176,11 @@ async function writeDurably(path: string, text: string, mode: number): Promise<v
   await rename(temporary, path);
 }
 
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, 'r');
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
   try {
-    await folder.sync();
+    await directory.sync();
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }

@@ -46,14 +46,14 @@ export function authorityOf(credentials: Pick<Credentials, 'rootPem' | 'certific
 }
 
 /** Longest sleep between checks of the wall clock, because timers stop while the machine is suspended. */
-const LOOK_MS = 60_000;
+const CHECK_INTERVAL_MS = 60_000;
 /** Delay before retrying a failed renewal. */
 const RETRY_MS = 60_000;
 /** Timeout of `renewAs`, and the delay between its attempts. */
 const RENEW_AS_MS = 10_000;
 const RENEW_AS_RETRY_MS = 200;
 /** Timeout of a request to one manager. */
-const ANSWER_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Keeps one node's certificate fresh until stopped. */
 export class CertificateRenewal {
@@ -85,13 +85,13 @@ export class CertificateRenewal {
   #arm(atLeastMs: number): void {
     if (this.#abort.signal.aborted) return;
     const { clock } = this.#dependencies;
-    const waitMs = Math.max(atLeastMs, Math.min(LOOK_MS, this.#dueMs - clock.nowMs()));
+    const waitMs = Math.max(atLeastMs, Math.min(CHECK_INTERVAL_MS, this.#dueMs - clock.nowMs()));
     this.#timer = clock.setTimer(waitMs, () => {
-      this.#running = this.#look();
+      this.#running = this.#check();
     });
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { clock, log } = this.#dependencies;
     if (clock.nowMs() < this.#dueMs) {
       this.#arm(0);
@@ -112,13 +112,13 @@ export class CertificateRenewal {
    * Renews now, and retries until the certificate matches `desired`, since a manager may learn of a change slightly
    * later than the node. Rejects with the last error after ten seconds.
    */
-  async renewAs(wanted: DesiredCertificate): Promise<void> {
+  async renewAs(desired: DesiredCertificate): Promise<void> {
     const { clock } = this.#dependencies;
     const until = clock.monotonicMs() + RENEW_AS_MS;
     for (;;) {
       let failure: unknown;
       try {
-        await this.#renew(wanted);
+        await this.#renew(desired);
         this.#timer?.cancel();
         this.start();
         return;
@@ -130,16 +130,16 @@ export class CertificateRenewal {
     }
   }
 
-  async #renew(wanted: DesiredCertificate = {}): Promise<void> {
+  async #renew(desired: DesiredCertificate = {}): Promise<void> {
     const { managers, connect, current, replace, clock } = this.#dependencies;
     const credentials = current();
     const csrPem = await createSigningRequest(credentials.keyPem);
     const request = async (connection: RpcConnection, address: string): Promise<string> => {
-      const options = { signal: this.#abort.signal, timeoutMs: ANSWER_MS };
+      const options = { signal: this.#abort.signal, timeoutMs: REQUEST_TIMEOUT_MS };
       const certificatePem = String(await connection.call('node.renew', { csrPem }, options));
       const renewed = verifyNodeCertificate(certificatePem, credentials.rootPem, clock.nowMs());
       if (!renewed.ok) throw new SwarmdError('CORRUPT', `${address} returned an invalid certificate`);
-      const { role, authority } = wanted;
+      const { role, authority } = desired;
       if (role !== undefined && renewed.value.role !== role) {
         throw new SwarmdError('UNAVAILABLE', `${address} does not know yet that this node is a ${role}`);
       }

@@ -28,15 +28,15 @@ export class ScrapeCache {
   read(): Promise<Buffer> {
     if (this.#text === null || this.#clock.monotonicMs() >= this.#staleAtMs) {
       this.#staleAtMs = Number.POSITIVE_INFINITY;
-      this.#text = this.#make().finally(() => {
+      this.#text = this.#render().finally(() => {
         this.#staleAtMs = this.#clock.monotonicMs() + SCRAPE_TTL_MS;
       });
     }
     return this.#text;
   }
 
-  async #make(): Promise<Buffer> {
-    const figures = await this.#measure(AbortSignal.timeout(SCRAPE_PARTS_MS));
-    return Buffer.from(metricsText({ ...figures, ...(await processMetrics()) }));
+  async #render(): Promise<Buffer> {
+    const metrics = await this.#measure(AbortSignal.timeout(SCRAPE_PARTS_MS));
+    return Buffer.from(metricsText({ ...metrics, ...(await processMetrics()) }));
   }
 }

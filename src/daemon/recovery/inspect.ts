@@ -29,7 +29,7 @@ export interface SnapshotReport extends Omit<SnapshotHeader, 'format'> {
  */
 export async function inspectSnapshot(path: string): Promise<SnapshotReport> {
   const { header, state, checksumOk, checksum } = await readSnapshotFile(path);
-  const { format: _format, ...told } = header;
+  const { format: _format, ...fields } = header;
   const contents = checksumOk ? decodeCheckpoint(state) : null;
   const counts =
     contents?.ok === true
@@ -37,7 +37,7 @@ export async function inspectSnapshot(path: string): Promise<SnapshotReport> {
           tableNames.map((table) => [table, contents.value.tables[table].length]),
         ) as Record<TableName, number>)
       : null;
-  return { ...told, stateBytes: state.length, checksum, checksumOk, counts };
+  return { ...fields, stateBytes: state.length, checksum, checksumOk, counts };
 }
 
 /** One listed log entry. */
@@ -77,12 +77,12 @@ export async function inspectDataDir(
       `at most ${LOG_LINES_MAX} entries are listed at once; give a shorter range`,
     );
   }
-  const folder = join(dataDir, 'raft');
-  const isThere = await stat(folder).then(
+  const directory = join(dataDir, 'raft');
+  const exists = await stat(directory).then(
     (found) => found.isDirectory(),
     () => false,
   );
-  if (!isThere) {
+  if (!exists) {
     throw new SwarmdError(
       'NOT_FOUND',
       `there is no raft log in ${dataDir}; give the directory of a manager with --data-dir`,
@@ -94,13 +94,13 @@ export async function inspectDataDir(
     const identity = (await readIdentity(dataDir).catch(() => null))?.identity;
     const actions: Record<string, number> = {};
     const entries: EntryLine[] = [];
-    const log = await inspectLog(folder, (entry) => {
+    const log = await inspectLog(directory, (entry) => {
       const isListed = range !== null && entry.index >= range.from && entry.index <= range.to;
-      const said = describeEntry(entry);
-      if (said.first !== null) actions[said.first] = (actions[said.first] ?? 0) + 1;
+      const description = describeEntry(entry);
+      if (description.first !== null) actions[description.first] = (actions[description.first] ?? 0) + 1;
       if (!isListed) return;
       const { index, term, kind, bytes, crcOk } = entry;
-      entries.push({ index, term, kind, bytes, crcOk, what: said.what });
+      entries.push({ index, term, kind, bytes, crcOk, what: description.what });
     });
     return {
       ...log,

@@ -35,12 +35,12 @@ export async function liveNodes(nodeIds: readonly string[]): Promise<Set<string>
 }
 
 function isAnnounced(nodeId: string): Promise<boolean> {
-  return new Promise((answer) => {
+  return new Promise((settle) => {
     const socket = connect(socketName(nodeId), () => {
       socket.destroy();
-      answer(true);
+      settle(true);
     });
-    socket.on('error', () => answer(false));
+    socket.on('error', () => settle(false));
   });
 }
 

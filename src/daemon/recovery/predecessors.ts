@@ -121,7 +121,7 @@ export class Predecessors {
   async #removeFormer(kind: RuntimeKind, signal: AbortSignal): Promise<void> {
     const { log } = this.#dependencies;
     const { tasks, networks } = await this.#find(kind, signal);
-    const former = await this.#judge([...tasks, ...networks], signal);
+    const former = await this.#findFormerNodes([...tasks, ...networks], signal);
     if (former.size === 0) return;
     const doomed = tasks.filter(({ nodeId }) => former.has(nodeId));
     log.info('removing what former nodes left on this machine; volumes stay', {
@@ -161,7 +161,7 @@ export class Predecessors {
     return { tasks, networks };
   }
 
-  async #judge(remnants: readonly Orphan[], signal: AbortSignal): Promise<Set<string>> {
+  async #findFormerNodes(remnants: readonly Orphan[], signal: AbortSignal): Promise<Set<string>> {
     if (remnants.length === 0) return new Set();
     const { clusterId } = this.#identity;
     const owners = [...new Set(remnants.map(({ nodeId }) => nodeId))];
@@ -169,18 +169,18 @@ export class Predecessors {
     const certain = formerNodes(remnants, { clusterId, live, fates: new Map() });
     const open = owners.filter((nodeId) => !live.has(nodeId) && !certain.has(nodeId));
     if (open.length === 0) return certain;
-    const answer = await this.#askLeader(open, signal);
-    const fates = new Map(open.map((nodeId, index) => [nodeId, answer[index] ?? 'member'] as const));
+    const response = await this.#queryLeader(open, signal);
+    const fates = new Map(open.map((nodeId, index) => [nodeId, response[index] ?? 'member'] as const));
     return formerNodes(remnants, { clusterId, live, fates });
   }
 
-  async #askLeader(nodeIds: readonly string[], outer: AbortSignal): Promise<readonly NodeFate[]> {
+  async #queryLeader(nodeIds: readonly string[], outer: AbortSignal): Promise<readonly NodeFate[]> {
     const { advertise, managers } = this.#identity;
     const request = { nodeIds, rpcAddress: formatAddress(advertise.host, advertise.port) };
     const remembered = (await readManagers(this.#options.dataDir)).map(({ address }) => address);
     const done = new AbortController();
     const signal = AbortSignal.any([outer, done.signal, AbortSignal.timeout(FATES_TIMEOUT_MS)]);
-    const ask = async (address: string): Promise<readonly NodeFate[]> => {
+    const query = async (address: string): Promise<readonly NodeFate[]> => {
       const connection = await this.#dependencies.connect(address, NO_HANDLERS, signal);
       try {
         return (await connection.call(FATES_METHOD, request, { signal })) as NodeFate[];
@@ -189,7 +189,7 @@ export class Predecessors {
       }
     };
     try {
-      return await Promise.any([...new Set([...remembered, ...managers])].map(ask));
+      return await Promise.any([...new Set([...remembered, ...managers])].map(query));
     } catch (cause) {
       // Managers of version 0.1.0 do not serve the call.
       const errors: unknown[] = (cause as AggregateError).errors;

@@ -122,7 +122,7 @@ async function restore(
     manager: { raftId, address },
     attachments: [],
   };
-  const nodes = contents.tables.node.map((node) => leftBehind(node, index, nowMs));
+  const nodes = contents.tables.node.map((node) => formerNode(node, index, nowMs));
   const tables = { ...contents.tables, node: [...nodes, own] };
   const state = encodeCheckpoint({ ...contents, index, tables });
   const term = header.term + FORCED_TERM_LEAP;
@@ -156,7 +156,7 @@ async function identityOf(
  * A node of the old cluster, which may return as a worker but never as a manager. A former worker gets a grace period,
  * so that its tasks are not replaced while it looks for the new manager.
  */
-function leftBehind(node: ClusterNode, index: number, nowMs: number): ClusterNode {
+function formerNode(node: ClusterNode, index: number, nowMs: number): ClusterNode {
   const { manager, ...rest } = node;
   const state = manager === undefined ? 'unknown' : 'down';
   return {
@@ -168,7 +168,7 @@ function leftBehind(node: ClusterNode, index: number, nowMs: number): ClusterNod
 }
 
 async function writeLog(
-  folder: string,
+  directory: string,
   place: {
     readonly raftId: number;
     readonly nodeId: string;
@@ -179,7 +179,7 @@ async function writeLog(
   state: Uint8Array,
 ): Promise<void> {
   const { raftId, nodeId, address, index, term } = place;
-  const storage = await LevelStorage.open(folder);
+  const storage = await LevelStorage.open(directory);
   try {
     await storage.load();
     await storage.initialise(raftId, { hardState: null, entries: [] });

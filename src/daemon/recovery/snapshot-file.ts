@@ -76,16 +76,16 @@ export function decodeSnapshotFile(bytes: Buffer, subject = 'the snapshot'): Res
     }
     if (header.format !== FORMAT)
       return refuse(`its format ${String(header.format)} is not known to this swarmd`);
-    const told = bytes.subarray(stateEnd);
+    const stored = bytes.subarray(stateEnd);
     const checksumOk = timingSafeEqual(
       createHash('sha256').update(bytes.subarray(0, stateEnd)).digest(),
-      told,
+      stored,
     );
     return ok({
       header,
       state: bytes.subarray(stateAt, stateEnd),
       checksumOk,
-      checksum: told.toString('hex'),
+      checksum: stored.toString('hex'),
     });
   } catch (error) {
     if (isNewerDataError(error)) throw error;
@@ -123,11 +123,11 @@ export async function writeSnapshotFile(path: string, bytes: Uint8Array): Promis
       await file.close();
     }
     await rename(temporary, path);
-    const folder = await open(dirname(path), 'r');
+    const directory = await open(dirname(path), 'r');
     try {
-      await folder.sync();
+      await directory.sync();
     } finally {
-      await folder.close();
+      await directory.close();
     }
   } catch (error) {
     await rm(temporary, { force: true });

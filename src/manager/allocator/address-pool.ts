@@ -32,7 +32,7 @@ export class AddressPool {
     this.#subnet = subnet;
     this.#range = { first, last };
     this.#free = last - first + 1 - leases.heldIn(this.#range);
-    this.#cursor = leases.lastGivenIn(this.#range) ?? last;
+    this.#cursor = leases.lastAllocatedIn(this.#range) ?? last;
     this.#top = last;
   }
 
@@ -63,7 +63,7 @@ export class AddressPool {
   }
 
   /** Allocates a node's gateway or a service's VIP from the top of the range; null if none is free. */
-  takeLasting(): number | null {
+  takeFromTop(): number | null {
     for (; this.#top >= this.#range.first; this.#top--)
       if (this.#isUnused(this.#top)) return this.#take(this.#top);
     return this.#reuse();

@@ -30,14 +30,14 @@ export const PENDING_MESSAGE = 'pending task scheduling';
 const NONE: readonly never[] = [];
 
 /** A network that a task joins, with the attachment's settings. */
-interface WantedNetwork {
+interface RequestedNetwork {
   readonly network: Network;
   readonly config: Omit<NetworkAttachmentConfig, 'target'>;
 }
 
 interface WaitingTask {
   readonly task: Task;
-  readonly wanted: Result<readonly WantedNetwork[]>;
+  readonly requested: Result<readonly RequestedNetwork[]>;
 }
 
 /** The dirty services after this plan: each with its endpoint, or with the reason why it has none. */
@@ -49,25 +49,25 @@ interface ServicePlan {
 export function planAllocation(view: StateView, context: PlanContext): Plan {
   const networks = planNetworks(view);
   const connected = view.derived(connectedServices);
-  if (networks.actions.length > 0) connected.checkAll();
+  if (networks.actions.length > 0) connected.markAllDirty();
   const ports = planPorts(view);
   const waiting: WaitingTask[] = [];
   for (const task of view.derived(waitingTasks).new.values()) {
     const last = waiting.at(-1);
-    const isAlike = last?.task.spec === task.spec && last.task.serviceId === task.serviceId;
-    const wanted = isAlike ? last.wanted : wantedNetworks(task, view, networks, ports);
-    if (wanted !== null) waiting.push({ task, wanted });
+    const hasSameSpec = last?.task.spec === task.spec && last.task.serviceId === task.serviceId;
+    const requested = hasSameSpec ? last.requested : requestedNetworks(task, view, networks, ports);
+    if (requested !== null) waiting.push({ task, requested });
   }
   const ingress = ports.usesIngress ? networks.ingress : null;
   const needs = findAttachmentNeeds(view, networks.networks, ingress);
   const virtualIpNeeds = findVirtualIpNeeds(ports.services.values(), networks.networks, networks.ingress);
-  const needy = new Set(virtualIpNeeds.map(({ service }) => service));
+  const needingVips = new Set(virtualIpNeeds.map(({ service }) => service));
   for (const [id, service] of ports.services)
-    if (service === connected.unchecked.get(id) && !needy.has(service)) connected.unchecked.delete(id);
+    if (service === connected.dirty.get(id) && !needingVips.has(service)) connected.dirty.delete(id);
 
   const ids = poolIds([...needs, ...virtualIpNeeds]);
-  for (const { wanted } of waiting) {
-    if (wanted.ok) for (const { network } of wanted.value) ids.add(network.id);
+  for (const { requested } of waiting) {
+    if (requested.ok) for (const { network } of requested.value) ids.add(network.id);
   }
   const pools = buildPools(view, networks.networks, ids);
   // Nodes come first: without its gateway, no task on the node can reach the network.
@@ -76,10 +76,10 @@ export function planAllocation(view: StateView, context: PlanContext): Plan {
   const services = allocateVirtualIps(ports.services, virtualIpNeeds, pools, reasons);
   const portsOf = (id: string): Task['endpointPorts'] =>
     (services.get(id) ?? connected.withPorts.get(id))?.endpoint.ports ?? NONE;
-  const addressesOf = ({ task, wanted }: WaitingTask): Result<Task['networks']> => {
-    if (!wanted.ok) return wanted;
+  const addressesOf = ({ task, requested }: WaitingTask): Result<Task['networks']> => {
+    if (!requested.ok) return requested;
     const missing = reasons.get(task.serviceId);
-    return missing === undefined ? takeAddresses(wanted.value, pools) : refuse(missing);
+    return missing === undefined ? takeAddresses(requested.value, pools) : refuse(missing);
   };
   const taskActions = allocateTasks(waiting, addressesOf, portsOf, context.nowMs);
   return {
@@ -114,45 +114,43 @@ export function planAttachments(view: StateView, arrivals?: Arrivals): Plan {
   return { actions, wakeAt: null, notes };
 }
 
-function poolIds(needs: readonly (Pick<AttachmentNeed, 'gain'> & Partial<AttachmentNeed>)[]): Set<string> {
-  return new Set(
-    needs.flatMap(({ gain, waiting = [] }) => [...gain, ...waiting].map((network) => network.id)),
-  );
+function poolIds(needs: readonly (Pick<AttachmentNeed, 'add'> & Partial<AttachmentNeed>)[]): Set<string> {
+  return new Set(needs.flatMap(({ add, waiting = [] }) => [...add, ...waiting].map((network) => network.id)));
 }
 
 /** The networks on which the task needs an address, or the reason why it must wait. Null if its service is gone. */
-function wantedNetworks(
+function requestedNetworks(
   task: Task,
   view: StateView,
   networks: NetworkPlan,
   ports: ServicePlan,
-): Result<readonly WantedNetwork[]> | null {
+): Result<readonly RequestedNetwork[]> | null {
   const reason = ports.reasons.get(task.serviceId);
   if (reason !== undefined) return refuse(reason);
   const service = ports.services.get(task.serviceId) ?? view.get('service', task.serviceId);
   if (service === undefined) return null;
   if (!joinsNetworks(task.spec)) return ok([]);
-  const wanted = new Map<NetworkId, WantedNetwork>();
+  const requested = new Map<NetworkId, RequestedNetwork>();
   for (const { target, ...config } of task.spec.networks) {
     const network = networks.networks.get(target);
     if (network === undefined) return refuse(`network ${target} does not exist`);
-    wanted.set(network.id, { network, config });
+    requested.set(network.id, { network, config });
   }
   const { ingress } = networks;
-  if (ingress !== null && usesIngressNetwork(service) && !wanted.has(ingress.id)) {
-    wanted.set(ingress.id, { network: ingress, config: { aliases: [] } });
+  if (ingress !== null && usesIngressNetwork(service) && !requested.has(ingress.id)) {
+    requested.set(ingress.id, { network: ingress, config: { aliases: [] } });
   }
-  const all = [...wanted.values()];
-  const lonely = all.find(({ network: { spec } }) => spec.driver === 'host' || spec.driver === 'null');
-  if (lonely !== undefined && all.length > 1) {
-    const others = all.filter((one) => one !== lonely).map(({ network }) => network.spec.name);
+  const all = [...requested.values()];
+  const exclusive = all.find(({ network: { spec } }) => spec.driver === 'host' || spec.driver === 'null');
+  if (exclusive !== undefined && all.length > 1) {
+    const others = all.filter((one) => one !== exclusive).map(({ network }) => network.spec.name);
     return refuse(
-      `a task on network ${lonely.network.spec.name} (driver ${lonely.network.spec.driver}) can be on no other, but is to join ${others.join(', ')}; publish its ports in host mode, or not at all`,
+      `a task on network ${exclusive.network.spec.name} (driver ${exclusive.network.spec.driver}) can be on no other, but is to join ${others.join(', ')}; publish its ports in host mode, or not at all`,
     );
   }
-  if (lonely?.network.spec.driver === 'null' && task.spec.runtime === 'process') {
+  if (exclusive?.network.spec.driver === 'null' && task.spec.runtime === 'process') {
     return refuse(
-      `a process always has a network, but is to be on ${lonely.network.spec.name} (driver null)`,
+      `a process always has a network, but is to be on ${exclusive.network.spec.name} (driver null)`,
     );
   }
   for (const { network } of all) {
@@ -172,7 +170,7 @@ function allocateTasks(
   const status: TaskStatus = { state: 'pending', at: nowMs, message: PENDING_MESSAGE, error: '' };
   const actions: Action[] = [];
   /** Returns null on success, otherwise the reason. */
-  const serve = (one: WaitingTask): string | null => {
+  const tryAllocate = (one: WaitingTask): string | null => {
     const addresses = addressesOf(one);
     if (!addresses.ok) return addresses.reason;
     const { id, meta, serviceId } = one.task;
@@ -181,23 +179,23 @@ function allocateTasks(
     return null;
   };
   // Failed tasks are retried after all others, so that the recorded reason is still true at the end of the plan.
-  for (const refused of waiting.filter((one) => serve(one) !== null)) {
-    const reason = serve(refused);
-    if (reason !== null) actions.push(...explain(refused.task, reason, nowMs));
+  for (const failed of waiting.filter((one) => tryAllocate(one) !== null)) {
+    const reason = tryAllocate(failed);
+    if (reason !== null) actions.push(...recordReason(failed.task, reason, nowMs));
   }
   return actions;
 }
 
 /** Allocates one address on each network, all or nothing. */
 function takeAddresses(
-  wanted: readonly WantedNetwork[],
+  requested: readonly RequestedNetwork[],
   pools: ReadonlyMap<string, NetworkPool>,
 ): Result<Task['networks']> {
   const taken: (NetworkAttachment & { readonly aliases: readonly string[] })[] = [];
-  for (const { network, config } of wanted) {
+  for (const { network, config } of requested) {
     const attachment: Result<NetworkAttachment> = !isManaged(network)
       ? ok({ networkId: network.id, address: '' })
-      : (pools.get(network.id)?.giveTask(config) ?? refuse(`network ${network.spec.name} is gone`));
+      : (pools.get(network.id)?.allocateForTask(config) ?? refuse(`network ${network.spec.name} is gone`));
     if (attachment.ok) {
       taken.push({ ...attachment.value, aliases: config.aliases });
       continue;
@@ -209,7 +207,7 @@ function takeAddresses(
 }
 
 /** Records in the task's status why it waits, unless that reason is already there. */
-function explain(task: Task, reason: string, nowMs: number): readonly Action[] {
+function recordReason(task: Task, reason: string, nowMs: number): readonly Action[] {
   if (task.status.error === reason) return [];
   return [
     {

@@ -25,8 +25,8 @@ export function joinsNetworks({ runtime, networks }: Pick<TaskSpec, 'runtime' | 
 }
 
 function isConnected({ spec, endpoint }: Service): boolean {
-  const wanted = spec.task.networks.length + spec.endpoint.ports.length;
-  return wanted + endpoint.ports.length + endpoint.virtualIps.length > 0;
+  const requested = spec.task.networks.length + spec.endpoint.ports.length;
+  return requested + endpoint.ports.length + endpoint.virtualIps.length > 0;
 }
 
 /** Obtain with `view.derived(connectedServices)`. */
@@ -34,7 +34,7 @@ export class ConnectedServices implements Follower {
   /** Services with allocated or requested ports. */
   readonly withPorts = new Map<string, Service>();
   /** Services that changed, or whose networks may have. The allocator removes those that it finds fully allocated. */
-  readonly unchecked = new Map<string, Service>();
+  readonly dirty = new Map<string, Service>();
   readonly #services = new Map<string, Service>();
   readonly #onIngress = new Set<string>();
 
@@ -48,16 +48,16 @@ export class ConnectedServices implements Follower {
   }
 
   /** Marks every service dirty, after a network has changed. */
-  checkAll(): void {
-    if (this.unchecked.size === this.#services.size) return;
-    for (const [id, service] of this.#services) this.unchecked.set(id, service);
+  markAllDirty(): void {
+    if (this.dirty.size === this.#services.size) return;
+    for (const [id, service] of this.#services) this.dirty.set(id, service);
   }
 
   changed({ table, id, after }: Change): void {
-    if (table === 'network') this.checkAll();
+    if (table === 'network') this.markAllDirty();
     if (table !== 'service') return;
     if (this.#services.delete(id))
-      for (const some of [this.withPorts, this.unchecked, this.#onIngress]) some.delete(id);
+      for (const some of [this.withPorts, this.dirty, this.#onIngress]) some.delete(id);
     if (after !== null) this.#put(after);
   }
 
@@ -65,7 +65,7 @@ export class ConnectedServices implements Follower {
     if (!isConnected(service)) return;
     const { id, spec, endpoint } = service;
     this.#services.set(id, service);
-    this.unchecked.set(id, service);
+    this.dirty.set(id, service);
     if (spec.endpoint.ports.length + endpoint.ports.length > 0) this.withPorts.set(id, service);
     if (usesIngressNetwork(service)) this.#onIngress.add(id);
   }

@@ -72,9 +72,11 @@ export function lowestFreeBlock(
 ): Ipv4Block | null {
   if (prefixLength < pool.prefixLength || prefixLength > 32) return null;
   const size = 2 ** (32 - prefixLength);
-  const inWay = used.filter((block) => blocksOverlap(block, pool)).toSorted((a, b) => a.first - b.first);
+  const overlapping = used
+    .filter((block) => blocksOverlap(block, pool))
+    .toSorted((a, b) => a.first - b.first);
   let first = pool.first;
-  for (const block of inWay) {
+  for (const block of overlapping) {
     if (first + size - 1 < block.first) break;
     // Skip to the next aligned block after the overlapping one.
     first = Math.max(first, Math.ceil((lastAddress(block) + 1) / size) * size);

@@ -15,32 +15,36 @@ import {
 import type { Ipv4Block } from './ipv4.ts';
 
 /** Number of automatic subnets: the /64s of the cluster's unique local /48 (RFC 4193). */
-const OWN_SUBNETS = 65_536;
+const AUTOMATIC_SUBNETS = 65_536;
 
 /** The IPv6 subnet of a network: the one in its spec, or else the cluster's first free automatic subnet. */
 export function chooseSubnet6(
-  wanted: string | undefined,
+  requested: string | undefined,
   subnet: Ipv4Block,
   clusterId: string,
   used: readonly { readonly prefix: IpPrefix; readonly name: string }[],
 ): Result<string> {
-  if (wanted !== undefined) {
-    const prefix = parseIpPrefix(wanted);
-    if (prefix === null || prefix.version !== 6) return refuse(`'${wanted}' is no IPv6 subnet`);
+  if (requested !== undefined) {
+    const prefix = parseIpPrefix(requested);
+    if (prefix === null || prefix.version !== 6) return refuse(`'${requested}' is no IPv6 subnet`);
     if (128 - prefix.length < 32 - subnet.prefixLength) {
-      return refuse(`subnet ${wanted} is too small; use a prefix of /${96 + subnet.prefixLength} or shorter`);
+      return refuse(
+        `subnet ${requested} is too small; use a prefix of /${96 + subnet.prefixLength} or shorter`,
+      );
     }
     const other = used.find((one) => prefixesOverlap(one.prefix, prefix));
     return other === undefined
-      ? ok(wanted)
-      : refuse(`subnet ${wanted} overlaps that of network ${other.name}`);
+      ? ok(requested)
+      : refuse(`subnet ${requested} overlaps that of network ${other.name}`);
   }
   const site = BigInt(`0xfd${createHash('sha256').update(clusterId).digest('hex').slice(0, 10)}`) << 80n;
-  for (let index = 0; index < OWN_SUBNETS; index++) {
+  for (let index = 0; index < AUTOMATIC_SUBNETS; index++) {
     const prefix: IpPrefix = { version: 6, value: site | (BigInt(index) << 64n), length: 64 };
     if (!used.some((one) => prefixesOverlap(one.prefix, prefix))) return ok(`${formatIpAddress(prefix)}/64`);
   }
-  return refuse(`all ${OWN_SUBNETS} IPv6 subnets of the cluster are in use; give the network one of its own`);
+  return refuse(
+    `all ${AUTOMATIC_SUBNETS} IPv6 subnets of the cluster are in use; give the network one of its own`,
+  );
 }
 
 /** The IPv6 address, with prefix length, that is paired with the IPv4 `address` of `subnet`. */

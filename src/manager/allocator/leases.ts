@@ -31,13 +31,13 @@ export class NetworkLeases {
   /** Nodes with a gateway on this network. */
   readonly gateways = new Map<string, number>();
   /** Nodes with tasks on this network but no gateway yet. */
-  readonly bare = new Set<string>();
+  readonly nodesNeedingGateway = new Set<string>();
   readonly #tasksByNode = new Map<string, number>();
   readonly #held = new Map<number, number>();
   /** Address -> termination times of the terminated tasks that still list it. */
   readonly #freed = new Map<number, Map<number, number>>();
   /** Task creation time -> addresses of those tasks. */
-  readonly #given = new Map<number, Map<number, number>>();
+  readonly #byCreationTime = new Map<number, Map<number, number>>();
   /** Upper bound of the tasks' creation times. */
   #newestAt = Number.NEGATIVE_INFINITY;
   /** Cache for `heldIn`: the last range queried, and the number of held addresses in it. */
@@ -74,10 +74,10 @@ export class NetworkLeases {
   }
 
   /** The highest address of the newest tasks with an address in the range; null if there are none. */
-  lastGivenIn(range: AddressRange): number | null {
+  lastAllocatedIn(range: AddressRange): number | null {
     const newest = this.#highestOf(this.#newestAt, range);
     if (newest !== null) return newest;
-    const times = Float64Array.from(this.#given.keys()).sort().reverse();
+    const times = Float64Array.from(this.#byCreationTime.keys()).sort().reverse();
     this.#newestAt = times[0] ?? Number.NEGATIVE_INFINITY;
     for (const at of times) {
       const highest = this.#highestOf(at, range);
@@ -86,15 +86,15 @@ export class NetworkLeases {
     return null;
   }
 
-  #highestOf(madeAt: number, range: AddressRange): number | null {
+  #highestOf(createdAt: number, range: AddressRange): number | null {
     let highest = -1;
-    for (const address of this.#given.get(madeAt)?.keys() ?? [])
+    for (const address of this.#byCreationTime.get(createdAt)?.keys() ?? [])
       if (address > highest && isInRange(address, range)) highest = address;
     return highest < 0 ? null : highest;
   }
 
   countTask({ meta, status, nodeId }: Task, address: number, by: 1 | -1): void {
-    tallyIn(this.#given, meta.createdAt, address, by);
+    tallyIn(this.#byCreationTime, meta.createdAt, address, by);
     this.#newestAt = Math.max(this.#newestAt, meta.createdAt);
     if (isTerminalState(status.state)) {
       tallyIn(this.#freed, address, status.at, by);
@@ -118,8 +118,8 @@ export class NetworkLeases {
 
   #countOnNode(counts: Map<string, number>, nodeId: string, by: 1 | -1): void {
     tally(counts, nodeId, by);
-    if (this.#tasksByNode.has(nodeId) && !this.gateways.has(nodeId)) this.bare.add(nodeId);
-    else this.bare.delete(nodeId);
+    if (this.#tasksByNode.has(nodeId) && !this.gateways.has(nodeId)) this.nodesNeedingGateway.add(nodeId);
+    else this.nodesNeedingGateway.delete(nodeId);
   }
 }
 
@@ -173,8 +173,11 @@ export class Leases implements Follower {
     this.#each(service?.endpoint.virtualIps ?? [], (leases, address) => leases.countHeld(address, by));
   }
 
-  #each(shown: readonly NetworkAttachment[], count: (leases: NetworkLeases, address: number) => void): void {
-    for (const { networkId, address } of shown) {
+  #each(
+    attachments: readonly NetworkAttachment[],
+    count: (leases: NetworkLeases, address: number) => void,
+  ): void {
+    for (const { networkId, address } of attachments) {
       const number = parseAttachmentAddress(address);
       if (number === null) continue;
       const leases = this.on(networkId);

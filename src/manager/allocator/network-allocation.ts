@@ -65,7 +65,7 @@ export function isAllocated(network: Network): boolean {
  * Allocates a subnet, and for overlays a VNI, to every managed network that lacks one: explicit subnets first, then
  * ingress, then the rest. `proposed` holds networks that are not in the view yet.
  */
-export function planNetworks(view: StateView, coming: readonly Network[] = []): NetworkPlan {
+export function planNetworks(view: StateView, proposed: readonly Network[] = []): NetworkPlan {
   const draft: Draft = {
     actions: [],
     networks: new Map(),
@@ -76,7 +76,7 @@ export function planNetworks(view: StateView, coming: readonly Network[] = []): 
   };
   const waiting: Network[] = [];
   let ingress: Network | null = null;
-  for (const network of [...view.all('network'), ...coming]) {
+  for (const network of [...view.all('network'), ...proposed]) {
     draft.networks.set(network.id, network);
     if (!isManaged(network)) continue;
     if (network.spec.ingress) ingress ??= network;

@@ -23,9 +23,9 @@ export class NetworkPool {
   readonly #pool: AddressPool;
   readonly #leases: NetworkLeases;
   /** Number of nodes without a gateway on this network. */
-  #without: number;
+  #nodesWithoutGateway: number;
   /** Number of nodes with tasks on this network but no gateway. */
-  #bare: number;
+  #nodesNeedingGateway: number;
   /** Number of unscheduled tasks with an address on this network. */
   #unplaced: number;
 
@@ -35,8 +35,8 @@ export class NetworkPool {
     const range = ipRange === undefined ? null : parseBlock(ipRange);
     this.#network = network;
     this.#leases = leases;
-    this.#without = nodeCount - leases.gateways.size;
-    this.#bare = leases.bare.size;
+    this.#nodesWithoutGateway = nodeCount - leases.gateways.size;
+    this.#nodesNeedingGateway = leases.nodesNeedingGateway.size;
     this.#unplaced = leases.unplaced;
     this.#subnet = subnet;
     this.#subnet6 = network.subnet6 === undefined ? null : parseIpPrefix(network.subnet6);
@@ -46,15 +46,17 @@ export class NetworkPool {
   }
 
   /** Allocates the address that a task requests, or any free one. */
-  giveTask(wanted: Pick<NetworkAttachmentConfig, 'ipv4Address' | 'ipv6Address'>): Result<NetworkAttachment> {
-    const { ipv4Address, ipv6Address } = wanted;
+  allocateForTask(
+    requested: Pick<NetworkAttachmentConfig, 'ipv4Address' | 'ipv6Address'>,
+  ): Result<NetworkAttachment> {
+    const { ipv4Address, ipv6Address } = requested;
     const address =
       ipv4Address === undefined && ipv6Address === undefined
         ? this.#hasRoom(1)
           ? this.#pool.takeForTask()
           : null
         : this.#exact(ipv4Address, ipv6Address);
-    if (address === null) return refuse(this.#full());
+    if (address === null) return refuse(this.#exhaustedReason());
     if (typeof address !== 'number') return address;
     this.#unplaced++;
     return ok(this.#attachment(address));
@@ -63,23 +65,23 @@ export class NetworkPool {
   /**
    * Allocates the requested address, or any free one, to a standalone container. Unlike a task, it already has a node.
    */
-  giveContainer(asked: string | undefined): Result<NetworkAttachment> {
-    const given = this.giveTask(asked === undefined ? {} : { ipv4Address: asked });
-    if (given.ok) this.#unplaced--;
-    return given;
+  allocateForContainer(requested: string | undefined): Result<NetworkAttachment> {
+    const allocated = this.allocateForTask(requested === undefined ? {} : { ipv4Address: requested });
+    if (allocated.ok) this.#unplaced--;
+    return allocated;
   }
 
-  giveGateway(nodeId: string): Result<NetworkAttachment> {
-    const address = this.#pool.takeLasting();
-    if (address === null) return refuse(this.#full());
-    this.#without--;
-    if (this.#leases.bare.has(nodeId)) this.#bare--;
+  allocateGateway(nodeId: string): Result<NetworkAttachment> {
+    const address = this.#pool.takeFromTop();
+    if (address === null) return refuse(this.#exhaustedReason());
+    this.#nodesWithoutGateway--;
+    if (this.#leases.nodesNeedingGateway.has(nodeId)) this.#nodesNeedingGateway--;
     return ok(this.#attachment(address));
   }
 
-  giveVirtualIp(): Result<NetworkAttachment> {
-    const address = this.#hasRoom(0) ? this.#pool.takeLasting() : null;
-    return address === null ? refuse(this.#full()) : ok(this.#attachment(address));
+  allocateVirtualIp(): Result<NetworkAttachment> {
+    const address = this.#hasRoom(0) ? this.#pool.takeFromTop() : null;
+    return address === null ? refuse(this.#exhaustedReason()) : ok(this.#attachment(address));
   }
 
   /** Releases an address that was allocated to a task in this plan. */
@@ -95,23 +97,26 @@ export class NetworkPool {
    * one.
    */
   #hasRoom(tasks: 0 | 1): boolean {
-    return this.#pool.free > Math.min(this.#without, this.#bare + this.#unplaced + tasks);
+    return (
+      this.#pool.free >
+      Math.min(this.#nodesWithoutGateway, this.#nodesNeedingGateway + this.#unplaced + tasks)
+    );
   }
 
   #exact(ipv4: string | undefined, ipv6: string | undefined): number | Result<never> {
     const { name } = this.#network.spec;
-    const beside =
+    const paired =
       ipv6 === undefined || this.#subnet6 === null ? null : pairedIpv4(this.#subnet6, this.#subnet, ipv6);
-    if (ipv6 !== undefined && beside === null) {
+    if (ipv6 !== undefined && paired === null) {
       const where = this.#subnet6 === null ? 'has no IPv6 subnet' : `gives addresses near the start of`;
       return refuse(
         `the address ${ipv6} cannot be had on network ${name}: it ${where} ${this.#network.subnet6 ?? ''}`.trim(),
       );
     }
-    const address = ipv4 === undefined ? beside : parseIpv4(ipv4);
+    const address = ipv4 === undefined ? paired : parseIpv4(ipv4);
     if (address === null) return refuse(`'${ipv4}' is no IPv4 address`);
     const text = formatIpv4(address);
-    if (beside !== null && beside !== address) {
+    if (paired !== null && paired !== address) {
       return refuse(
         `the addresses ${text} and ${ipv6} of network ${name} do not go together: the IPv6 address beside ${text} is ${this.#attachment(address).address6?.split('/', 1)[0]}`,
       );
@@ -137,7 +142,7 @@ export class NetworkPool {
     };
   }
 
-  #full(): string {
+  #exhaustedReason(): string {
     const { spec, subnet } = this.#network;
     const part = spec.ipRange === undefined ? subnet : `range ${spec.ipRange}`;
     return `no free address on network ${spec.name} (${part}); stop tasks there, remove nodes that are down (their tasks keep their addresses), or use a network with a larger subnet`;

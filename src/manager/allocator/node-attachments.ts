@@ -20,7 +20,7 @@ import { needsGateways, dirtyNodes } from './dirty-nodes.ts';
 export interface AttachmentNeed {
   readonly node: ClusterNode;
   readonly keep: readonly NetworkAttachment[];
-  readonly gain: readonly Network[];
+  readonly add: readonly Network[];
   /** The node's standalone containers, except removed ones. */
   readonly containers: readonly AttachedContainer[];
   /** Networks on which a standalone container waits for an address. */
@@ -35,15 +35,15 @@ export function findAttachmentNeeds(
   arrivals?: Arrivals,
 ): readonly AttachmentNeed[] {
   const needs: AttachmentNeed[] = [];
-  const unchecked = view.derived(dirtyNodes).ids(ingress?.id ?? null);
-  for (const id of arrivals?.keys() ?? []) unchecked.add(id);
-  for (const id of unchecked) {
+  const dirty = view.derived(dirtyNodes).ids(ingress?.id ?? null);
+  for (const id of arrivals?.keys() ?? []) dirty.add(id);
+  for (const id of dirty) {
     const node = view.get('node', id);
     const arriving = arrivals?.get(id);
     const joins = ingress !== null && node?.description.networkRung === 'overlay' ? [ingress.id] : [];
     const need = node === undefined ? null : needOf(view, node, networks, [...joins, ...(arriving ?? [])]);
     if (need !== null) needs.push(need);
-    else if (arriving === undefined) unchecked.delete(id);
+    else if (arriving === undefined) dirty.delete(id);
   }
   return needs.sort((a, b) => (a.node.id < b.node.id ? -1 : 1));
 }
@@ -60,18 +60,19 @@ function needOf(
 ): AttachmentNeed | null {
   const { goneContainers = [] } = node.description;
   const containers = (node.containers ?? []).filter(({ container }) => !goneContainers.includes(container));
-  const wanted = new Set(joins);
+  const desired = new Set(joins);
   for (const task of view.tasksOfNode(node.id))
-    if (needsGateways(task)) for (const { networkId } of task.networks) wanted.add(networkId);
-  for (const { networkId } of containers) wanted.add(networkId);
-  const keep = node.attachments.filter(({ networkId }) => wanted.has(networkId));
-  for (const { networkId } of keep) wanted.delete(networkId);
+    if (needsGateways(task)) for (const { networkId } of task.networks) desired.add(networkId);
+  for (const { networkId } of containers) desired.add(networkId);
+  const keep = node.attachments.filter(({ networkId }) => desired.has(networkId));
+  for (const { networkId } of keep) desired.delete(networkId);
   const waiting = containers.filter(({ address }) => address === '').map(({ networkId }) => networkId);
-  const isLess = keep.length < node.attachments.length || containers.length < (node.containers ?? []).length;
-  if (wanted.size + waiting.length === 0 && !isLess) return null;
+  const hasSurplus =
+    keep.length < node.attachments.length || containers.length < (node.containers ?? []).length;
+  if (desired.size + waiting.length === 0 && !hasSurplus) return null;
   const ready = (ids: readonly string[]): Network[] =>
     ids.flatMap((id) => networks.get(id) ?? []).filter(isAllocated);
-  return { node, keep, gain: ready([...wanted].sort()), containers, waiting: ready(waiting) };
+  return { node, keep, add: ready([...desired].sort()), containers, waiting: ready(waiting) };
 }
 
 /** Allocates the nodes' gateways. An exhausted network is logged, and retried in the next plan. */
@@ -81,14 +82,14 @@ export function planAttachmentActions(
 ): { readonly actions: readonly Action[]; readonly notes: readonly PlanNote[] } {
   const actions: Action[] = [];
   const notes: PlanNote[] = [];
-  for (const { node, keep, gain, containers: left } of needs) {
+  for (const { node, keep, add, containers: left } of needs) {
     const attachments = [...keep];
-    for (const network of gain) {
+    for (const network of add) {
       if (!isOverlay(network)) {
         attachments.push({ networkId: network.id, address: '' });
         continue;
       }
-      const attachment = pools.get(network.id)?.giveGateway(node.id);
+      const attachment = pools.get(network.id)?.allocateGateway(node.id);
       if (attachment?.ok !== true) {
         const fields = { network: network.spec.name, subnet: network.subnet, nodeId: node.id };
         notes.push({ message: 'no free address for a node on a network', fields });
@@ -97,8 +98,9 @@ export function planAttachmentActions(
       attachments.push(attachment.value);
     }
     const containers = left.map((one): AttachedContainer => {
-      const given = one.address === '' ? pools.get(one.networkId)?.giveContainer(one.asked) : undefined;
-      return given?.ok === true ? { ...one, ...given.value } : one;
+      const allocated =
+        one.address === '' ? pools.get(one.networkId)?.allocateForContainer(one.asked) : undefined;
+      return allocated?.ok === true ? { ...one, ...allocated.value } : one;
     });
     const same =
       keep.length === node.attachments.length &&

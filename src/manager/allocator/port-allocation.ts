@@ -31,43 +31,46 @@ function portKey(protocol: PortProtocol, port: number): string {
 }
 
 /** Whether the allocated port satisfies the requested one. Any number satisfies a dynamic port. */
-function answers(given: PortConfig, wanted: PortConfig): boolean {
-  const sameNumber = given.publishedPort === wanted.publishedPort;
+function satisfies(allocated: PortConfig, requested: PortConfig): boolean {
+  const sameNumber = allocated.publishedPort === requested.publishedPort;
   const numberFits =
-    wanted.publishMode === 'host' || wanted.publishedPort !== 0 ? sameNumber : given.publishedPort !== 0;
+    requested.publishMode === 'host' || requested.publishedPort !== 0
+      ? sameNumber
+      : allocated.publishedPort !== 0;
   return (
     numberFits &&
-    given.name === wanted.name &&
-    given.protocol === wanted.protocol &&
-    given.targetPort === wanted.targetPort &&
-    given.publishMode === wanted.publishMode
+    allocated.name === requested.name &&
+    allocated.protocol === requested.protocol &&
+    allocated.targetPort === requested.targetPort &&
+    allocated.publishMode === requested.publishMode
   );
 }
 
 /** Whether the service's allocated ports agree with its spec. */
 export function portsAgree(service: Service): boolean {
-  const wanted = service.spec.endpoint.ports;
-  const given = service.endpoint.ports;
+  const requested = service.spec.endpoint.ports;
+  const allocated = service.endpoint.ports;
   return (
-    wanted.length === given.length && wanted.every((port, index) => agrees(given[index] as PortConfig, port))
+    requested.length === allocated.length &&
+    requested.every((port, index) => agrees(allocated[index] as PortConfig, port))
   );
 }
 
 /** Also compares the settings that must be updated but do not cost a dynamic port its number. */
-function agrees(given: PortConfig, wanted: PortConfig): boolean {
+function agrees(allocated: PortConfig, requested: PortConfig): boolean {
   return (
-    answers(given, wanted) &&
-    given.hostIps?.join() === wanted.hostIps?.join() &&
-    given.proxyProtocol === wanted.proxyProtocol
+    satisfies(allocated, requested) &&
+    allocated.hostIps?.join() === requested.hostIps?.join() &&
+    allocated.proxyProtocol === requested.proxyProtocol
   );
 }
 
 /** Allocates the ports in each service's spec. Services with only fixed ports go before those with dynamic ones. */
 export function planPorts(view: StateView): PortPlan {
-  const { unchecked, withPorts, usesIngress } = view.derived(connectedServices);
+  const { dirty, withPorts, usesIngress } = view.derived(connectedServices);
   const services = new Map<string, Service>();
   const waiting: Service[] = [];
-  for (const service of [...unchecked.values()].sort(oldestFirst)) {
+  for (const service of [...dirty.values()].sort(oldestFirst)) {
     if (portsAgree(service)) services.set(service.id, service);
     else waiting.push(service);
   }
@@ -104,7 +107,7 @@ function attempt(
     const leaves = !portsAgree(service) && !stuck.has(service.id);
     for (const port of service.endpoint.ports) {
       if (port.publishMode !== 'ingress') continue;
-      if (leaves && !service.spec.endpoint.ports.some((wanted) => answers(port, wanted))) continue;
+      if (leaves && !service.spec.endpoint.ports.some((requested) => satisfies(port, requested))) continue;
       owners.set(portKey(port.protocol, port.publishedPort), service);
     }
   }
@@ -115,7 +118,7 @@ function attempt(
     served = services.size;
     reasons.clear();
     for (const service of waiting.filter(({ id }) => !services.has(id))) {
-      const ports = givePorts(service, owners);
+      const ports = allocatePorts(service, owners);
       if (ports.ok)
         services.set(service.id, { ...service, endpoint: { ...service.endpoint, ports: ports.value } });
       else reasons.set(service.id, ports.reason);
@@ -131,23 +134,23 @@ function attempt(
 }
 
 /** Moves the service's entries in `owners` from its old ports to its new ones. On failure `owners` is unchanged. */
-function givePorts(service: Service, owners: PortOwners): Result<readonly PortConfig[]> {
+function allocatePorts(service: Service, owners: PortOwners): Result<readonly PortConfig[]> {
   const taken = new Set<string>();
   const free = (key: string): boolean => {
     const owner = owners.get(key);
     return !taken.has(key) && (owner === undefined || owner.id === service.id);
   };
-  const wanted = service.spec.endpoint.ports;
-  const fixed = wanted.filter((port) => port.publishMode === 'ingress' && port.publishedPort !== 0);
+  const requested = service.spec.endpoint.ports;
+  const fixed = requested.filter((port) => port.publishMode === 'ingress' && port.publishedPort !== 0);
   for (const port of fixed) {
     const key = portKey(port.protocol, port.publishedPort);
     if (!free(key)) return refuse(conflictReason(key, owners.get(key), service));
     taken.add(key);
   }
-  const given: PortConfig[] = [];
+  const allocated: PortConfig[] = [];
   // Dynamic ports that already have a number are resolved first, so that a new port cannot take it.
   const numbers = new Map<PortConfig, number>();
-  const dynamic = wanted.filter((port) => port.publishMode === 'ingress' && port.publishedPort === 0);
+  const dynamic = requested.filter((port) => port.publishMode === 'ingress' && port.publishedPort === 0);
   for (const choose of [stickyPort, lowestDynamicPort()]) {
     for (const port of dynamic) {
       if (numbers.has(port)) continue;
@@ -157,7 +160,7 @@ function givePorts(service: Service, owners: PortOwners): Result<readonly PortCo
       numbers.set(port, number);
     }
   }
-  for (const port of wanted) {
+  for (const port of requested) {
     const isDynamic = port.publishMode === 'ingress' && port.publishedPort === 0;
     const number = isDynamic ? numbers.get(port) : port.publishedPort;
     if (number === undefined) {
@@ -165,14 +168,14 @@ function givePorts(service: Service, owners: PortOwners): Result<readonly PortCo
         `no free ${port.protocol} port in ${DYNAMIC_PORT_FIRST}-${DYNAMIC_PORT_LAST} for target port ${port.targetPort}`,
       );
     }
-    given.push({ ...port, publishedPort: number });
+    allocated.push({ ...port, publishedPort: number });
   }
   for (const { protocol, publishedPort } of service.endpoint.ports) {
     const key = portKey(protocol, publishedPort);
     if (owners.get(key)?.id === service.id) owners.delete(key);
   }
   for (const key of taken) owners.set(key, service);
-  return ok(given);
+  return ok(allocated);
 }
 
 function conflictReason(key: string, owner: Service | undefined, service: Service): string {
@@ -185,7 +188,7 @@ type PortChoice = (service: Service, port: PortConfig, free: (key: string) => bo
 /** The number that the service already has for this port. */
 const stickyPort: PortChoice = (service, port, free) => {
   const previous = service.endpoint.ports.find(
-    (given) => answers(given, port) && free(portKey(given.protocol, given.publishedPort)),
+    (allocated) => satisfies(allocated, port) && free(portKey(allocated.protocol, allocated.publishedPort)),
   );
   return previous?.publishedPort ?? null;
 };

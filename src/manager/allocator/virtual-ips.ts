@@ -14,7 +14,7 @@ import type { NetworkPool } from './network-pools.ts';
 export interface VirtualIpNeed {
   readonly service: Service;
   readonly keep: readonly NetworkAttachment[];
-  readonly gain: readonly Network[];
+  readonly add: readonly Network[];
 }
 
 /** The services whose VIPs must change. */
@@ -25,25 +25,25 @@ export function findVirtualIpNeeds(
 ): readonly VirtualIpNeed[] {
   const needs: VirtualIpNeed[] = [];
   for (const service of services) {
-    const wanted = wantedNetworks(service, networks, ingress);
+    const desired = desiredNetworks(service, networks, ingress);
     const { virtualIps } = service.endpoint;
-    const keep = virtualIps.filter(({ networkId }) => wanted.some(({ id }) => id === networkId));
-    const gain = wanted.filter(({ id }) => !keep.some(({ networkId }) => networkId === id));
-    if (gain.length > 0 || keep.length < virtualIps.length) needs.push({ service, keep, gain });
+    const keep = virtualIps.filter(({ networkId }) => desired.some(({ id }) => id === networkId));
+    const add = desired.filter(({ id }) => !keep.some(({ networkId }) => networkId === id));
+    if (add.length > 0 || keep.length < virtualIps.length) needs.push({ service, keep, add });
   }
   return needs;
 }
 
-function wantedNetworks(
+function desiredNetworks(
   service: Service,
   networks: ReadonlyMap<string, Network>,
   ingress: Network | null,
 ): Network[] {
   const { endpoint, task } = service.spec;
   if (endpoint.mode !== 'vip' || task.runtime !== 'docker') return [];
-  const wanted = new Set(task.networks.flatMap(({ target }) => networks.get(target) ?? []));
-  if (ingress !== null && usesIngressNetwork(service)) wanted.add(ingress);
-  return [...wanted].filter((network) => isOverlay(network) && isAllocated(network));
+  const desired = new Set(task.networks.flatMap(({ target }) => networks.get(target) ?? []));
+  if (ingress !== null && usesIngressNetwork(service)) desired.add(ingress);
+  return [...desired].filter((network) => isOverlay(network) && isAllocated(network));
 }
 
 /** Returns `services` with their VIPs. Failures are added to `reasons` by service id. */
@@ -54,11 +54,11 @@ export function allocateVirtualIps(
   reasons: Map<string, string>,
 ): ReadonlyMap<string, Service> {
   if (needs.length === 0) return services;
-  const given = new Map(services);
-  for (const { service, keep, gain } of needs) {
+  const allocated = new Map(services);
+  for (const { service, keep, add } of needs) {
     const virtualIps = [...keep];
-    for (const network of gain) {
-      const attachment = pools.get(network.id)?.giveVirtualIp();
+    for (const network of add) {
+      const attachment = pools.get(network.id)?.allocateVirtualIp();
       if (attachment?.ok === true) virtualIps.push(attachment.value);
       else if (attachment !== undefined) {
         reasons.set(service.id, `service ${service.spec.name} has no virtual address: ${attachment.reason}`);
@@ -66,7 +66,7 @@ export function allocateVirtualIps(
     }
     const unchanged = keep.length === service.endpoint.virtualIps.length && virtualIps.length === keep.length;
     if (unchanged) continue;
-    given.set(service.id, { ...service, endpoint: { ...service.endpoint, virtualIps } });
+    allocated.set(service.id, { ...service, endpoint: { ...service.endpoint, virtualIps } });
   }
-  return given;
+  return allocated;
 }

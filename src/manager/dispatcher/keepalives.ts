@@ -12,7 +12,7 @@ import type { KeepaliveConnection } from '../../rpc/types.ts';
 
 interface Expected {
   readonly nodeId: NodeId;
-  readonly answer: () => boolean;
+  readonly respond: () => boolean;
   /** Rounds between two keepalive bytes. */
   readonly periods: number;
   round: number;
@@ -26,11 +26,11 @@ const LATE_PERIODS_MAX = 3;
 /**
  * Keepalive bytes allowed at an interval that is new to a node. Few, since a growing cluster soon needs a longer one.
  */
-const FIRST_BEATS = 8;
+const INITIAL_BYTES_MAX = 8;
 
 export class KeepaliveResponder {
   readonly #clock: Clock;
-  readonly #onBeat: (nodeId: NodeId, nowMs: number) => number;
+  readonly #onHeartbeat: (nodeId: NodeId, nowMs: number) => number;
   readonly #expected = new Map<NodeId, Expected>();
   readonly #byRound = new Map<number, Set<Expected>>();
   /** The next round, which is due at this many periods on the monotonic clock. */
@@ -38,9 +38,9 @@ export class KeepaliveResponder {
   #timer: Timer | null = null;
 
   /** `onHeartbeat` returns the current number of periods between the node's heartbeats. */
-  constructor(clock: Clock, onBeat: (nodeId: NodeId, nowMs: number) => number) {
+  constructor(clock: Clock, onHeartbeat: (nodeId: NodeId, nowMs: number) => number) {
     this.#clock = clock;
-    this.#onBeat = onBeat;
+    this.#onHeartbeat = onHeartbeat;
   }
 
   /**
@@ -50,23 +50,23 @@ export class KeepaliveResponder {
    */
   expect(
     nodeId: NodeId,
-    watch: KeepaliveConnection | null | undefined,
+    connection: KeepaliveConnection | null | undefined,
     everyMs: number,
     heartbeatMs: number,
   ): number {
-    if (watch?.answer === undefined) return 0;
+    if (connection?.answer === undefined) return 0;
     const before = this.#expected.get(nodeId);
     if (before !== undefined) this.#byRound.get(before.round)?.delete(before);
     const round = Math.ceil(this.#clock.monotonicMs() / heartbeatMs);
     const periods = Math.round(everyMs / heartbeatMs);
-    const expected = { nodeId, answer: watch.answer, periods, round, misses: 0 };
+    const expected = { nodeId, respond: connection.answer, periods, round, misses: 0 };
     this.#expected.set(nodeId, expected);
-    this.#putOff(expected, periods);
+    this.#postpone(expected, periods);
     if (this.#timer === null) {
       this.#round = round;
       this.#arm(heartbeatMs);
     }
-    return before?.periods === periods ? KEEPALIVE_BYTES_MAX : FIRST_BEATS;
+    return before?.periods === periods ? KEEPALIVE_BYTES_MAX : INITIAL_BYTES_MAX;
   }
 
   /** Drops all nodes until they are expected again. */
@@ -77,7 +77,7 @@ export class KeepaliveResponder {
     this.#timer = null;
   }
 
-  #putOff(expected: Expected, rounds: number): void {
+  #postpone(expected: Expected, rounds: number): void {
     expected.round += rounds;
     const others = this.#byRound.get(expected.round);
     if (others === undefined) this.#byRound.set(expected.round, new Set([expected]));
@@ -87,24 +87,24 @@ export class KeepaliveResponder {
   #arm(heartbeatMs: number): void {
     const delayMs = Math.max(0, this.#round * heartbeatMs - this.#clock.monotonicMs());
     this.#timer = this.#clock.setTimer(delayMs, () => {
-      this.#answerRound();
+      this.#respondToRound();
       if (this.#expected.size > 0) this.#arm(heartbeatMs);
       else this.clear();
     });
   }
 
-  #answerRound(): void {
+  #respondToRound(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const expected of this.#byRound.get(this.#round) ?? []) {
-      if (expected.answer()) {
+      if (expected.respond()) {
         // Drop a node that is much slower than its role and the cluster size require: a new leader would not wait for
         // it.
-        const isTooSlow = this.#onBeat(expected.nodeId, nowMs) < expected.periods - 1;
+        const isTooSlow = this.#onHeartbeat(expected.nodeId, nowMs) < expected.periods - 1;
         if (isTooSlow) this.#expected.delete(expected.nodeId);
         // A late byte may only have been delayed in transit, with the node still on its schedule.
-        else this.#putOff(expected, Math.max(1, expected.periods - Math.min(1, expected.misses)));
+        else this.#postpone(expected, Math.max(1, expected.periods - Math.min(1, expected.misses)));
         expected.misses = 0;
-      } else if (expected.misses++ < LATE_PERIODS_MAX) this.#putOff(expected, 1);
+      } else if (expected.misses++ < LATE_PERIODS_MAX) this.#postpone(expected, 1);
       else this.#expected.delete(expected.nodeId);
     }
     this.#byRound.delete(this.#round++);

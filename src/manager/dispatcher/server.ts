@@ -48,7 +48,7 @@ export interface DispatcherDependencies {
   readonly random: Random;
   readonly log: Logger;
   /** Overrides the default heartbeat budget. */
-  readonly beatsASecond?: number;
+  readonly heartbeatsPerSecond?: number;
   /** The node of this leader. */
   readonly ownNode?: NodeId;
   /** Probes other managers' ports. If omitted, none is probed. */
@@ -66,8 +66,8 @@ interface OpenSession {
   readonly over: AbortController;
   wake: (() => void) | null;
   /** The token that authorizes the node's next keepalive connection; null if none is on offer. */
-  watchToken: string | null;
-  watch: KeepaliveConnection | null;
+  keepaliveToken: string | null;
+  keepalive: KeepaliveConnection | null;
 }
 
 /** Limit on messages queued for a slow worker. Beyond it the session ends and the worker opens a new one. */
@@ -75,7 +75,7 @@ const SESSION_QUEUE_MAX = 10_000;
 /** A worker that reads no message for this long loses its session. */
 const SESSION_STALL_MS = 30_000;
 /** Large messages written per event loop iteration: about 20 ms of work, where writing to all nodes takes seconds. */
-const LARGE_MESSAGES_A_TURN = 64;
+const LARGE_MESSAGES_PER_ITERATION = 64;
 
 function isLarge(message: SessionMessage): boolean {
   return message.kind === 'assignments' && message.put.length + message.remove.length > 32;
@@ -90,30 +90,32 @@ export class DispatcherServer {
   readonly #timer: StallTimer;
   #flushPlanned = false;
   readonly #pace = new BroadcastPace();
-  readonly #largeMessages = new Throttle(LARGE_MESSAGES_A_TURN);
-  readonly #shortBeats: KeepaliveResponder;
+  readonly #largeMessages = new Throttle(LARGE_MESSAGES_PER_ITERATION);
+  readonly #keepalives: KeepaliveResponder;
   /** Set while a broadcast is being delayed. */
-  #tellAll: Timer | null = null;
+  #broadcastTimer: Timer | null = null;
   readonly #reports: StatusBatcher;
   #peers: readonly ManagerPeer[] = [];
   readonly #nodes: NodeWrites;
 
   constructor(dependencies: DispatcherDependencies) {
     this.#dependencies = dependencies;
-    const { store, clock, beatsASecond, ownNode } = dependencies;
+    const { store, clock, heartbeatsPerSecond, ownNode } = dependencies;
     const [cluster] = store.all('cluster');
     const { heartbeatMs } = cluster?.spec ?? defaultClusterSpec;
     this.#reports = new StatusBatcher(dependencies.proposer, this.#abort.signal);
     this.#nodes = new NodeWrites(store, dependencies.proposer);
-    this.#shortBeats = new KeepaliveResponder(clock, (nodeId, nowMs) => this.#core.heard(nodeId, nowMs));
+    this.#keepalives = new KeepaliveResponder(clock, (nodeId, nowMs) =>
+      this.#core.keepaliveReceived(nodeId, nowMs),
+    );
     this.#core = new DispatcherCore(store, {
       heartbeatMs,
       nowMs: clock.monotonicMs(),
-      beatsASecond,
+      heartbeatsPerSecond,
       ownNode,
     });
-    const excuse = (lateMs: number): void => this.#core.excuse(lateMs, clock.monotonicMs());
-    this.#timer = new StallTimer(clock, () => this.#expire(), excuse);
+    const compensate = (lateMs: number): void => this.#core.compensateForPause(lateMs, clock.monotonicMs());
+    this.#timer = new StallTimer(clock, () => this.#expire(), compensate);
     this.#arm();
     const { isListening } = dependencies;
     if (isListening !== undefined)
@@ -138,31 +140,31 @@ export class DispatcherServer {
       if (change.table === 'cluster' && change.after !== null) {
         this.#core.setHeartbeat(change.after.spec.heartbeatMs);
         // Nodes learn the new period from their next full heartbeat.
-        this.#shortBeats.clear();
+        this.#keepalives.clear();
       }
       if (change.table !== 'node') continue;
       if (change.after === null) this.#end(change.before?.id, removed(change.id));
-      else this.#tellRole(change.before, change.after);
+      else this.#sendRole(change.before, change.after);
     }
-    if (changes.some((change) => change.table === 'node')) this.#tellPeers();
+    if (changes.some((change) => change.table === 'node')) this.#sendPeers();
     for (const change of changes)
-      if (change.table === 'cluster') this.#tellTrust(change.before, change.after);
+      if (change.table === 'cluster') this.#sendTrust(change.before, change.after);
     this.#flushSoon();
   }
 
-  #tellRole(before: ClusterNode | null, after: ClusterNode): void {
+  #sendRole(before: ClusterNode | null, after: ClusterNode): void {
     const session = this.#sessions.get(after.id);
     if (session === undefined || (before !== null && isDeepStrictEqual(roleOf(before), roleOf(after))))
       return;
     this.#send(session, roleOf(after));
   }
 
-  #tellTrust(before: Cluster | null, after: Cluster | null): void {
+  #sendTrust(before: Cluster | null, after: Cluster | null): void {
     if (after === null || (before !== null && isDeepStrictEqual(trustOf(before), trustOf(after)))) return;
     for (const session of this.#sessions.values()) this.#send(session, trustOf(after));
   }
 
-  #tellPeers(): void {
+  #sendPeers(): void {
     const before = JSON.stringify(this.#peers);
     this.#peers = managerPeers(this.#dependencies.store);
     if (JSON.stringify(this.#peers) === before) return;
@@ -201,7 +203,7 @@ export class DispatcherServer {
       leave();
       context.signal.removeEventListener('abort', leave);
       if (this.#sessions.get(nodeId) === session) this.#sessions.delete(nodeId);
-      this.#endWatch(session);
+      this.#closeKeepalive(session);
       log.info('session ended', { node: nodeId });
     }
   }
@@ -225,8 +227,8 @@ export class DispatcherServer {
       queue: [],
       over: new AbortController(),
       wake: null,
-      watchToken: null,
-      watch: null,
+      keepaliveToken: null,
+      keepalive: null,
     };
     this.#sessions.set(nodeId, session);
     this.#peers = managerPeers(store);
@@ -279,18 +281,20 @@ export class DispatcherServer {
     if (next === null) throw sessionOver();
     if (this.#core.confirm(nodeId, withdrawalOf(params))) this.#flushSoon();
     const { heartbeatMs } = this.#core;
-    const { nextMs, restMs, wantsWatch, mayBeShort } = next;
+    const { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes } = next;
     const session = this.#sessions.get(nodeId);
-    const shortBeats = mayBeShort ? this.#shortBeats.expect(nodeId, session?.watch, nextMs, heartbeatMs) : 0;
+    const shortBeats = allowsKeepaliveBytes
+      ? this.#keepalives.expect(nodeId, session?.keepalive, nextMs, heartbeatMs)
+      : 0;
     if (shortBeats > 0) {
       context.connection.allowSilence(silenceOf(nextMs, shortBeats, heartbeatMs));
       return { heartbeatMs, nextMs, shortBeats };
     }
-    context.connection.allowSilence(restMs);
-    if (mayBeShort) return { heartbeatMs, nextMs: nextHeartbeat(clock.monotonicMs(), nextMs) };
-    if (!wantsWatch || session === undefined) return { heartbeatMs, nextMs };
-    session.watchToken = randomBase36(random, 25);
-    return { heartbeatMs, nextMs, watch: `${nodeId}.${session.watchToken}` };
+    context.connection.allowSilence(extraSilenceMs);
+    if (allowsKeepaliveBytes) return { heartbeatMs, nextMs: nextHeartbeat(clock.monotonicMs(), nextMs) };
+    if (!offersKeepalive || session === undefined) return { heartbeatMs, nextMs };
+    session.keepaliveToken = randomBase36(random, 25);
+    return { heartbeatMs, nextMs, watch: `${nodeId}.${session.keepaliveToken}` };
   }
 
   /** Handles a liveness notice: the node's heartbeats get no response, and it may be about to reconnect. */
@@ -301,34 +305,38 @@ export class DispatcherServer {
   }
 
   /** Accepts a keepalive connection. False if its token was not offered. */
-  watch(token: string, watch: KeepaliveConnection): boolean {
+  acceptKeepalive(token: string, keepalive: KeepaliveConnection): boolean {
     const [nodeId, secret] = token.split('.') as [NodeId, string?];
     const session = this.#sessions.get(nodeId);
-    if (session === undefined || session.watchToken === null || session.watchToken !== secret) return false;
-    session.watchToken = null;
-    session.watch = watch;
-    this.#core.watched(nodeId);
-    void watch.lost.then((silentMs) => this.#watchLost(session, silentMs));
+    if (session === undefined || session.keepaliveToken === null || session.keepaliveToken !== secret)
+      return false;
+    session.keepaliveToken = null;
+    session.keepalive = keepalive;
+    this.#core.keepaliveOpened(nodeId);
+    void keepalive.lost.then((silentMs) => this.#keepaliveLost(session, silentMs));
     return true;
   }
 
   /**
    * Closes the keepalive connection of an ended session: it would only prove that the machine is up, not the daemon.
    */
-  #endWatch({ id, nodeId, watch }: OpenSession): void {
-    if (watch === null) return;
-    watch.close();
+  #closeKeepalive({ id, nodeId, keepalive }: OpenSession): void {
+    if (keepalive === null) return;
+    keepalive.close();
     if (!this.#core.isCurrent(nodeId, id)) return;
-    this.#core.unwatched(nodeId, this.#dependencies.clock.monotonicMs());
+    this.#core.keepaliveLost(nodeId, this.#dependencies.clock.monotonicMs());
     this.#arm();
   }
 
-  #watchLost(session: OpenSession, silentMs: number): void {
-    session.watch = null;
+  #keepaliveLost(session: OpenSession, silentMs: number): void {
+    session.keepalive = null;
     if (this.#sessions.get(session.nodeId) !== session) return;
-    this.#dependencies.log.debug('keepalive connection lost; waiting for a heartbeat', { node: session.nodeId, silentMs });
+    this.#dependencies.log.debug('keepalive connection lost; waiting for a heartbeat', {
+      node: session.nodeId,
+      silentMs,
+    });
     session.connection.allowSilence(0);
-    this.#core.unwatched(session.nodeId, this.#dependencies.clock.monotonicMs() - silentMs, silentMs > 0);
+    this.#core.keepaliveLost(session.nodeId, this.#dependencies.clock.monotonicMs() - silentMs, silentMs > 0);
     this.#arm();
   }
 
@@ -360,8 +368,8 @@ export class DispatcherServer {
   async stop(): Promise<void> {
     this.#abort.abort(notLeading());
     this.#timer.cancel();
-    this.#tellAll?.cancel();
-    this.#shortBeats.clear();
+    this.#broadcastTimer?.cancel();
+    this.#keepalives.clear();
     for (const nodeId of [...this.#sessions.keys()]) this.#end(nodeId, null);
     await this.#reports.settled;
     await this.#nodes.settled();
@@ -379,8 +387,8 @@ export class DispatcherServer {
         const keepsEngine =
           request.description.isEnginePending === true && node.description.runtimes.includes('docker');
         const description = keepsEngine ? node.description : request.description;
-        const said = [status, description, rpcAddress];
-        if (isDeepStrictEqual([node.status, node.description, node.rpcAddress], said)) return null;
+        const reported = [status, description, rpcAddress];
+        if (isDeepStrictEqual([node.status, node.description, node.rpcAddress], reported)) return null;
         const reached = rpcAddress === undefined ? {} : { rpcAddress };
         return { ...node, ...reached, status, description };
       },
@@ -403,16 +411,16 @@ export class DispatcherServer {
     const { store, clock } = this.#dependencies;
     const nowMs = clock.monotonicMs();
     const { isUrgent } = this.#core;
-    const tellsAll = nowMs >= this.#pace.nextMs(isUrgent);
-    const sets = this.#core.flush(store, accepts, tellsAll);
+    const broadcast = nowMs >= this.#pace.nextMs(isUrgent);
+    const sets = this.#core.flush(store, accepts, broadcast);
     for (const { nodeId, sessionId, messages } of sets) {
       const session = this.#sessions.get(nodeId);
       if (session === undefined || session.id !== sessionId) continue;
       for (const message of messages) this.#sendSet(session, message);
     }
-    if (tellsAll) this.#pace.told(nowMs, sets.length, isUrgent);
-    this.#tellAll?.cancel();
-    this.#tellAll = this.#core.isBehind
+    if (broadcast) this.#pace.recordBroadcast(nowMs, sets.length, isUrgent);
+    this.#broadcastTimer?.cancel();
+    this.#broadcastTimer = this.#core.isBehind
       ? clock.setTimer(this.#pace.nextMs(this.#core.isUrgent) - nowMs, () => this.#flushSoon())
       : null;
   }

@@ -13,7 +13,7 @@ const REPORTS_PENDING_MAX = 10_000;
 export class StatusBatcher {
   readonly #proposer: Proposer;
   readonly #signal: AbortSignal;
-  #gathering: { readonly actions: Action[]; readonly committed: Promise<void> } | null = null;
+  #nextBatch: { readonly actions: Action[]; readonly committed: Promise<void> } | null = null;
   /** Resolves when all batches so far have settled. */
   settled: Promise<void> = Promise.resolve();
 
@@ -24,21 +24,21 @@ export class StatusBatcher {
 
   /** Rejects with RESOURCE_EXHAUSTED or UNAVAILABLE if the worker must retry the report. */
   async commit(report: readonly Action[]): Promise<void> {
-    if (this.#gathering === null) {
+    if (this.#nextBatch === null) {
       const actions = [...report];
-      this.#gathering = { actions, committed: this.settled.then(() => this.#propose(actions)) };
-      this.settled = this.#gathering.committed.catch(() => {});
-    } else if (this.#gathering.actions.length + report.length > REPORTS_PENDING_MAX) {
+      this.#nextBatch = { actions, committed: this.settled.then(() => this.#propose(actions)) };
+      this.settled = this.#nextBatch.committed.catch(() => {});
+    } else if (this.#nextBatch.actions.length + report.length > REPORTS_PENDING_MAX) {
       throw new SwarmdError(
         'RESOURCE_EXHAUSTED',
         'too many status reports are waiting; send them again later',
       );
-    } else this.#gathering.actions.push(...report);
-    await this.#gathering.committed;
+    } else this.#nextBatch.actions.push(...report);
+    await this.#nextBatch.committed;
   }
 
   async #propose(actions: readonly Action[]): Promise<void> {
-    this.#gathering = null;
+    this.#nextBatch = null;
     const interruption = await proposeAll(this.#proposer, actions, this.#signal).catch((cause: unknown) => {
       throw toSwarmdError(cause);
     });

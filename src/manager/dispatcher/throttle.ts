@@ -1,11 +1,11 @@
 /** Spreads work over event loop iterations in FIFO order, so that heartbeats and requests are served in between. */
 export class Throttle {
-  readonly #each: number;
+  readonly #perIteration: number;
   readonly #waiting: (() => void)[] = [];
 
   /** Admits `perIteration` callers per event loop iteration. */
-  constructor(each: number) {
-    this.#each = each;
+  constructor(perIteration: number) {
+    this.#perIteration = perIteration;
   }
 
   /** Resolves in the check phase of this or a later iteration. */
@@ -15,7 +15,7 @@ export class Throttle {
   }
 
   #open(): void {
-    for (const resolve of this.#waiting.splice(0, this.#each)) resolve();
+    for (const resolve of this.#waiting.splice(0, this.#perIteration)) resolve();
     if (this.#waiting.length > 0) setImmediate(() => this.#open());
   }
 }

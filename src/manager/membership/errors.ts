@@ -31,14 +31,18 @@ export function noLeaderError({ members, memberId }: RaftStatus): SwarmdError {
 }
 
 /** Matches a manager's error, in this or a released version, for an unknown method, field or parameter. */
-const UNHEARD_OF = /^there is no API method |: unknown field; | has no parameter /;
+const UNSUPPORTED_REQUEST = /^there is no API method |: unknown field; | has no parameter /;
 
 /**
  * Translates the leader's error for a forwarded call. During an upgrade, an older leader may reject something that this
  * version supports; the error then advises upgrading rather than blaming the input.
  */
-export function leaderRefusal(error: unknown, method: LeaderMethod, params: unknown): unknown {
-  if (!(error instanceof SwarmdError) || !UNHEARD_OF.test(error.message) || !isKnownHere(method, params))
+export function translateLeaderError(error: unknown, method: LeaderMethod, params: unknown): unknown {
+  if (
+    !(error instanceof SwarmdError) ||
+    !UNSUPPORTED_REQUEST.test(error.message) ||
+    !isSupportedLocally(method, params)
+  )
     return error;
   return new SwarmdError(
     'FAILED_PRECONDITION',
@@ -47,7 +51,7 @@ export function leaderRefusal(error: unknown, method: LeaderMethod, params: unkn
   );
 }
 
-function isKnownHere(method: LeaderMethod, params: unknown): boolean {
+function isSupportedLocally(method: LeaderMethod, params: unknown): boolean {
   try {
     const { spec, services } = parseParams(method, params) as {
       readonly spec?: unknown;
@@ -81,16 +85,16 @@ export class BlockedNodes {
   }
 
   /** Calls `listener` with the ids now, and returns a function that calls it again if they have changed. */
-  teller(tell: (nodeIds: readonly string[]) => void): () => void {
-    let told: ReadonlySet<string> | null = null;
-    const look = (): void => {
+  notifier(listener: (nodeIds: readonly string[]) => void): () => void {
+    let notified: ReadonlySet<string> | null = null;
+    const check = (): void => {
       const ids = this.ids();
-      if (ids === told) return;
-      told = ids;
-      tell([...ids]);
+      if (ids === notified) return;
+      notified = ids;
+      listener([...ids]);
     };
-    look();
-    return look;
+    check();
+    return check;
   }
 
   has(nodeId: string): boolean {
@@ -98,7 +102,7 @@ export class BlockedNodes {
   }
 
   /** Throws PERMISSION_DENIED for a removed node. */
-  refuse(peer: PeerIdentity | null): void {
+  rejectIfBlocked(peer: PeerIdentity | null): void {
     if (peer === null || !this.has(peer.nodeId)) return;
     throw new SwarmdError('PERMISSION_DENIED', REMOVED_NODE, { details: { reason: 'removed' } });
   }

@@ -13,10 +13,10 @@ import type { StateView } from '../state/view.ts';
  * The actions that demote the managers with the given member ids. Node status is left to the dispatcher, since their
  * workers may already have sessions with this leader.
  */
-export function retirements(view: StateView, expelled: readonly number[]): Action[] {
+export function retirements(view: StateView, memberIds: readonly number[]): Action[] {
   const actions: Action[] = [];
   for (const node of view.all('node')) {
-    if (node.manager === undefined || !expelled.includes(node.manager.raftId)) continue;
+    if (node.manager === undefined || !memberIds.includes(node.manager.raftId)) continue;
     const { manager: _lost, ...rest } = node;
     const object: ClusterNode = { ...rest, spec: { ...node.spec, role: 'worker' } };
     actions.push({ kind: 'update', table: 'node', object, expect: node.meta.version });
@@ -27,9 +27,9 @@ export function retirements(view: StateView, expelled: readonly number[]): Actio
 /** Commits the {@link retirements} in one batch. */
 export async function retireForceRemoved(
   context: ApiContext,
-  expelled: readonly number[],
+  memberIds: readonly number[],
   signal: AbortSignal,
 ): Promise<void> {
-  if (expelled.length === 0) return;
-  await commitLatest(context, () => retirements(context.view, expelled), signal);
+  if (memberIds.length === 0) return;
+  await commitLatest(context, () => retirements(context.view, memberIds), signal);
 }

@@ -30,9 +30,9 @@ export const SAMPLE_GAP_MS = 3 * SAMPLE_INTERVAL_MS;
  * Warm-up time. A younger task counts as no busier than the average of the others, so that startup work (filling
  * caches, compiling) does not cause scaling.
  */
-export const SETTLED_MS = 60_000;
+export const WARM_UP_MS = 60_000;
 /** By default a service may double every minute, or add this many tasks if that is more. */
-export const GROW_LEAST = 4;
+export const SCALE_UP_STEP_MIN = 4;
 /**
  * Tolerated drift between the worker's and the leader's clock from one sample to the next. More means a clock was set.
  */
@@ -44,16 +44,16 @@ const ROUNDING = 1e-6;
 /** A task's cumulative stats, with their arrival time on the leader's monotonic clock. */
 export interface Sample {
   readonly stats: TaskStats;
-  readonly heardMs: number;
+  readonly receivedMs: number;
 }
 
 /** A task's usage: CPU in nano-CPUs, averaged since the previous sample, and memory in bytes. */
 export interface TaskUsage extends Readonly<Record<ScaledResource, number>> {
-  readonly isSettled: boolean;
+  readonly isWarm: boolean;
 }
 
 /** The result of one evaluation. */
-interface Look {
+interface Evaluation {
   readonly atMs: number;
   /** The replica count at that time; `needed` is the count that would have sufficed. */
   readonly replicas: number;
@@ -65,7 +65,7 @@ export interface SampleHistory {
   readonly sinceMs: number;
   /** The replica count after the last evaluation. */
   readonly replicas: number;
-  readonly looks: readonly Look[];
+  readonly evaluations: readonly Evaluation[];
 }
 
 export interface ScalingDecision {
@@ -73,7 +73,7 @@ export interface ScalingDecision {
   readonly replicas: number;
   readonly reason: string;
   readonly view: AutoscaleView;
-  readonly looks: SampleHistory;
+  readonly history: SampleHistory;
 }
 
 /** The usage of each running task that has two usable samples. */
@@ -82,57 +82,57 @@ export function usageOf(
   before: ReadonlyMap<string, Sample>,
   now: ReadonlyMap<string, Sample>,
 ): TaskUsage[] {
-  const uses: TaskUsage[] = [];
+  const usages: TaskUsage[] = [];
   for (const task of tasks) {
     const [from, to] = [before.get(task.id), now.get(task.id)];
     if (from === undefined || to === undefined || !isActive(task) || !isUp(task)) continue;
     // The sample times and the status time all come from the node's clock.
     if (from.stats.atMs < task.status.at) continue;
     const tookMs = to.stats.atMs - from.stats.atMs;
-    if (Math.abs(tookMs - (to.heardMs - from.heardMs)) > CLOCK_SLACK_MS) continue;
+    if (Math.abs(tookMs - (to.receivedMs - from.receivedMs)) > CLOCK_SLACK_MS) continue;
     const cpu = ((to.stats.cpuNanos - from.stats.cpuNanos) / tookMs) * 1_000;
     const memory = to.stats.memoryBytes;
     // A task's CPU counter drops when a child process exits without being waited for.
     if (!(cpu >= 0 && memory >= 0)) continue;
-    uses.push({ cpu, memory, isSettled: to.stats.atMs - task.status.at >= SETTLED_MS });
+    usages.push({ cpu, memory, isWarm: to.stats.atMs - task.status.at >= WARM_UP_MS });
   }
-  return uses;
+  return usages;
 }
 
 /** Evaluates the service at monotonic time `nowMs`. `before` is the history from the previous evaluation, if any. */
 export function decideScale(
   service: Service,
   config: AutoscaleConfig,
-  uses: readonly TaskUsage[],
+  usages: readonly TaskUsage[],
   nowMs: number,
   before: SampleHistory | null,
 ): ScalingDecision {
   const { mode, task } = service.spec;
   const replicas = mode.kind === 'replicated' ? mode.replicas : 0;
-  const asked = askedBy(config, task.resources, uses, replicas);
-  const update = updateInTheWay(service);
-  const needed = update === null ? asked.needed : Math.max(asked.needed, replicas);
-  const goesOn =
+  const demand = demandOf(config, task.resources, usages, replicas);
+  const update = blockingUpdate(service);
+  const needed = update === null ? demand.needed : Math.max(demand.needed, replicas);
+  const continues =
     before !== null &&
     before.replicas === replicas &&
-    nowMs - (before.looks.at(-1)?.atMs ?? 0) <= SAMPLE_GAP_MS;
+    nowMs - (before.evaluations.at(-1)?.atMs ?? 0) <= SAMPLE_GAP_MS;
   const keptMs = nowMs - Math.max(config.shrinkAfterMs, MINUTE_MS);
-  const kept = goesOn ? before.looks.filter(({ atMs }) => atMs >= keptMs) : [];
-  const looks = [...kept, { atMs: nowMs, replicas, needed }];
-  const sinceMs = goesOn ? before.sinceMs : nowMs;
-  const next = update === null ? nextNumber(config, looks, sinceMs) : replicas;
-  const lowForMs = nowMs - lowSince(looks, replicas, sinceMs);
-  const used = asked.texts.join(', ');
+  const kept = continues ? before.evaluations.filter(({ atMs }) => atMs >= keptMs) : [];
+  const evaluations = [...kept, { atMs: nowMs, replicas, needed }];
+  const sinceMs = continues ? before.sinceMs : nowMs;
+  const next = update === null ? nextReplicas(config, evaluations, sinceMs) : replicas;
+  const lowForMs = nowMs - lowSince(evaluations, replicas, sinceMs);
+  const used = demand.texts.join(', ');
   return {
     replicas: next,
     reason: next < replicas ? `${used}; below target for ${timeText(config.shrinkAfterMs)}` : used,
     view: {
-      needed: asked.needed,
-      measured: uses.length,
-      ...averages(uses),
-      held: update ?? unknownYet(uses) ?? heldBack(config, next, needed, lowForMs),
+      needed: demand.needed,
+      measured: usages.length,
+      ...averages(usages),
+      held: update ?? missingData(usages) ?? heldBack(config, next, needed, lowForMs),
     },
-    looks: { sinceMs, replicas: next, looks },
+    history: { sinceMs, replicas: next, evaluations },
   };
 }
 
@@ -152,7 +152,7 @@ export function withDecision(
   };
 }
 
-function updateInTheWay({ updateStatus }: Service): string | null {
+function blockingUpdate({ updateStatus }: Service): string | null {
   switch (updateStatus?.state) {
     case 'updating':
     case 'rollback_started':
@@ -166,10 +166,10 @@ function updateInTheWay({ updateStatus }: Service): string | null {
 }
 
 /** The replica count that the usage calls for, before limits, and a description of that usage. */
-function askedBy(
+function demandOf(
   config: AutoscaleConfig,
   resources: Service['spec']['task']['resources'],
-  uses: readonly TaskUsage[],
+  usages: readonly TaskUsage[],
   replicas: number,
 ): { readonly needed: number; readonly texts: readonly string[] } {
   const needs: number[] = [];
@@ -177,10 +177,10 @@ function askedBy(
   for (const resource of scaledResources) {
     const target = config[resource];
     const amount = target === undefined ? null : targetAmount(resource, target, resources);
-    if (target === undefined || amount === null || uses.length === 0) continue;
-    const counted = countedUses(uses, resource);
+    if (target === undefined || amount === null || usages.length === 0) continue;
+    const counted = countedUsages(usages, resource);
     needs.push(neededFor(sum(counted) / amount, replicas, Math.max(0, replicas - counted.length)));
-    texts.push(usageText(resource, average(uses, resource), target, resources));
+    texts.push(usageText(resource, average(usages, resource), target, resources));
   }
   return { needed: needs.length === 0 ? replicas : Math.max(...needs), texts };
 }
@@ -193,38 +193,42 @@ function neededFor(busy: number, replicas: number, unknown: number): number {
 }
 
 /** The usage values that count; none until at least one task has warmed up. */
-function countedUses(uses: readonly TaskUsage[], resource: ScaledResource): number[] {
-  const settled = uses.filter(({ isSettled }) => isSettled);
-  if (settled.length === 0) return [];
-  const usual = average(settled, resource);
-  return uses.map((use) => (use.isSettled ? use[resource] : Math.min(use[resource], usual)));
+function countedUsages(usages: readonly TaskUsage[], resource: ScaledResource): number[] {
+  const warm = usages.filter(({ isWarm }) => isWarm);
+  if (warm.length === 0) return [];
+  const usual = average(warm, resource);
+  return usages.map((use) => (use.isWarm ? use[resource] : Math.min(use[resource], usual)));
 }
 
-function nextNumber(config: AutoscaleConfig, looks: readonly Look[], sinceMs: number): number {
+function nextReplicas(config: AutoscaleConfig, evaluations: readonly Evaluation[], sinceMs: number): number {
   const { growMax, shrinkMax, shrinkAfterMs, max } = config;
-  const { atMs: nowMs, replicas, needed } = looks.at(-1) as Look;
-  const ofMinute = looks.filter(({ atMs }) => atMs > nowMs - MINUTE_MS).map((look) => look.replicas);
+  const { atMs: nowMs, replicas, needed } = evaluations.at(-1) as Evaluation;
+  const ofMinute = evaluations
+    .filter(({ atMs }) => atMs > nowMs - MINUTE_MS)
+    .map((evaluation) => evaluation.replicas);
   if (needed > replicas) {
     const least = Math.min(...ofMinute);
-    const most = least + (growMax ?? Math.max(least, GROW_LEAST));
+    const most = least + (growMax ?? Math.max(least, SCALE_UP_STEP_MIN));
     return Math.max(replicas, Math.min(needed, max, most));
   }
   if (nowMs - sinceMs < shrinkAfterMs) return replicas;
   const most = Math.max(...ofMinute);
   const least = most - (shrinkMax ?? Math.floor(most / 2));
-  const ofWindow = looks.filter(({ atMs }) => atMs >= nowMs - shrinkAfterMs).map((look) => look.needed);
+  const ofWindow = evaluations
+    .filter(({ atMs }) => atMs >= nowMs - shrinkAfterMs)
+    .map((evaluation) => evaluation.needed);
   return Math.min(replicas, withinBounds(config, Math.max(...ofWindow, least)));
 }
 
 /** The time since which fewer tasks would have sufficed. */
-function lowSince(looks: readonly Look[], replicas: number, sinceMs: number): number {
-  const last = looks.findLastIndex(({ needed }) => needed >= replicas);
-  return last < 0 ? sinceMs : (looks[last + 1]?.atMs ?? (looks.at(-1) as Look).atMs);
+function lowSince(evaluations: readonly Evaluation[], replicas: number, sinceMs: number): number {
+  const last = evaluations.findLastIndex(({ needed }) => needed >= replicas);
+  return last < 0 ? sinceMs : (evaluations[last + 1]?.atMs ?? (evaluations.at(-1) as Evaluation).atMs);
 }
 
-function unknownYet(uses: readonly TaskUsage[]): string | null {
-  if (uses.length === 0) return 'no task has reported stats yet';
-  return uses.some(({ isSettled }) => isSettled) ? null : 'its tasks are still warming up';
+function missingData(usages: readonly TaskUsage[]): string | null {
+  if (usages.length === 0) return 'no task has reported stats yet';
+  return usages.some(({ isWarm }) => isWarm) ? null : 'its tasks are still warming up';
 }
 
 /** Why the replica count differs from the needed one; '' if it does not. */
@@ -247,13 +251,13 @@ function timeText(ms: number): string {
   return seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
 }
 
-function averages(uses: readonly TaskUsage[]): Pick<AutoscaleView, 'nanoCpus' | 'memoryBytes'> {
-  if (uses.length === 0) return {};
-  return { nanoCpus: average(uses, 'cpu'), memoryBytes: average(uses, 'memory') };
+function averages(usages: readonly TaskUsage[]): Pick<AutoscaleView, 'nanoCpus' | 'memoryBytes'> {
+  if (usages.length === 0) return {};
+  return { nanoCpus: average(usages, 'cpu'), memoryBytes: average(usages, 'memory') };
 }
 
-function average(uses: readonly TaskUsage[], resource: ScaledResource): number {
-  return sum(uses.map((use) => use[resource])) / uses.length;
+function average(usages: readonly TaskUsage[], resource: ScaledResource): number {
+  return sum(usages.map((use) => use[resource])) / usages.length;
 }
 
 function sum(numbers: readonly number[]): number {

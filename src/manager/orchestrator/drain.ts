@@ -15,10 +15,10 @@ import { isUp } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
 /** The one of a slot's active tasks that keeps serving on a drained node until its replacement is up. */
-export function handingOver(view: StateView, service: Service, wanted: readonly Task[]): Task | undefined {
+export function drainingTask(view: StateView, service: Service, active: readonly Task[]): Task | undefined {
   if (service.spec.update.order !== 'start-first' || service.spec.mode.kind !== 'replicated')
     return undefined;
-  return wanted.find(
+  return active.find(
     (task) =>
       isUp(task) &&
       causeOf(view, task) === 'node-drained' &&
@@ -28,36 +28,39 @@ export function handingOver(view: StateView, service: Service, wanted: readonly 
 }
 
 /** Supervises a slot of a replicated service in which `leaving` is the {@link drainingTask}. */
-export function handOver(
-  draft: PlanBuilder,
+export function drainSlot(
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
-  wanted: readonly Task[],
+  active: readonly Task[],
   leaving: Task,
 ): void {
-  const others = wanted.filter((task) => task !== leaving);
+  const others = active.filter((task) => task !== leaving);
   const successor = others.at(-1);
   if (successor === undefined) {
     const restarts = leaving.specVersion === service.specVersion ? leaving.restarts : undefined;
-    const wish = { slot: leaving.slot, nodeId: '', desiredState: 'running' } as const;
-    createTask(draft, newTask(service, restarts === undefined ? wish : { ...wish, restarts }, draft.context));
+    const request = { slot: leaving.slot, nodeId: '', desiredState: 'running' } as const;
+    createTask(
+      builder,
+      newTask(service, restarts === undefined ? request : { ...request, restarts }, builder.context),
+    );
     return;
   }
   const { createdAt } = successor.meta;
   const isAwaited =
     !others.some(isUp) &&
-    isOnItsWay(view, successor) &&
-    !isDue(createdAt, UPDATE_START_DEADLINE_MS, draft.context.nowMs);
-  if (isAwaited) wakeBy(draft, createdAt + UPDATE_START_DEADLINE_MS);
-  else raiseDesired(draft, leaving, 'shutdown');
-  superviseSlot(draft, view, service, others);
+    isStarting(view, successor) &&
+    !isDue(createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs);
+  if (isAwaited) wakeBy(builder, createdAt + UPDATE_START_DEADLINE_MS);
+  else raiseDesired(builder, leaving, 'shutdown');
+  superviseSlot(builder, view, service, others);
 }
 
 function causeOf(view: StateView, task: Task): ReturnType<typeof restartCause> {
   return restartCause(task, view.get('node', task.nodeId));
 }
 
-function isOnItsWay(view: StateView, task: Task): boolean {
-  const hasNoPlace = task.nodeId === '' && task.status.error !== '';
-  return task.desiredState === 'running' && !hasNoPlace && causeOf(view, task) === null;
+function isStarting(view: StateView, task: Task): boolean {
+  const isUnschedulable = task.nodeId === '' && task.status.error !== '';
+  return task.desiredState === 'running' && !isUnschedulable && causeOf(view, task) === null;
 }

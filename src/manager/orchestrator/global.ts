@@ -40,29 +40,29 @@ export function nodeVerdict(service: Service): (node: ClusterNode) => NodeVerdic
 }
 
 export function planGlobal(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
-  for (const service of eachService(draft, view)) {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
     if (service.spec.mode.kind !== 'global') continue;
-    if (service.pendingDelete) removeAllTasks(draft, view, service);
-    else planService(draft, view, service);
+    if (service.pendingDelete) removeAllTasks(builder, view, service);
+    else planService(builder, view, service);
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
-function planService(draft: PlanBuilder, view: StateView, service: Service): void {
+function planService(builder: PlanBuilder, view: StateView, service: Service): void {
   const verdictOf = nodeVerdict(service);
   const slots = new Map<string, Slot>(slotsOf(view, service).map((slot) => [slot.key, slot]));
   for (const node of view.all('node')) {
     const slot = slots.get(node.id);
     slots.delete(node.id);
-    planNode(draft, view, service, node.id, slot, verdictOf(node));
+    planNode(builder, view, service, node.id, slot, verdictOf(node));
   }
   // The remaining slots belong to removed nodes.
-  for (const slot of slots.values()) stop(draft, slot, () => true);
+  for (const slot of slots.values()) stop(builder, slot, () => true);
 }
 
 function planNode(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   nodeId: NodeId,
@@ -71,24 +71,25 @@ function planNode(
 ): void {
   switch (verdict) {
     case 'stop':
-      if (slot !== undefined) stop(draft, slot, () => true);
+      if (slot !== undefined) stop(builder, slot, () => true);
       return;
     case 'keep':
-      if (slot !== undefined) stop(draft, slot, isTerminalState);
+      if (slot !== undefined) stop(builder, slot, isTerminalState);
       return;
     case 'run':
-      if (slot !== undefined && isOccupied(slot)) superviseSlot(draft, view, service, slot.active);
-      else createTask(draft, newTask(service, { slot: 0, nodeId, desiredState: 'running' }, draft.context));
+      if (slot !== undefined && isOccupied(slot)) superviseSlot(builder, view, service, slot.active);
+      else
+        createTask(builder, newTask(service, { slot: 0, nodeId, desiredState: 'running' }, builder.context));
   }
 }
 
 /** Shuts down the slot's active tasks whose state matches `which`. */
 function stop(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   slot: Slot,
   which: (state: Slot['tasks'][number]['status']['state']) => boolean,
 ): void {
   for (const task of slot.active) {
-    if (which(task.status.state)) raiseDesired(draft, task, 'shutdown');
+    if (which(task.status.state)) raiseDesired(builder, task, 'shutdown');
   }
 }

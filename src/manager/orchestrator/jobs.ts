@@ -30,26 +30,26 @@ import { byCreation, slotKey } from './slots.ts';
 import { newTask } from './task-factory.ts';
 
 export function planJobs(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
-  for (const service of eachService(draft, view)) {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
     const { mode } = service.spec;
     if (mode.kind !== 'replicated-job' && mode.kind !== 'global-job') continue;
     if (service.pendingDelete) {
-      removeAllTasks(draft, view, service);
+      removeAllTasks(builder, view, service);
       continue;
     }
-    const runs = runsOf(draft, view, service);
+    const runs = runsOf(builder, view, service);
     const { scheduleStatus } = service;
     if (scheduleStatus !== undefined && !isRunning(scheduleStatus)) continue;
-    const goesOn =
+    const isInProgress =
       mode.kind === 'global-job'
-        ? planGlobalJob(draft, view, service, runs)
-        : planReplicatedJob(draft, view, service, runs, mode);
-    if (goesOn || scheduleStatus === undefined) continue;
+        ? planGlobalJob(builder, view, service, runs)
+        : planReplicatedJob(builder, view, service, runs, mode);
+    if (isInProgress || scheduleStatus === undefined) continue;
     const outcome = runs.values().every((run) => run.completed) ? 'complete' : 'failed';
-    updateService(draft, withRunEnded(service, outcome, context.nowMs));
+    updateService(builder, withRunEnded(service, outcome, context.nowMs));
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
 /** The tasks of one slot or node in this iteration. */
@@ -58,19 +58,19 @@ interface Run {
   /** Completed, or failed with no attempts left; it does not run again. */
   readonly over: boolean;
   /** Tasks that are meant to complete but have not yet, oldest first. */
-  readonly wanted: readonly Task[];
+  readonly active: readonly Task[];
 }
 
-function isWanted(task: Task): boolean {
+function isIncomplete(task: Task): boolean {
   return taskStateRank[task.desiredState] <= taskStateRank.complete && task.status.state !== 'complete';
 }
 
 /** The runs of the current iteration, by slot or node. Also shuts down the tasks of older iterations. */
-function runsOf(draft: PlanBuilder, view: StateView, service: Service): Map<string, Run> {
+function runsOf(builder: PlanBuilder, view: StateView, service: Service): Map<string, Run> {
   const iteration = service.jobIteration ?? 0;
   const groups = new Map<string, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
-    if ((task.jobIteration ?? 0) !== iteration) raiseDesired(draft, task, 'shutdown');
+    if ((task.jobIteration ?? 0) !== iteration) raiseDesired(builder, task, 'shutdown');
     else if (task.desiredState !== 'remove') {
       const key = slotKey(service, task);
       groups.set(key, [...(groups.get(key) ?? []), task]);
@@ -78,70 +78,70 @@ function runsOf(draft: PlanBuilder, view: StateView, service: Service): Map<stri
   }
   const runs = new Map<string, Run>();
   for (const [key, tasks] of groups) {
-    const wanted = tasks.filter(isWanted).sort(byCreation);
+    const active = tasks.filter(isIncomplete).sort(byCreation);
     const completed = tasks.some((task) => task.status.state === 'complete');
-    const givenUp = wanted.length === 0 && tasks.some((task) => task.finished === true);
-    runs.set(key, { completed, over: completed || givenUp, wanted });
+    const givenUp = active.length === 0 && tasks.some((task) => task.finished === true);
+    runs.set(key, { completed, over: completed || givenUp, active });
   }
   return runs;
 }
 
 /** @returns whether the job is still in progress. */
 function planReplicatedJob(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   runs: ReadonlyMap<string, Run>,
   mode: { readonly maxConcurrent: number; readonly totalCompletions: number },
 ): boolean {
   const concurrent = mode.maxConcurrent === 0 ? mode.totalCompletions : mode.maxConcurrent;
-  let wanted = 0;
+  let activeSlots = 0;
   for (const run of runs.values()) {
-    if (!run.over && superviseSlot(draft, view, service, run.wanted)) wanted++;
+    if (!run.over && superviseSlot(builder, view, service, run.active)) activeSlots++;
   }
-  for (let slot = 0; slot < mode.totalCompletions && wanted < concurrent; slot++) {
+  for (let slot = 0; slot < mode.totalCompletions && activeSlots < concurrent; slot++) {
     const run = runs.get(String(slot));
-    if (run !== undefined && (run.over || run.wanted.length > 0)) continue;
-    createTask(draft, newTask(service, { slot, nodeId: '', desiredState: 'complete' }, draft.context));
-    wanted++;
+    if (run !== undefined && (run.over || run.active.length > 0)) continue;
+    createTask(builder, newTask(service, { slot, nodeId: '', desiredState: 'complete' }, builder.context));
+    activeSlots++;
   }
-  return wanted > 0;
+  return activeSlots > 0;
 }
 
 /** @returns whether the job is still in progress. */
 function planGlobalJob(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   runs: ReadonlyMap<string, Run>,
 ): boolean {
-  let goesOn = false;
+  let isInProgress = false;
   const verdictOf = nodeVerdict(service);
   const nodes = new Map<string, ClusterNode>([...view.all('node')].map((node) => [node.id, node]));
   for (const node of nodes.values()) {
     const run = runs.get(node.id);
     const verdict = verdictOf(node);
-    if (verdict === 'stop') stopRun(draft, run);
-    else if (verdict === 'run' && run !== undefined && (run.over || run.wanted.length > 0)) {
-      if (!run.over && superviseSlot(draft, view, service, run.wanted)) goesOn = true;
+    if (verdict === 'stop') stopRun(builder, run);
+    else if (verdict === 'run' && run !== undefined && (run.over || run.active.length > 0)) {
+      if (!run.over && superviseSlot(builder, view, service, run.active)) isInProgress = true;
     } else if (verdict === 'run') {
       // A node that has not reconnected to a new leader yet gets its task once it is ready.
-      goesOn = true;
+      isInProgress = true;
       if (node.status.state !== 'ready') continue;
-      const wish = { slot: 0, nodeId: node.id, desiredState: 'complete' } as const;
-      createTask(draft, newTask(service, wish, draft.context));
+      const request = { slot: 0, nodeId: node.id, desiredState: 'complete' } as const;
+      createTask(builder, newTask(service, request, builder.context));
     } else {
-      stopRun(draft, run, true);
-      if (run?.wanted.some((task) => !isTerminalState(task.status.state)) === true) goesOn = true;
+      stopRun(builder, run, true);
+      if (run?.active.some((task) => !isTerminalState(task.status.state)) === true) isInProgress = true;
     }
   }
-  for (const [key, run] of runs) if (!nodes.has(key)) stopRun(draft, run);
-  return goesOn;
+  for (const [key, run] of runs) if (!nodes.has(key)) stopRun(builder, run);
+  return isInProgress;
 }
 
 /** Shuts down the active tasks of a run; with `endedOnly`, only the terminated ones. */
-function stopRun(draft: PlanBuilder, run: Run | undefined, endedOnly = false): void {
-  for (const task of run?.wanted ?? []) {
-    if (!endedOnly || isTerminalState(task.status.state)) raiseDesired(draft, task, 'shutdown');
+function stopRun(builder: PlanBuilder, run: Run | undefined, endedOnly = false): void {
+  for (const task of run?.active ?? []) {
+    if (!endedOnly || isTerminalState(task.status.state)) raiseDesired(builder, task, 'shutdown');
   }
 }

@@ -20,5 +20,5 @@ export function placementCheck(placement: Placement): (node: ClusterNode) => boo
     constraints.ok &&
     constraintsHold(constraints.value, node) &&
     (placement.platforms.length === 0 ||
-      placement.platforms.some((wanted) => platformMatches(wanted, node.description.platform)));
+      placement.platforms.some((platform) => platformMatches(platform, node.description.platform)));
 }

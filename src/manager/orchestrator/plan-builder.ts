@@ -27,35 +27,35 @@ export function finishPlan({ actions, notes, wakes }: PlanBuilder): Plan {
 }
 
 /** Yields the services to plan, setting each as the builder's subject. */
-export function* eachService(draft: PlanBuilder, view: StateView): Generator<Service> {
-  for (const service of servicesOf(view, draft.context)) {
-    draft.subject = service.id;
+export function* eachService(builder: PlanBuilder, view: StateView): Generator<Service> {
+  for (const service of servicesOf(view, builder.context)) {
+    builder.subject = service.id;
     yield service;
   }
-  draft.subject = '';
+  builder.subject = '';
 }
 
 /** Requests that the current subject be planned again no later than `atMs`. */
-export function wakeBy(draft: PlanBuilder, atMs: number): void {
-  draft.wakes.set(draft.subject, Math.min(atMs, draft.wakes.get(draft.subject) ?? Infinity));
+export function wakeBy(builder: PlanBuilder, atMs: number): void {
+  builder.wakes.set(builder.subject, Math.min(atMs, builder.wakes.get(builder.subject) ?? Infinity));
 }
 
-export function createTask(draft: PlanBuilder, task: Task): void {
-  draft.actions.push({ kind: 'create', table: 'task', object: task });
+export function createTask(builder: PlanBuilder, task: Task): void {
+  builder.actions.push({ kind: 'create', table: 'task', object: task });
 }
 
-export function patchTask(draft: PlanBuilder, task: Task, patch: TaskPatch): void {
-  draft.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
+export function patchTask(builder: PlanBuilder, task: Task, patch: TaskPatch): void {
+  builder.actions.push({ kind: 'patch-task', id: task.id, patch, expect: null });
 }
 
 /** Raises the desired state, unless it is already that high. */
-export function raiseDesired(draft: PlanBuilder, task: Task, desiredState: DesiredState): void {
+export function raiseDesired(builder: PlanBuilder, task: Task, desiredState: DesiredState): void {
   if (taskStateRank[task.desiredState] < taskStateRank[desiredState]) {
-    patchTask(draft, task, { desiredState });
+    patchTask(builder, task, { desiredState });
   }
 }
 
 /** Replaces the service; rejected if it has changed since it was read. */
-export function updateService(draft: PlanBuilder, service: Service): void {
-  draft.actions.push({ kind: 'update', table: 'service', object: service, expect: service.meta.version });
+export function updateService(builder: PlanBuilder, service: Service): void {
+  builder.actions.push({ kind: 'update', table: 'service', object: service, expect: service.meta.version });
 }

@@ -21,21 +21,21 @@ import {
   wakeBy,
   type PlanBuilder,
 } from './plan-builder.ts';
-import { byCreation, isMadeByUpdate, isStopped, slotKey } from './slots.ts';
+import { byCreation, isCreatedByUpdate, isStopped, slotKey } from './slots.ts';
 
 export function planReaping(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
+  const builder = newPlanBuilder(context);
   const [cluster] = view.all('cluster');
   const { taskHistoryLimit, orphanAfterMs } = cluster?.spec ?? defaultClusterSpec;
   for (const node of nodesOf(view, context)) {
-    draft.subject = node.id;
-    orphanTasks(draft, view, node, orphanAfterMs);
+    builder.subject = node.id;
+    orphanTasks(builder, view, node, orphanAfterMs);
   }
   for (const id of context.scope?.services ?? serviceIds(view)) {
-    draft.subject = id;
-    reapService(draft, view, id, taskHistoryLimit);
+    builder.subject = id;
+    reapService(builder, view, id, taskHistoryLimit);
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
 /** The ids of all services, including deleted ones that still have tasks. */
@@ -46,24 +46,24 @@ function serviceIds(view: StateView): ReadonlySet<ServiceId> {
   return ids;
 }
 
-function reapService(draft: PlanBuilder, view: StateView, id: ServiceId, historyLimit: number): void {
+function reapService(builder: PlanBuilder, view: StateView, id: ServiceId, historyLimit: number): void {
   const service = view.get('service', id);
   const ended: Task[] = [];
   let left = 0;
   for (const task of view.tasksOfService(id)) {
     left++;
     if (isDisposable(view, task, service)) {
-      drop(draft, task);
+      drop(builder, task);
       left--;
-    } else if (service === undefined) raiseDesired(draft, task, 'remove');
+    } else if (service === undefined) raiseDesired(builder, task, 'remove');
     else if (isHistory(task)) ended.push(task);
   }
   if (service === undefined) return;
-  trimHistory(draft, view, service, ended, historyLimit);
+  trimHistory(builder, view, service, ended, historyLimit);
   if (!service.pendingDelete || left > 0) return;
-  draft.actions.push({ kind: 'delete', table: 'service', id, expect: service.meta.version });
+  builder.actions.push({ kind: 'delete', table: 'service', id, expect: service.meta.version });
   if (view.get('credential', id) !== undefined) {
-    draft.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
+    builder.actions.push({ kind: 'delete', table: 'credential', id, expect: null });
   }
 }
 
@@ -73,12 +73,12 @@ function push<K>(groups: Map<K, Task[]>, key: K, task: Task): void {
   else group.push(task);
 }
 
-function drop(draft: PlanBuilder, task: Task): void {
-  draft.actions.push({ kind: 'delete', table: 'task', id: task.id, expect: null });
+function drop(builder: PlanBuilder, task: Task): void {
+  builder.actions.push({ kind: 'delete', table: 'task', id: task.id, expect: null });
 }
 
 /** Whether the desired state is SHUTDOWN or REMOVE. */
-function isToEnd(task: Task): boolean {
+function isShuttingDown(task: Task): boolean {
   return taskStateRank[task.desiredState] >= taskStateRank.shutdown;
 }
 
@@ -88,7 +88,7 @@ function isToEnd(task: Task): boolean {
  */
 function isDisposable(view: StateView, task: Task, service: Service | undefined): boolean {
   const leaves = service === undefined || task.desiredState === 'remove';
-  if (!leaves && !isToEnd(task)) return false;
+  if (!leaves && !isShuttingDown(task)) return false;
   if (leaves && isStopped(task)) return true;
   if (isStopped(task) && !isTerminalState(task.status.state)) return task.update === undefined;
   return task.nodeId !== '' && view.get('node', task.nodeId) === undefined;
@@ -101,7 +101,7 @@ function isHistory(task: Task): boolean {
 
 /** Deletes the oldest terminated tasks of each slot that has more than `limit` tasks. A negative limit keeps all. */
 function trimHistory(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   ended: Task[],
@@ -110,8 +110,8 @@ function trimHistory(
   if (limit < 0 || ended.length === 0) return;
   const slots = new Map<string, Task[]>();
   for (const task of ended) push(slots, slotKey(service, task), task);
-  const crowded = [...slots.values()].some((tasks) => tasks.length >= limit);
-  if (!crowded) return;
+  const isAtLimit = [...slots.values()].some((tasks) => tasks.length >= limit);
+  if (!isAtLimit) return;
 
   const counts = new Map<string, number>();
   const newest = new Map<string, Task>();
@@ -126,7 +126,7 @@ function trimHistory(
     for (const task of tasks.sort(byAge)) {
       if (excess <= 0) break;
       if (isCounted(service, task) || (task.finished === true && newest.get(key) === task)) continue;
-      drop(draft, task);
+      drop(builder, task);
       excess--;
     }
   }
@@ -141,23 +141,23 @@ function byAge(a: Task, b: Task): number {
 function isCounted(service: Service, task: Task): boolean {
   const status = service.updateStatus;
   if (status?.state !== 'updating' && status?.state !== 'rollback_started') return false;
-  return isMadeByUpdate(service, status, task);
+  return isCreatedByUpdate(service, status, task);
 }
 
 /** Orphans the tasks of a node that has been DOWN for too long. */
-function orphanTasks(draft: PlanBuilder, view: StateView, node: ClusterNode, orphanAfterMs: number): void {
+function orphanTasks(builder: PlanBuilder, view: StateView, node: ClusterNode, orphanAfterMs: number): void {
   if (node.status.state !== 'down') return;
-  const { nowMs } = draft.context;
+  const { nowMs } = builder.context;
   const since = node.status.since ?? node.meta.updatedAt;
   for (const task of view.tasksOfNode(node.id)) {
     const rank = taskStateRank[task.status.state];
     if (rank < taskStateRank.assigned || rank > taskStateRank.running) continue;
-    const dueMs = surelyDueAt(since, orphanAfterMs, draft.context);
+    const dueMs = surelyDueAt(since, orphanAfterMs, builder.context);
     if (nowMs < dueMs) {
-      wakeBy(draft, dueMs);
+      wakeBy(builder, dueMs);
       return;
     }
     const message = 'the node was down for too long; the task is given up';
-    patchTask(draft, task, { status: { ...task.status, state: 'orphaned', at: nowMs, message } });
+    patchTask(builder, task, { status: { ...task.status, state: 'orphaned', at: nowMs, message } });
   }
 }

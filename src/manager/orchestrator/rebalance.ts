@@ -38,24 +38,24 @@ import { newTask } from './task-factory.ts';
 
 /** Completes the moves in progress, and starts new ones. */
 export function planRebalancing(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
-  for (const service of eachService(draft, view)) {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
     if (service.pendingDelete || service.spec.mode.kind !== 'replicated') continue;
     if (service.spec.rebalance === undefined && !hasMoved(view, service)) continue;
     const slots = slotsOf(view, service);
     const moving = slots.filter((slot) => slot.active.some((task) => task.movedFrom !== undefined));
-    const planned = draft.actions.length;
-    const underWay = moving.filter((slot) => followMove(draft, view, service, slot)).length;
+    const planned = builder.actions.length;
+    const inProgress = moving.filter((slot) => followMove(builder, view, service, slot)).length;
     // Wait for the next iteration, whose state shows whether the finished moves failed and what they freed.
-    if (draft.actions.length > planned) continue;
+    if (builder.actions.length > planned) continue;
     const config = service.spec.rebalance;
-    if (config === undefined || underWay >= config.maxMoves) continue;
-    if (isSettled(draft, view, service, config, slots)) {
+    if (config === undefined || inProgress >= config.maxMoves) continue;
+    if (isSettled(builder, view, service, config, slots)) {
       const usage = view.derived(clusterUsage);
-      usage.attempt(() => beginMoves({ draft, usage, service, config }, view, slots, underWay));
+      usage.attempt(() => beginMoves({ builder, usage, service, config }, view, slots, inProgress));
     }
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
 /** Whether any task came from a move. A service that has turned rebalancing off may still have moves to finish. */
@@ -70,31 +70,31 @@ function isUpdating(service: Service): boolean {
 }
 
 /** Finishes a move that has succeeded or failed. @returns whether it is still in progress. */
-function followMove(draft: PlanBuilder, view: StateView, service: Service, slot: Slot): boolean {
+function followMove(builder: PlanBuilder, view: StateView, service: Service, slot: Slot): boolean {
   const task = slot.active.findLast((one) => one.movedFrom !== undefined);
   const old = task?.movedFrom === undefined ? undefined : view.get('task', task.movedFrom);
   // Once the old task is shutting down, the move is over.
   if (task === undefined || old === undefined || !slot.active.includes(old)) return false;
   if (isUp(task)) {
-    raiseDesired(draft, old, 'shutdown');
+    raiseDesired(builder, old, 'shutdown');
     return false;
   }
   const deadline = task.meta.createdAt + UPDATE_START_DEADLINE_MS;
-  const isLate = isDue(task.meta.createdAt, UPDATE_START_DEADLINE_MS, draft.context.nowMs);
+  const isLate = isDue(task.meta.createdAt, UPDATE_START_DEADLINE_MS, builder.context.nowMs);
   const cannotBePlaced = task.status.state === 'pending' && task.status.error !== '';
   const isOver = isTerminalState(task.status.state) || isLate || cannotBePlaced || isUpdating(service);
   // If the old task has terminated too, the restart policy replaces it.
   if (isOver || !isUp(old)) {
-    raiseDesired(draft, task, 'shutdown');
+    raiseDesired(builder, task, 'shutdown');
     return false;
   }
-  wakeBy(draft, deadline);
+  wakeBy(builder, deadline);
   return true;
 }
 
 /** Whether every slot is up, no update is in progress, and no move failed recently. */
 function isSettled(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   config: RebalanceConfig,
@@ -105,17 +105,17 @@ function isSettled(
   if (occupied.length !== service.spec.mode.replicas) return false;
   if (!occupied.every((slot) => slot.active.some(isUp))) return false;
   for (const task of view.tasksOfService(service.id)) {
-    if (task.movedFrom === undefined || isWantedOrStoppedWell(view, task)) continue;
+    if (task.movedFrom === undefined || isSuccessfulMove(view, task)) continue;
     const at = task.meta.updatedAt;
-    if (isDue(at, config.cooldownMs, draft.context.nowMs)) continue;
-    wakeBy(draft, at + config.cooldownMs);
+    if (isDue(at, config.cooldownMs, builder.context.nowMs)) continue;
+    wakeBy(builder, at + config.cooldownMs);
     return false;
   }
   return true;
 }
 
 /** Whether a move did not fail: its task is still desired, or the task it came from was stopped. */
-function isWantedOrStoppedWell(view: StateView, task: Task): boolean {
+function isSuccessfulMove(view: StateView, task: Task): boolean {
   if (task.desiredState === 'running') return true;
   const old = task.movedFrom === undefined ? undefined : view.get('task', task.movedFrom);
   return old === undefined || isStopped(old) || old.desiredState !== 'running';
@@ -123,28 +123,28 @@ function isWantedOrStoppedWell(view: StateView, task: Task): boolean {
 
 /** The context for rebalancing one service. */
 interface Work {
-  readonly draft: PlanBuilder;
+  readonly builder: PlanBuilder;
   readonly usage: ClusterUsage;
   readonly service: Service;
   readonly config: RebalanceConfig;
 }
 
-function beginMoves(work: Work, view: StateView, slots: readonly Slot[], underWay: number): void {
+function beginMoves(work: Work, view: StateView, slots: readonly Slot[], inProgress: number): void {
   const { usage, service, config } = work;
-  const still = slots.flatMap((slot) => {
+  const movable = slots.flatMap((slot) => {
     const task = slot.active.length === 1 ? slot.active[0] : undefined;
     return task !== undefined && isUp(task) && homesOf(view, task).length === 0 ? [task] : [];
   });
-  const sample = still[0];
+  const sample = movable[0];
   if (sample === undefined) return;
   // A task that is stopping, or running beside its replacement, is counted twice. Wait until it is gone.
   const counted = usage.nodes.reduce((sum, info) => sum + tasksOf(info, service.id), 0);
   if (counted !== slots.filter(isOccupied).length) return;
   const moved = new Set<Task>();
-  for (let toBegin = config.maxMoves - underWay; toBegin > 0; toBegin--) {
+  for (let toBegin = config.maxMoves - inProgress; toBegin > 0; toBegin--) {
     const target = bestTarget(work, sample);
     if (target === null) return;
-    const source = still
+    const source = movable
       .flatMap((task) => {
         const info = moved.has(task) || task.nodeId === '' ? undefined : usage.get(task.nodeId);
         return info === undefined ? [] : [{ task, info, gain: gainOf(work, info, target) }];
@@ -157,8 +157,8 @@ function beginMoves(work: Work, view: StateView, slots: readonly Slot[], underWa
 }
 
 /** The node that the scheduler would pick for the next task, among those past their cooldown. */
-function bestTarget({ draft, usage, service, config }: Work, sample: Task): NodeInfo | null {
-  const { nowMs } = draft.context;
+function bestTarget({ builder, usage, service, config }: Work, sample: Task): NodeInfo | null {
+  const { nowMs } = builder.context;
   const probe = { ...sample, spec: service.spec.task, specVersion: service.specVersion };
   const pipeline = preparePipeline(probe, usage);
   const version = versionKey(probe);
@@ -166,7 +166,7 @@ function bestTarget({ draft, usage, service, config }: Work, sample: Task): Node
     if (!pipeline.accepts(info) || recentFailures(info, version, nowMs) >= FAILURES_MIN) return false;
     const since = Math.max(info.node.status.since ?? 0, info.node.meta.updatedAt);
     if (isDue(since, config.cooldownMs, nowMs)) return true;
-    wakeBy(draft, since + config.cooldownMs);
+    wakeBy(builder, since + config.cooldownMs);
     return false;
   };
   const keys = probe.spec.placement.preferences.map((preference) => preference.spread);
@@ -193,16 +193,16 @@ function gainOf({ usage, service }: Work, source: NodeInfo, target: NodeInfo): n
   return tasksOf(source, service.id) - tasksOf(target, service.id);
 }
 
-function move({ draft, usage, service }: Work, old: Task, source: NodeInfo, target: NodeInfo): void {
+function move({ builder, usage, service }: Work, old: Task, source: NodeInfo, target: NodeInfo): void {
   const task = newTask(
     service,
     { slot: old.slot, nodeId: target.node.id, desiredState: 'running', movedFrom: old.id },
-    draft.context,
+    builder.context,
   );
-  createTask(draft, task);
+  createTask(builder, task);
   usage.place(target, task);
   usage.displace(source, old);
-  draft.notes.push({
+  builder.notes.push({
     message: 'moving task to rebalance its service',
     fields: { service: service.spec.name, slot: old.slot, from: source.node.id, to: target.node.id },
   });

@@ -15,64 +15,64 @@ import {
   raiseDesired,
   type PlanBuilder,
 } from './plan-builder.ts';
-import { handingOver, handOver } from './drain.ts';
+import { drainingTask, drainSlot } from './drain.ts';
 import { superviseSlot } from './restart.ts';
 import { keepOrder } from './scale-down.ts';
 import { isOccupied, slotsOf } from './slots.ts';
 import { newTask, taskLike } from './task-factory.ts';
 
 /** Tasks created or removed per service and iteration, so that the leader can serve heartbeats in between. */
-const TURN_TASKS_MAX = 10_000;
+const TASKS_PER_ITERATION_MAX = 10_000;
 
 export function planReplicated(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
-  for (const service of eachService(draft, view)) {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
     if (service.spec.mode.kind !== 'replicated') continue;
-    if (service.pendingDelete) removeAllTasks(draft, view, service);
-    else planService(draft, view, service, service.spec.mode.replicas);
+    if (service.pendingDelete) removeAllTasks(builder, view, service);
+    else planService(builder, view, service, service.spec.mode.replicas);
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
 /**
  * Marks the service's tasks for removal, up to the limit. Those changes dirty the service, so the next iteration goes
  * on.
  */
-export function removeAllTasks(draft: PlanBuilder, view: StateView, service: Service): void {
-  const end = draft.actions.length + TURN_TASKS_MAX;
+export function removeAllTasks(builder: PlanBuilder, view: StateView, service: Service): void {
+  const end = builder.actions.length + TASKS_PER_ITERATION_MAX;
   for (const task of view.tasksOfService(service.id)) {
-    if (draft.actions.length === end) return;
-    raiseDesired(draft, task, 'remove');
+    if (builder.actions.length === end) return;
+    raiseDesired(builder, task, 'remove');
   }
 }
 
-function planService(draft: PlanBuilder, view: StateView, service: Service, replicas: number): void {
+function planService(builder: PlanBuilder, view: StateView, service: Service, replicas: number): void {
   const slots = slotsOf(view, service);
   const occupied = slots.filter(isOccupied);
   const kept = occupied.length > replicas ? keepOrder(view, service, occupied).slice(0, replicas) : occupied;
   for (const { active } of kept) {
-    const leaving = handingOver(view, service, active);
-    if (leaving === undefined) superviseSlot(draft, view, service, active);
-    else handOver(draft, view, service, active, leaving);
+    const leaving = drainingTask(view, service, active);
+    if (leaving === undefined) superviseSlot(builder, view, service, active);
+    else drainSlot(builder, view, service, active, leaving);
   }
 
   const used = new Set(kept.map((slot) => slot.number));
-  const reached = Math.min(replicas, used.size + TURN_TASKS_MAX);
-  let made: Task | undefined;
+  const reached = Math.min(replicas, used.size + TASKS_PER_ITERATION_MAX);
+  let created: Task | undefined;
   for (let number = 1; used.size < reached; number++) {
     if (used.has(number)) continue;
     used.add(number);
-    made =
-      made === undefined
-        ? newTask(service, { slot: number, nodeId: '', desiredState: 'running' }, draft.context)
-        : taskLike(made, number, draft.context);
-    createTask(draft, made);
+    created =
+      created === undefined
+        ? newTask(service, { slot: number, nodeId: '', desiredState: 'running' }, builder.context)
+        : taskLike(created, number, builder.context);
+    createTask(builder, created);
   }
   // The new tasks dirty the service, so the next iteration creates more.
   if (reached < replicas) return;
   // Remove unused slots, including their history.
   for (const slot of slots) {
     if (used.has(slot.number)) continue;
-    for (const task of slot.tasks) raiseDesired(draft, task, 'remove');
+    for (const task of slot.tasks) raiseDesired(builder, task, 'remove');
   }
 }

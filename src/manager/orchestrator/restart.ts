@@ -103,8 +103,8 @@ function isNodeGone(task: Task, node: ClusterNode | undefined): boolean {
 function predecessor(view: StateView, task: Task, context: PlanContext): Task | null {
   const earlierId = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
   const before = earlierId === undefined ? undefined : view.get('task', earlierId);
-  if (!isOutOfTheWay(view, before, context)) return before as Task;
-  return isOutOfTheWay(view, task, context) ? null : task;
+  if (!isGone(view, before, context)) return before as Task;
+  return isGone(view, task, context) ? null : task;
 }
 
 /**
@@ -112,22 +112,22 @@ function predecessor(view: StateView, task: Task, context: PlanContext): Task | 
  * once.
  */
 function replacement(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   task: Task,
   cause: RestartCause,
 ): Task {
-  const { context } = draft;
+  const { context } = builder;
   const node = nodeOf(view, task);
   const delayed = cause === 'ended' && !isNodeGone(task, node);
   // A removed node will never report, so wait until it has fenced the task itself.
-  const isUnheard = cause === 'node-lost' && node === undefined && isFenced(task);
-  const delayMs = isUnheard ? fenceMs(view, task) : task.spec.restart.delayMs;
+  const isFencedOnRemovedNode = cause === 'node-lost' && node === undefined && isFenced(task);
+  const delayMs = isFencedOnRemovedNode ? fenceMs(view, task) : task.spec.restart.delayMs;
   const from = delayed ? endedAt(task) : context.nowMs;
-  const notBefore = delayed || isUnheard ? from + delayMs : context.nowMs;
+  const notBefore = delayed || isFencedOnRemovedNode ? from + delayMs : context.nowMs;
   const before = predecessor(view, task, context);
-  const waits = before !== null || isUnheard || (delayed && !isDue(from, delayMs, context.nowMs));
+  const waits = before !== null || isFencedOnRemovedNode || (delayed && !isDue(from, delayMs, context.nowMs));
   const restarts = historyAfter(service, task, cause);
   return newTask(
     service,
@@ -154,29 +154,29 @@ export function runningState(service: Service): 'running' | 'complete' {
  * @returns whether the slot still has an active task; false once its last one has finished for good.
  */
 export function superviseSlot(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
-  wanted: readonly Task[],
+  active: readonly Task[],
 ): boolean {
-  for (const task of wanted.slice(0, -1)) {
-    if (restartCause(task, nodeOf(view, task)) !== null) raiseDesired(draft, task, 'shutdown');
+  for (const task of active.slice(0, -1)) {
+    if (restartCause(task, nodeOf(view, task)) !== null) raiseDesired(builder, task, 'shutdown');
   }
-  const task = wanted.at(-1);
+  const task = active.at(-1);
   if (task === undefined) return false;
   const node = nodeOf(view, task);
   const cause = restartCause(task, node);
   if (cause === null) return true;
   if (!mayRestart(task, cause, runningState(service) === 'complete')) {
-    patchTask(draft, task, { desiredState: 'shutdown', finished: true });
-    return wanted.length > 1;
+    patchTask(builder, task, { desiredState: 'shutdown', finished: true });
+    return active.length > 1;
   }
-  if (cause === 'ended' && !isNodeGone(task, node) && isStillDelayed(task, draft.context.nowMs)) {
-    wakeBy(draft, task.delayedStart?.notBefore ?? draft.context.nowMs);
+  if (cause === 'ended' && !isNodeGone(task, node) && isStillDelayed(task, builder.context.nowMs)) {
+    wakeBy(builder, task.delayedStart?.notBefore ?? builder.context.nowMs);
     return true;
   }
-  createTask(draft, replacement(draft, view, service, task, cause));
-  patchTask(draft, task, { desiredState: 'shutdown' });
+  createTask(builder, replacement(builder, view, service, task, cause));
+  patchTask(builder, task, { desiredState: 'shutdown' });
   return true;
 }
 
@@ -185,7 +185,7 @@ function nodeOf(view: StateView, task: Task): ClusterNode | undefined {
 }
 
 /** Whether the predecessor no longer blocks a start: it has stopped, or its node is lost and any fence has expired. */
-function isOutOfTheWay(view: StateView, before: Task | undefined, context: PlanContext): boolean {
+function isGone(view: StateView, before: Task | undefined, context: PlanContext): boolean {
   if (before === undefined || isStopped(before)) return true;
   if (before.nodeId === '') return false;
   const node = view.get('node', before.nodeId);
@@ -199,39 +199,39 @@ function fenceEnd(view: StateView, node: ClusterNode, task: Task, context: PlanC
 
 /** Starts the replacements whose delay has passed and whose predecessor has stopped or timed out. */
 export function planDelayedStarts(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
-  for (const service of eachService(draft, view)) {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
     if (service.pendingDelete) continue;
     for (const task of view.tasksOfService(service.id)) {
       if (task.desiredState === 'ready' && !isTerminalState(task.status.state))
-        startWhenDue(draft, view, service, task);
+        startWhenDue(builder, view, service, task);
     }
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
-function startWhenDue(draft: PlanBuilder, view: StateView, service: Service, task: Task): void {
-  const { context } = draft;
+function startWhenDue(builder: PlanBuilder, view: StateView, service: Service, task: Task): void {
+  const { context } = builder;
   const { createdAt } = task.meta;
   const { notBefore, afterTask } = task.delayedStart ?? { notBefore: createdAt, afterTask: null };
   if (!isDue(createdAt, notBefore - createdAt, context.nowMs)) {
-    wakeBy(draft, notBefore);
+    wakeBy(builder, notBefore);
     return;
   }
   const before = afterTask === null ? undefined : view.get('task', afterTask);
-  if (before !== undefined && !isOutOfTheWay(view, before, context)) {
+  if (before !== undefined && !isGone(view, before, context)) {
     if (isFenced(before)) {
       // No timeout: wait until the node reports the stop, or has been lost for the fencing time.
       const node = view.get('node', before.nodeId);
-      if (node !== undefined && isLost(node)) wakeBy(draft, fenceEnd(view, node, before, context));
+      if (node !== undefined && isLost(node)) wakeBy(builder, fenceEnd(view, node, before, context));
       return;
     }
     // Two tasks must not write to one volume, however long the old one takes to stop.
     if ((task.nodeId === '' || task.nodeId === before.nodeId) && sharesLocalVolume(task, before)) return;
     if (!isDue(createdAt, STOP_WAIT_MS, context.nowMs)) {
-      wakeBy(draft, createdAt + STOP_WAIT_MS);
+      wakeBy(builder, createdAt + STOP_WAIT_MS);
       return;
     }
   }
-  raiseDesired(draft, task, runningState(service));
+  raiseDesired(builder, task, runningState(service));
 }

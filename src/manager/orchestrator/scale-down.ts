@@ -19,7 +19,7 @@ interface Entry {
 type Placed = Entry & { readonly node: ClusterNode };
 
 /** Tie-breaker: keep running slots first, then the lowest numbers. */
-function byWorth(a: Entry, b: Entry): number {
+function byKeepPriority(a: Entry, b: Entry): number {
   return Number(b.isRunning) - Number(a.isRunning) || a.slot.number - b.slot.number;
 }
 
@@ -29,13 +29,13 @@ export function keepOrder(view: StateView, service: Service, slots: readonly Slo
     const task = slot.active.find(({ status }) => status.state === 'running') ?? slot.active.at(-1);
     return { slot, node: view.get('node', task?.nodeId ?? ''), isRunning: task?.status.state === 'running' };
   });
-  entries.sort(byWorth);
+  entries.sort(byKeepPriority);
   const { placement } = service.spec.task;
   const isPacked = strategyOf(view, placement) === 'binpack';
   const order = (placed: readonly Placed[], [key, ...inner]: readonly string[]): readonly Placed[] => {
     const groups = Map.groupBy(placed, ({ node }) => (key === undefined ? node.id : spreadValue(key, node)));
-    if (key !== undefined) return inTurns([...groups.values()].map((group) => order(group, inner)));
-    return isPacked ? fullestFirst(view, groups) : inTurns([...groups.values()]);
+    if (key !== undefined) return roundRobin([...groups.values()].map((group) => order(group, inner)));
+    return isPacked ? fullestFirst(view, groups) : roundRobin([...groups.values()]);
   };
   const placed = entries.filter((entry): entry is Placed => entry.node !== undefined);
   const keys = placement.preferences.map(({ spread }) => spread);
@@ -45,9 +45,11 @@ export function keepOrder(view: StateView, service: Service, slots: readonly Slo
 }
 
 /** Round-robin over the groups, so that the largest groups lose slots first. */
-function inTurns(groups: readonly (readonly Placed[])[]): Placed[] {
-  const turns = groups.flatMap((group) => group.map((entry, turn) => ({ entry, turn })));
-  return turns.sort((a, b) => a.turn - b.turn || byWorth(a.entry, b.entry)).map(({ entry }) => entry);
+function roundRobin(groups: readonly (readonly Placed[])[]): Placed[] {
+  const rounds = groups.flatMap((group) => group.map((entry, round) => ({ entry, round })));
+  return rounds
+    .sort((a, b) => a.round - b.round || byKeepPriority(a.entry, b.entry))
+    .map(({ entry }) => entry);
 }
 
 /** Orders by the node's task count over all services, with slots that are not running last. */

@@ -23,44 +23,47 @@ import {
 
 /** Plans the runs of scheduled jobs. Must follow `planJobs`, which records when a run has ended. */
 export function planSchedules(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
-  for (const service of eachService(draft, view)) {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
     const { spec, scheduleStatus: status } = service;
     if (spec.schedule === undefined || status === undefined || service.pendingDelete) continue;
-    planSchedule(draft, service, spec.schedule, status);
+    planSchedule(builder, service, spec.schedule, status);
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
 function planSchedule(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   service: Service,
   schedule: ScheduleConfig,
   status: ScheduleStatus,
 ): void {
-  const { nowMs } = draft.context;
+  const { nowMs } = builder.context;
   const { nextAt } = status;
   if (nextAt === undefined) return;
   if (nowMs < nextAt) {
     if (isOfClockAhead(schedule, status, nextAt, nowMs)) {
-      updateService(draft, { ...service, scheduleStatus: plannedFrom(schedule, status, nowMs) });
-    } else wakeBy(draft, nextAt);
+      updateService(builder, { ...service, scheduleStatus: plannedFrom(schedule, status, nowMs) });
+    } else wakeBy(builder, nextAt);
     return;
   }
   const dueAt = lastTime(cronOf(schedule), schedule.timeZone, nextAt, nowMs);
   const planned = { ...service, scheduleStatus: plannedFrom(schedule, status, nowMs) };
-  const reason = whyNot(schedule, status, dueAt, nowMs);
+  const reason = skipReason(schedule, status, dueAt, nowMs);
   if (reason === null) {
-    updateService(draft, withRun(planned, nowMs, dueAt));
+    updateService(builder, withRun(planned, nowMs, dueAt));
     return;
   }
   const leftOut = { dueAt, reason };
-  updateService(draft, { ...planned, scheduleStatus: { ...planned.scheduleStatus, leftOut } });
-  draft.notes.push({ message: 'scheduled run skipped', fields: { service: service.spec.name, ...leftOut } });
+  updateService(builder, { ...planned, scheduleStatus: { ...planned.scheduleStatus, leftOut } });
+  builder.notes.push({
+    message: 'scheduled run skipped',
+    fields: { service: service.spec.name, ...leftOut },
+  });
 }
 
 /** Why the run due at `dueAt` is skipped, or null if it starts. */
-function whyNot(
+function skipReason(
   { startDeadlineMs, whenRunning }: ScheduleConfig,
   status: ScheduleStatus,
   dueAt: number,

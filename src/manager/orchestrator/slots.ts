@@ -32,8 +32,8 @@ export function isActive(task: Task): boolean {
 /** Whether the task has terminated, or was shut down before it was assigned and so will never start. */
 export function isStopped(task: Task): boolean {
   if (isTerminalState(task.status.state)) return true;
-  const told = taskStateRank[task.status.state] >= taskStateRank.assigned;
-  return !told && taskStateRank[task.desiredState] >= taskStateRank.shutdown;
+  const isAssigned = taskStateRank[task.status.state] >= taskStateRank.assigned;
+  return !isAssigned && taskStateRank[task.desiredState] >= taskStateRank.shutdown;
 }
 
 /** Whether the task is running and not unhealthy. */
@@ -57,7 +57,7 @@ export function byCreation(a: Task, b: Task): number {
 }
 
 /** Whether the update or rollback that `status` describes created the task. */
-export function isMadeByUpdate(service: Service, status: UpdateStatus, task: Task): boolean {
+export function isCreatedByUpdate(service: Service, status: UpdateStatus, task: Task): boolean {
   return task.specVersion === service.specVersion && task.update?.startedAt === status.startedAt;
 }
 
@@ -77,7 +77,7 @@ export function slotKey(service: Service, task: Task): string {
 
 const NO_TASKS: readonly Task[] = [];
 
-function makeSlot(key: string | number, tasks: Task[], ofNodes: boolean): Slot {
+function createSlot(key: string | number, tasks: Task[], ofNodes: boolean): Slot {
   const isSingle = tasks.length === 1;
   if (!isSingle) tasks.sort(byCreation);
   const last = tasks.at(-1) as Task;
@@ -104,7 +104,7 @@ export function slotsOf(view: StateView, service: Service): Slot[] {
     else group.push(task);
   }
   const slots: Slot[] = [];
-  for (const [key, tasks] of groups) slots.push(makeSlot(key, tasks, ofNodes));
+  for (const [key, tasks] of groups) slots.push(createSlot(key, tasks, ofNodes));
   return slots.sort((a, b) => a.number - b.number || (a.key < b.key ? -1 : 1));
 }
 

@@ -18,7 +18,7 @@ export interface TaskRequest {
 }
 
 /** A task in state NEW, stamped with the plan's time. */
-export function newTask(service: Service, wish: TaskRequest, context: PlanContext): Task {
+export function newTask(service: Service, request: TaskRequest, context: PlanContext): Task {
   const { spec } = service;
   return {
     id: newId<TaskId>(context.random),
@@ -32,7 +32,7 @@ export function newTask(service: Service, wish: TaskRequest, context: PlanContex
     networks: [],
     endpointPorts: [],
     ...(service.jobIteration === undefined ? {} : { jobIteration: service.jobIteration }),
-    ...wish,
+    ...request,
   };
 }
 

@@ -12,7 +12,7 @@ import type { Scope } from './planner.ts';
 import type { Follower, StateView } from './view.ts';
 
 /** Whether a task change may give a planner work. The intermediate states before RUNNING do not. */
-function isNews(before: Task, after: Task): boolean {
+function isRelevant(before: Task, after: Task): boolean {
   const [was, is] = [before.status, after.status];
   return (
     before.desiredState !== after.desiredState ||
@@ -41,7 +41,7 @@ function leavesRoom(before: Task | null, after: Task | null): boolean {
 }
 
 /** Services planned per iteration, so that the leader can serve requests in between. */
-const TURN_SERVICES_MAX = 2_000;
+const SERVICES_PER_ITERATION_MAX = 2_000;
 
 /** Obtain with `view.derived(dirtySetOf)`. */
 export class DirtySet implements Follower, Scope {
@@ -55,13 +55,13 @@ export class DirtySet implements Follower, Scope {
   /** Services whose tasks may move to wherever there is room. */
   readonly #rebalanced = new Set<ServiceId>();
   /** Dirty services deferred to the next iteration. */
-  #later: ServiceId[] = [];
+  #deferred: ServiceId[] = [];
   /** Deadlines by service or node id; '' is for deadlines without a subject. */
   readonly #wakes = new Map<string, number>();
 
   constructor(view: StateView) {
     this.#view = view;
-    for (const service of view.all('service')) this.#bind(service.id, service);
+    for (const service of view.all('service')) this.#track(service.id, service);
   }
 
   /**
@@ -78,9 +78,9 @@ export class DirtySet implements Follower, Scope {
       this.#wakes.clear();
       return undefined;
     }
-    if (this.services.size > TURN_SERVICES_MAX) {
-      this.#later = [...this.services].slice(TURN_SERVICES_MAX);
-      for (const id of this.#later) this.services.delete(id);
+    if (this.services.size > SERVICES_PER_ITERATION_MAX) {
+      this.#deferred = [...this.services].slice(SERVICES_PER_ITERATION_MAX);
+      for (const id of this.#deferred) this.services.delete(id);
     }
     this.#wakes.delete('');
     for (const subjects of [this.services, this.nodes]) for (const id of subjects) this.#wakes.delete(id);
@@ -102,21 +102,21 @@ export class DirtySet implements Follower, Scope {
   }
 
   /** Whether dirty services remain for another iteration. */
-  get isOpen(): boolean {
+  get hasBacklog(): boolean {
     return this.services.size > 0;
   }
 
   /** Ends the iteration, clearing the marks in its scope. */
   end(): void {
     this.services.clear();
-    for (const id of this.#later) this.services.add(id);
-    this.#later = [];
+    for (const id of this.#deferred) this.services.add(id);
+    this.#deferred = [];
     this.nodes.clear();
     this.allocation = this.attachments = this.#everything = false;
   }
 
   /** Marks the subjects of actions that were planned but not applied. */
-  lookAgain(actions: readonly Action[]): void {
+  markActions(actions: readonly Action[]): void {
     this.allocation = this.attachments = true;
     for (const action of actions) {
       switch (action.kind) {
@@ -145,12 +145,12 @@ export class DirtySet implements Follower, Scope {
     }
   }
 
-  lookAtEverything(): void {
+  markAll(): void {
     this.allocation = this.attachments = this.#everything = true;
   }
 
   changed(change: Change, isUndone: boolean): void {
-    if (change.table === 'service') this.#bind(change.id as ServiceId, change.after);
+    if (change.table === 'service') this.#track(change.id as ServiceId, change.after);
     if (isUndone || this.#everything) return;
     switch (change.table) {
       case 'service':
@@ -167,7 +167,7 @@ export class DirtySet implements Follower, Scope {
         this.allocation = this.attachments = true;
         break;
       case 'cluster':
-        this.lookAtEverything();
+        this.markAll();
         break;
       default:
     }
@@ -176,11 +176,11 @@ export class DirtySet implements Follower, Scope {
   #taskChanged(before: Task | null, after: Task | null): void {
     if (movesOnNetworks(before, after)) this.attachments = true;
     if (leavesRoom(before, after)) for (const id of this.#rebalanced) this.services.add(id);
-    if (before !== null && after !== null && !isNews(before, after)) return;
+    if (before !== null && after !== null && !isRelevant(before, after)) return;
     this.services.add(((after ?? before) as Task).serviceId);
   }
 
-  #bind(id: ServiceId, service: Service | null): void {
+  #track(id: ServiceId, service: Service | null): void {
     if (service !== null && isGlobal(service)) this.#global.add(id);
     else this.#global.delete(id);
     if (service?.spec.rebalance === undefined) this.#rebalanced.delete(id);

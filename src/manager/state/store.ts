@@ -93,12 +93,12 @@ export class Store implements StateView {
     return this.#outcomes.get(key);
   }
 
-  derived<T extends Follower>(make: (view: StateView) => T): T {
-    const known = this.#derived.get(make) as T | undefined;
+  derived<T extends Follower>(create: (view: StateView) => T): T {
+    const known = this.#derived.get(create) as T | undefined;
     if (known !== undefined) return known;
-    const made = make(this);
-    this.#derived.set(make, made);
-    return made;
+    const created = create(this);
+    this.#derived.set(create, created);
+    return created;
   }
 
   /** Drops all derived data, which only the leader needs to maintain. */
@@ -117,7 +117,7 @@ export class Store implements StateView {
       const before = this.#outcomes.get(once);
       if (before !== undefined) return { result: { ok: true, index: before.index, before }, changes: [] };
     }
-    const refusal = this.#runForeign(batch, index);
+    const refusal = this.#runGuarded(batch, index);
     if (refusal !== null) {
       this.#tables.rollBack();
       return { result: { ok: false, refusal }, changes: [] };
@@ -147,7 +147,7 @@ export class Store implements StateView {
     const apply: Step = (actions) => {
       assert(patches === null, 'a plan continues after its conclusion');
       const { mark } = this.#tables;
-      const refusal = this.#runForeign({ at: nowMs, actions }, this.#index + 1);
+      const refusal = this.#runGuarded({ at: nowMs, actions }, this.#index + 1);
       if (refusal !== null) this.#tables.rollBack(mark);
       return refusal;
     };
@@ -224,7 +224,7 @@ export class Store implements StateView {
   }
 
   /** Another version may have written the entry, so an action that throws rejects the batch instead of crashing. */
-  #runForeign(batch: Batch, index: number): Refusal | null {
+  #runGuarded(batch: Batch, index: number): Refusal | null {
     try {
       return this.#run(batch, index);
     } catch (error) {

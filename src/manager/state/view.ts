@@ -25,5 +25,5 @@ export interface StateView {
   /** The outcome of a recently applied batch with this idempotency key. */
   outcome(key: string): Outcome | undefined;
   /** The data that `create` derives from the state. It is built on the first call, and maintained from then on. */
-  derived<T extends Follower>(make: (view: StateView) => T): T;
+  derived<T extends Follower>(create: (view: StateView) => T): T;
 }

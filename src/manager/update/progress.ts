@@ -15,7 +15,7 @@ import { isTerminalState, taskStateRank } from '../../model/task-state.ts';
 import { isDue, surelyDueAt } from '../orchestrator/deadline.ts';
 import type { PlanContext } from '../state/planner.ts';
 import { patchTask, wakeBy, type PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { byCreation, isActive, isMadeByUpdate, isUp, slotKey } from '../orchestrator/slots.ts';
+import { byCreation, isActive, isCreatedByUpdate, isUp, slotKey } from '../orchestrator/slots.ts';
 
 /** The inputs to the updater's decisions. A task has settled once it is up or has failed. */
 export interface UpdateProgress {
@@ -67,26 +67,26 @@ function nextMark(
  * @param ending ids of the tasks that this plan shuts down if the update continues.
  */
 export function readProgress(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
   tasks: Iterable<Task>,
   ending: ReadonlySet<string>,
 ): UpdateProgress {
-  const { nowMs } = draft.context;
-  const made = [...tasks].filter((task) => isMadeByUpdate(service, status, task)).sort(byCreation);
+  const { nowMs } = builder.context;
+  const created = [...tasks].filter((task) => isCreatedByUpdate(service, status, task)).sort(byCreation);
   const attempted = new Set<string>();
   let busy = 0;
   let failures = 0;
   let lastFailed: Task | null = null;
   let lastFailedAt = 0;
   let settledAt: number | null = null;
-  for (const task of made) {
+  for (const task of created) {
     attempted.add(slotKey(service, task));
     const mark = task.update as TaskUpdateMark;
-    const next = nextMark(task, mark, config, draft.context);
-    if (next !== mark) patchTask(draft, task, { update: next });
+    const next = nextMark(task, mark, config, builder.context);
+    if (next !== mark) patchTask(builder, task, { update: next });
     if (next.failedAt !== undefined) {
       failures++;
       if (next.failedAt >= lastFailedAt) [lastFailed, lastFailedAt] = [task, next.failedAt];
@@ -96,10 +96,10 @@ export function readProgress(
       settledAt = Math.max(settledAt ?? settled, settled);
       if (isDue(settled, config.delayMs, nowMs)) continue;
       busy++;
-      wakeBy(draft, settled + config.delayMs);
+      wakeBy(builder, settled + config.delayMs);
     } else if (isActive(task) && !ending.has(task.id) && !isTerminalState(task.status.state)) {
       busy++;
-      wakeBy(draft, startDeadline(task, draft.context));
+      wakeBy(builder, startDeadline(task, builder.context));
     }
   }
   return { attempted, busy, failures, lastFailed, settledAt };

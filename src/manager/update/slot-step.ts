@@ -8,7 +8,7 @@ import type { Service, Task, UpdateStatus } from '../../model/objects.ts';
 import type { UpdateConfig } from '../../model/spec.ts';
 import { isTerminalState } from '../../model/task-state.ts';
 import { createTask, raiseDesired, type PlanBuilder } from '../orchestrator/plan-builder.ts';
-import { handingOver } from '../orchestrator/drain.ts';
+import { drainingTask } from '../orchestrator/drain.ts';
 import { byCreation, isUp, type Slot } from '../orchestrator/slots.ts';
 import { newTask } from '../orchestrator/task-factory.ts';
 import { blocksReplacement } from '../scheduler/replaced.ts';
@@ -16,13 +16,13 @@ import type { StateView } from '../state/view.ts';
 
 /** Creates the new task for a slot that has none yet. */
 export function replaceSlot(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   service: Service,
   slot: Slot,
   status: UpdateStatus,
   order: UpdateConfig['order'],
 ): void {
-  const { context } = draft;
+  const { context } = builder;
   const alive = slot.active.filter((task) => !isTerminalState(task.status.state));
   const before = alive.findLast(isUp) ?? alive.at(-1);
   const waits = order === 'stop-first' && before !== undefined;
@@ -37,9 +37,9 @@ export function replaceSlot(
     },
     context,
   );
-  createTask(draft, task);
+  createTask(builder, task);
   for (const old of slot.active) {
-    if (order === 'stop-first' || isTerminalState(old.status.state)) raiseDesired(draft, old, 'shutdown');
+    if (order === 'stop-first' || isTerminalState(old.status.state)) raiseDesired(builder, old, 'shutdown');
   }
 }
 
@@ -47,11 +47,11 @@ export function replaceSlot(
  * Keeps and returns one of several equivalent tasks, and stops the rest. It prefers up, then not terminated, then
  * oldest.
  */
-function keepBest(draft: PlanBuilder, tasks: readonly Task[]): Task | undefined {
+function keepBest(builder: PlanBuilder, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);
   const best =
     ordered.find(isUp) ?? ordered.find((task) => !isTerminalState(task.status.state)) ?? ordered[0];
-  for (const task of ordered) if (task !== best) raiseDesired(draft, task, 'shutdown');
+  for (const task of ordered) if (task !== best) raiseDesired(builder, task, 'shutdown');
   return best;
 }
 
@@ -60,7 +60,7 @@ function keepBest(draft: PlanBuilder, tasks: readonly Task[]): Task | undefined 
  * @param order null if no update is in progress; an old task then stops only once a new one is up.
  */
 export function clearSlot(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   slot: Slot,
@@ -68,7 +68,7 @@ export function clearSlot(
   order: UpdateConfig['order'] | null,
 ): void {
   // The orchestrator completes a drain.
-  if (handingOver(view, service, slot.active) !== undefined) return;
+  if (drainingTask(view, service, slot.active) !== undefined) return;
   // The rebalancer completes its own moves.
   if (
     order === null &&
@@ -76,16 +76,16 @@ export function clearSlot(
   )
     return;
   const keep = keepBest(
-    draft,
+    builder,
     slot.active.filter((task) => !isDirty(task)),
   );
-  const old = keepBest(draft, slot.active.filter(isDirty));
+  const old = keepBest(builder, slot.active.filter(isDirty));
   if (keep === undefined || old === undefined) return;
   if (isUp(keep) || order === 'stop-first' || isTerminalState(old.status.state)) {
-    raiseDesired(draft, old, 'shutdown');
-  } else if (order === 'start-first' && blocksReplacement(view, old, keep, draft.context)) {
-    raiseDesired(draft, old, 'shutdown');
-    draft.notes.push({
+    raiseDesired(builder, old, 'shutdown');
+  } else if (order === 'start-first' && blocksReplacement(view, old, keep, builder.context)) {
+    raiseDesired(builder, old, 'shutdown');
+    builder.notes.push({
       message: 'start-first task cannot be placed beside the old one; stopping the old one first',
       fields: { service: service.spec.name, task: keep.id, oldTask: old.id, reason: keep.status.error },
     });

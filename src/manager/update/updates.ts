@@ -33,20 +33,20 @@ import { automaticRollback, laterThan } from './start.ts';
 
 /** Plans the next step of every update. Runs after the orchestrators, which fill slots and restart tasks. */
 export function planUpdates(view: StateView, context: PlanContext): Plan {
-  const draft = newPlanBuilder(context);
-  for (const service of eachService(draft, view)) {
+  const builder = newPlanBuilder(context);
+  for (const service of eachService(builder, view)) {
     const { kind } = service.spec.mode;
     if (service.pendingDelete || (kind !== 'replicated' && kind !== 'global')) continue;
-    planService(draft, view, service);
+    planService(builder, view, service);
   }
-  return finishPlan(draft);
+  return finishPlan(builder);
 }
 
 function isRollback(status: UpdateStatus): boolean {
   return status.state.startsWith('rollback');
 }
 
-function isUnderWay(status: UpdateStatus): boolean {
+function isInProgress(status: UpdateStatus): boolean {
   return status.state === 'updating' || status.state === 'rollback_started';
 }
 
@@ -75,22 +75,22 @@ function isUniform(view: StateView, service: Service): boolean {
   return true;
 }
 
-function planService(draft: PlanBuilder, view: StateView, service: Service): void {
+function planService(builder: PlanBuilder, view: StateView, service: Service): void {
   const status = service.updateStatus;
   if (status?.state === 'paused' || status?.state === 'rollback_paused') return;
-  if ((status === undefined || !isUnderWay(status)) && isUniform(view, service)) return;
+  if ((status === undefined || !isInProgress(status)) && isUniform(view, service)) return;
   const isDirty = dirtyCheck(view, service);
   const slots = updatableSlots(view, service);
   const dirty = slots.filter((slot) => isDirtySlot(slot, isDirty));
   // A completed update restarts only for slots that it never reached, such as on a node that was paused.
-  const isOver = status !== undefined && !isUnderWay(status);
+  const isOver = status !== undefined && !isInProgress(status);
   const begins = isOver ? dirty.some((slot) => !wasTried(slot, isDirty)) : dirty.length > 0;
   if (begins || (status !== undefined && !isOver)) {
-    runUpdate(draft, view, service, begin(draft, status, dirty.length), { slots, dirty, isDirty });
+    runUpdate(builder, view, service, begin(builder, status, dirty.length), { slots, dirty, isDirty });
     return;
   }
   for (const slot of slots) {
-    if (slot.active.length > 1) clearSlot(draft, view, service, slot, isDirty, null);
+    if (slot.active.length > 1) clearSlot(builder, view, service, slot, isDirty, null);
   }
 }
 
@@ -102,13 +102,13 @@ function wasTried(slot: Slot, isDirty: (task: Task) => boolean): boolean {
 }
 
 /** The status to continue with: a new one, or the stored one with its slot count filled in. */
-function begin(draft: PlanBuilder, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
-  if (status !== undefined && isUnderWay(status))
+function begin(builder: PlanBuilder, status: UpdateStatus | undefined, dirtySlots: number): UpdateStatus {
+  if (status !== undefined && isInProgress(status))
     return status.slots === undefined ? { ...status, slots: dirtySlots } : status;
   const again = status !== undefined && isRollback(status);
   return {
     state: again ? 'rollback_started' : 'updating',
-    startedAt: laterThan(status?.startedAt, draft.context.nowMs),
+    startedAt: laterThan(status?.startedAt, builder.context.nowMs),
     message: again ? 'rollback in progress' : 'update in progress',
     slots: dirtySlots,
   };
@@ -121,7 +121,7 @@ interface Work {
 }
 
 function runUpdate(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   view: StateView,
   service: Service,
   status: UpdateStatus,
@@ -129,7 +129,7 @@ function runUpdate(
 ): void {
   const config = isRollback(status) ? service.spec.rollback : service.spec.update;
   // Plan the cleanup of slots separately, so that it can be discarded if the update stops here.
-  const clearing = newPlanBuilder(draft.context);
+  const clearing = newPlanBuilder(builder.context);
   for (const slot of work.slots) {
     if (slot.active.length > 1) clearSlot(clearing, view, service, slot, work.isDirty, config.order);
   }
@@ -137,27 +137,27 @@ function runUpdate(
     clearing.actions.flatMap((one) => (one.kind === 'patch-task' ? [one.id as string] : [])),
   );
   const tasks = view.tasksOfService(service.id);
-  const progress = readProgress(draft, service, status, config, tasks, ending);
-  const stopped = failureAction(draft, service, status, config, progress);
+  const progress = readProgress(builder, service, status, config, tasks, ending);
+  const stopped = failureAction(builder, service, status, config, progress);
   if (stopped?.updateStatus?.state === 'rollback_started') {
     // The rollback starts at once, and its plan writes the service.
-    planService(draft, view, stopped);
+    planService(builder, view, stopped);
     return;
   }
   if (stopped !== null) {
-    updateService(draft, stopped);
+    updateService(builder, stopped);
     return;
   }
-  draft.actions.push(...clearing.actions);
-  draft.notes.push(...clearing.notes);
-  const started = startSlots(draft, service, status, config, progress, work);
-  const next = progress.busy + started === 0 ? completion(draft, status, config, progress) : status;
-  if (next !== service.updateStatus) updateService(draft, { ...service, updateStatus: next });
+  builder.actions.push(...clearing.actions);
+  builder.notes.push(...clearing.notes);
+  const started = startSlots(builder, service, status, config, progress, work);
+  const next = progress.busy + started === 0 ? completion(builder, status, config, progress) : status;
+  if (next !== service.updateStatus) updateService(builder, { ...service, updateStatus: next });
 }
 
 /** The service as paused or rolled back if the failure ratio is exceeded; otherwise null. */
 function failureAction(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
@@ -170,14 +170,14 @@ function failureAction(
   const fields = { service: service.spec.name, task, failures: progress.failures, slots };
   const rollback = isRollback(status);
   if (config.failureAction === 'rollback' && !rollback) {
-    const rolledBack = automaticRollback(service, task, draft.context.nowMs);
+    const rolledBack = automaticRollback(service, task, builder.context.nowMs);
     if (rolledBack !== null) {
-      draft.notes.push({ message: 'update rolled back', fields });
+      builder.notes.push({ message: 'update rolled back', fields });
       return rolledBack;
     }
   }
   const subject = rollback ? 'rollback' : 'update';
-  draft.notes.push({ message: `${subject} paused`, fields });
+  builder.notes.push({ message: `${subject} paused`, fields });
   return {
     ...service,
     updateStatus: {
@@ -190,7 +190,7 @@ function failureAction(
 
 /** Starts updating as many slots as `parallelism` allows, lowest first. Returns their number. */
 function startSlots(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   service: Service,
   status: UpdateStatus,
   config: UpdateConfig,
@@ -205,7 +205,7 @@ function startSlots(
     if (slot.active.some((task) => !work.isDirty(task))) continue;
     // Its new task finished for good beside an old one (start-first), and this update does not retry it.
     if (progress.attempted.has(slot.key) && wasTried(slot, work.isDirty)) continue;
-    replaceSlot(draft, service, slot, status, config.order);
+    replaceSlot(builder, service, slot, status, config.order);
     started++;
   }
   return started;
@@ -213,15 +213,15 @@ function startSlots(
 
 /** The status once no slot is left to change: completed after the last task has been monitored for long enough. */
 function completion(
-  draft: PlanBuilder,
+  builder: PlanBuilder,
   status: UpdateStatus,
   config: UpdateConfig,
   progress: UpdateProgress,
 ): UpdateStatus {
-  const { nowMs } = draft.context;
-  const watchMs = config.delayMs + config.monitorMs;
-  if (progress.settledAt !== null && !isDue(progress.settledAt, watchMs, nowMs)) {
-    wakeBy(draft, progress.settledAt + watchMs);
+  const { nowMs } = builder.context;
+  const monitorMs = config.delayMs + config.monitorMs;
+  if (progress.settledAt !== null && !isDue(progress.settledAt, monitorMs, nowMs)) {
+    wakeBy(builder, progress.settledAt + monitorMs);
     return status;
   }
   return {

@@ -37,7 +37,7 @@ async function lead(): Promise<void> {
     { kind: 'create', table: 'node', object: aNode('w1') },
   ]);
   const dependencies = { store: state.store, proposer: state, clock, random, log };
-  const dispatcher = new DispatcherServer({ ...dependencies, beatsASecond: 1 / 8 });
+  const dispatcher = new DispatcherServer({ ...dependencies, heartbeatsPerSecond: 1 / 8 });
   state.onApplied = (changes) => {
     dispatcher.changed(changes);
     tell(state.store.get('node', 'w1')?.status.state ?? 'gone');
@@ -55,13 +55,16 @@ async function lead(): Promise<void> {
     },
     notifications: {},
   };
-  const onWatch: typeof dispatcher.watch = (token, watch) => {
+  const onWatch: typeof dispatcher.acceptKeepalive = (token, watch) => {
     const answer = (): boolean => {
       const isAsked = watch.answer?.() ?? false;
       if (isAsked) tell('heartbeat', { isShort: true, nextMs: 8_000 });
       return isAsked;
     };
-    const isTaken = dispatcher.watch(token, watch.answer === undefined ? watch : { ...watch, answer });
+    const isTaken = dispatcher.acceptKeepalive(
+      token,
+      watch.answer === undefined ? watch : { ...watch, answer },
+    );
     tell('watched');
     void watch.lost.then((silentMs) => tell('unwatched', { silentMs }));
     return isTaken;

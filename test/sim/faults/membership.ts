@@ -294,7 +294,7 @@ export class GroupFaults {
     const leader = this.#machines.leader();
     const manager = leader?.live?.manager;
     if (leader === null || manager === undefined || this.#others().length === 0) return;
-    await this.#world.bounded(CALL_MS, (signal) => manager.leaveGroup(signal));
+    await this.#world.bounded(CALL_MS, (signal) => manager.leaveRaft(signal));
     this.#machines.retireManager(leader);
   }
 

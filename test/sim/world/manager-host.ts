@@ -160,7 +160,7 @@ export class ManagerHost {
         random: dice.random,
         log: world.logger(this.name),
         openRaft: this.#openRaft(process),
-        beatsASecond: world.draws.beatsASecond,
+        heartbeatsPerSecond: world.draws.beatsASecond,
         isListening: (address) =>
           world.skipsProbes === true
             ? Promise.resolve(false)
@@ -174,7 +174,7 @@ export class ManagerHost {
       identity,
       handlers: manager.handlers(),
       admits: (peer) => manager.admit(peer).ok,
-      onWatch: (token, watch) => manager.watch(token, watch),
+      onWatch: (token, watch) => manager.acceptKeepalive(token, watch),
     };
     network.listen(this.member.address, { host: this.name, process, served });
   }

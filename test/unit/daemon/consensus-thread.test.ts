@@ -62,7 +62,7 @@ async function makeHost(id: number, endpoint?: () => unknown): Promise<Host> {
 async function open(host: Host, options: Partial<RaftNodeOptions>): Promise<ConsensusThread> {
   const { id, nodeId } = host.member;
   const settings = {
-    folder: join(folder, nodeId),
+    directory: join(folder, nodeId),
     options: { memberId: id, tickMs: TICK_MS, electionTicks: ELECTION_TICKS, ...options },
     host: '127.0.0.1',
     ports: [0],

@@ -46,7 +46,7 @@ describe('the address of metrics', () => {
 
   it('one of another machine is refused', async () => {
     const start = listener('192.0.2.7', await freePort(), false).start();
-    await assert.rejects(start, { code: 'INVALID_ARGUMENT', message: /no address of this machine/ });
+    await assert.rejects(start, { code: 'INVALID_ARGUMENT', message: /does not belong to this machine/ });
   });
 
   it('one that worked before keeps nobody from starting, and is served once it is free', async () => {

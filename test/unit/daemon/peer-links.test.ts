@@ -45,7 +45,7 @@ it('a manager that was heard of is connected to without waiting for the next att
   try {
     links.connect([member]);
     await waitFor('the first attempt', () => asked === 1, patient);
-    links.heard('m2');
+    links.peerConnected('m2');
     await waitFor('the direct connection', () => isDirect, patient);
     await waitFor(
       'a frame that arrives',

@@ -6,7 +6,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { runMethod, withKey } from '../../../src/manager/api/methods.ts';
-import { leaderRefusal, noLeaderError } from '../../../src/manager/membership/errors.ts';
+import { translateLeaderError, noLeaderError } from '../../../src/manager/membership/errors.ts';
 import { admitNode, parseJoinRequest } from '../../../src/manager/membership/join.ts';
 import { CALL_RETRY_MS, LEADER_WAIT_MS, LeaderForwarder } from '../../../src/manager/leader-forwarder.ts';
 import { Leadership } from '../../../src/manager/leadership.ts';
@@ -57,11 +57,11 @@ describe('calls at the leader', () => {
     const asked: string[] = [];
     const ask = (signal = soon()): Promise<string> =>
       calls.atLeader(signal, {
-        here: () => {
+        local: () => {
           asked.push('here');
           return Promise.resolve('here');
         },
-        there: (connection) => {
+        remote: (connection) => {
           asked.push(connection.peer?.nodeId ?? '');
           return Promise.resolve(connection.peer?.nodeId ?? '');
         },
@@ -128,8 +128,8 @@ describe('calls at the leader', () => {
     };
     let served = 0;
     const call = it.calls.atLeader(soon(), {
-      here: () => Promise.resolve('here'),
-      there: () => {
+      local: () => Promise.resolve('here'),
+      remote: () => {
         served += 1;
         if (served === 1) return Promise.reject(new SwarmdError('NO_LEADER', 'not any more'));
         return Promise.resolve('there');
@@ -163,8 +163,8 @@ describe('calls at the leader', () => {
     it.state.leader = member(2);
     for (const code of ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED', 'NO_LEADER'] as const) {
       const call = it.calls.atLeader(soon(), {
-        here: () => Promise.resolve('here'),
-        there: () => {
+        local: () => Promise.resolve('here'),
+        remote: () => {
           it.state.leader = 'self';
           return Promise.reject(new SwarmdError(code, 'lost'));
         },
@@ -175,8 +175,8 @@ describe('calls at the leader', () => {
       it.state.leader = member(2);
     }
     const refused = it.calls.atLeader(soon(), {
-      here: () => Promise.resolve('here'),
-      there: () => Promise.reject(new SwarmdError('CONFLICT', 'no')),
+      local: () => Promise.resolve('here'),
+      remote: () => Promise.reject(new SwarmdError('CONFLICT', 'no')),
     });
     await assert.rejects(refused, { code: 'CONFLICT' });
   });
@@ -185,8 +185,8 @@ describe('calls at the leader', () => {
     const it = setUp();
     it.state.leader = member(2);
     const refused = it.calls.atLeader(soon(), {
-      here: () => Promise.resolve('here'),
-      there: () => Promise.reject(new SwarmdError('NO_LEADER', 'it hands over')),
+      local: () => Promise.resolve('here'),
+      remote: () => Promise.reject(new SwarmdError('NO_LEADER', 'it hands over')),
     });
     await settle();
     it.state.connect = () => Promise.reject(new SwarmdError('UNAVAILABLE', 'it is gone'));
@@ -202,8 +202,8 @@ describe('calls at the leader', () => {
     it.state.leader = member(2);
     let attempts = 0;
     const call = it.calls.atLeader(soon(), {
-      here: () => Promise.resolve(),
-      there: () => {
+      local: () => Promise.resolve(),
+      remote: () => {
         attempts += 1;
         return Promise.reject(new SwarmdError('OUTCOME_UNKNOWN', 'lost'));
       },
@@ -222,8 +222,8 @@ describe('calls at the leader', () => {
     const it = setUp();
     it.state.leader = member(2);
     const call = it.calls.atLeader(soon(), {
-      here: () => Promise.resolve(),
-      there: () => {
+      local: () => Promise.resolve(),
+      remote: () => {
         it.state.leader = null;
         return Promise.reject(new SwarmdError('OUTCOME_UNKNOWN', 'lost'));
       },
@@ -245,8 +245,8 @@ describe('calls at the leader', () => {
     const run = (): Promise<unknown> => runMethod(context, 'service.create', params, soon());
     it.state.leader = member(2);
     const call = it.calls.atLeader(soon(), {
-      here: run,
-      there: async () => {
+      local: run,
+      remote: async () => {
         await run();
         it.state.leader = 'self';
         throw new SwarmdError('UNAVAILABLE', 'the connection was lost');
@@ -301,25 +301,28 @@ describe('calls at the leader', () => {
     };
     const params = { spec: aJob, registryAuth: null };
     for (const refusal of [
-      leaderRefusal(unknown, 'service.create', params),
-      leaderRefusal(unknown, 'service.deploy', { services: [{ ...params, specVersion: null }], remove: [] }),
+      translateLeaderError(unknown, 'service.create', params),
+      translateLeaderError(unknown, 'service.deploy', {
+        services: [{ ...params, specVersion: null }],
+        remove: [],
+      }),
     ]) {
       assert.equal((refusal as SwarmdError).code, 'FAILED_PRECONDITION');
       assert.match(
         (refusal as SwarmdError).message,
-        /older version .* upgrade all managers, then try again \(it said: \.schedule: unknown field/,
+        /older version .* upgrade all managers, then try again \(leader's error: \.schedule: unknown field/,
       );
     }
     const mistaken = { spec: { ...aJob, shedule: 1 }, registryAuth: null };
-    assert.equal(leaderRefusal(unknown, 'service.create', mistaken), unknown);
+    assert.equal(translateLeaderError(unknown, 'service.create', mistaken), unknown);
 
     const noMethod = new SwarmdError('NOT_FOUND', 'there is no API method service.run');
     assert.match(
-      (leaderRefusal(noMethod, 'service.run', { ref: 'job' }) as SwarmdError).message,
+      (translateLeaderError(noMethod, 'service.run', { ref: 'job' }) as SwarmdError).message,
       /older version/,
     );
     const noService = new SwarmdError('NOT_FOUND', 'service job not found');
-    assert.equal(leaderRefusal(noService, 'service.run', { ref: 'job' }), noService);
+    assert.equal(translateLeaderError(noService, 'service.run', { ref: 'job' }), noService);
   });
 });
 
@@ -349,7 +352,7 @@ describe('leadership: the group of managers', () => {
         proposer: log,
         ownNode: 'm1' as NodeId,
         isLeaving: (id) => leaving.has(id),
-        group: {
+        raft: {
           status: () => aRaftStatus(members),
           removeMember: () => Promise.resolve(),
           transferLeadership: () => {
@@ -413,11 +416,11 @@ describe('leadership: the group of managers', () => {
     it.members.push(member(2));
     const leadership = it.start();
     await settle();
-    leadership.groupChanged();
+    leadership.membershipChanged();
     await settle();
     assert.deepEqual(it.added, []);
     it.members.pop();
-    leadership.groupChanged();
+    leadership.membershipChanged();
     await waitFor('the second', () => it.members.length === 2, quick);
     await leadership.stop();
   });

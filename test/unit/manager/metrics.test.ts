@@ -249,7 +249,7 @@ describe('what a manager counts', () => {
     clock.advance(700);
     apply([report('b', 'running')]);
     apply([report('b', 'running'), report('b', 'failed'), report('c', 'rejected')]);
-    const value = told(await metrics.figures(open));
+    const value = told(await metrics.collect(open));
     assert.equal(value('swarmd_service_task_failures_total{service="web"}'), 2);
     assert.equal(value('swarm_dispatcher_scheduling_delay_seconds_count'), 1);
     assert.equal(value('swarm_dispatcher_scheduling_delay_seconds_sum'), 0.7);
@@ -262,8 +262,8 @@ describe('what a manager counts', () => {
     const { metrics } = manager();
     metrics.proposed('committed', 3);
     metrics.proposed('unknown', 5_000);
-    for (const leaderId of [null, 1, 1, null, 1, 2]) metrics.groupChanged({ ...status, leaderId });
-    const value = told(await metrics.figures(open));
+    for (const leaderId of [null, 1, 1, null, 1, 2]) metrics.statusChanged({ ...status, leaderId });
+    const value = told(await metrics.collect(open));
     assert.equal(value('swarmd_raft_proposals_total{outcome="committed"}'), 1);
     assert.equal(value('swarmd_raft_proposals_total{outcome="unknown"}'), 1);
     assert.equal(value('swarm_raft_transaction_latency_seconds_count'), 1);
@@ -273,7 +273,7 @@ describe('what a manager counts', () => {
 
   it('a follower tells nothing that its leader tells, nor does a driver that hangs hold anything up', async () => {
     const { metrics } = manager();
-    const figures = await metrics.figures(AbortSignal.abort());
+    const figures = await metrics.collect(AbortSignal.abort());
     assert.equal(figures.swarm_manager_leader, 0);
     assert.equal(figures.swarmd_nodes, undefined);
     assert.equal(figures.swarmd_service_desired_tasks, undefined);

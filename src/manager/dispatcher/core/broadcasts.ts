@@ -64,13 +64,13 @@ export function messages(
 }
 
 /** Parses a `kind/id` key. */
-function keyed(key: string): { readonly kind: AssignmentKind; readonly id: string } {
+function parseKey(key: string): { readonly kind: AssignmentKind; readonly id: string } {
   const slash = key.indexOf('/');
   return { kind: key.slice(0, slash) as AssignmentKind, id: key.slice(slash + 1) };
 }
 
 /** Number of updates without a new session after which the cached full set is dropped. */
-const NEWS_UNASKED_MAX = 10_000;
+const UNREAD_UPDATES_MAX = 10_000;
 
 interface Page {
   readonly items: Map<string, AssignmentItem>;
@@ -79,7 +79,7 @@ interface Page {
 }
 
 /** All common assignments, in pages, so that an update invalidates the cached encoding of only one page. */
-class WholeSet {
+class FullSet {
   readonly #pages: Page[] = [];
   readonly #withRoom = new Set<Page>();
   readonly #pageOf = new Map<string, Page>();
@@ -120,28 +120,28 @@ export class Broadcasts {
   /** Version of the latest update. */
   version = 0;
   /** Updates by key, oldest first. A null item is a removal. */
-  readonly #news = new Map<string, { readonly version: number; readonly item: AssignmentItem | null }>();
+  readonly #updates = new Map<string, { readonly version: number; readonly item: AssignmentItem | null }>();
   /** Cached results of `since`, valid for the current `version`. */
   readonly #parts = new Map<number, readonly Part[]>();
-  #whole: WholeSet | null = null;
+  #fullSet: FullSet | null = null;
   /** The `version` at which the full set was last read. */
-  #wholeAsked = 0;
+  #fullSetReadAt = 0;
 
   /** Records an update to the object with key `kind/id`, superseding any earlier one. */
   put(key: string, item: AssignmentItem | null): void {
     this.version += 1;
-    this.#news.delete(key);
-    this.#news.set(key, { version: this.version, item });
+    this.#updates.delete(key);
+    this.#updates.set(key, { version: this.version, item });
     this.#parts.clear();
-    if (this.version - this.#wholeAsked > NEWS_UNASKED_MAX) this.#whole = null;
-    this.#whole?.put(key, item);
+    if (this.version - this.#fullSetReadAt > UNREAD_UPDATES_MAX) this.#fullSet = null;
+    this.#fullSet?.put(key, item);
   }
 
   /** The full set, for a new session. `read` loads it from the state if it is not cached. */
-  whole(read: () => readonly AssignmentItem[]): readonly Part[] {
-    this.#wholeAsked = this.version;
-    this.#whole ??= new WholeSet(read());
-    return this.#whole.parts;
+  fullSet(read: () => readonly AssignmentItem[]): readonly Part[] {
+    this.#fullSetReadAt = this.version;
+    this.#fullSet ??= new FullSet(read());
+    return this.#fullSet.parts;
   }
 
   /** All updates after `version`. */
@@ -150,11 +150,11 @@ export class Broadcasts {
     const known = this.#parts.get(version);
     if (known !== undefined) return known;
     const put: AssignmentItem[] = [];
-    const remove: ReturnType<typeof keyed>[] = [];
-    for (const [key, news] of this.#news) {
-      if (news.version <= version) continue;
-      if (news.item === null) remove.push(keyed(key));
-      else put.push(news.item);
+    const remove: ReturnType<typeof parseKey>[] = [];
+    for (const [key, update] of this.#updates) {
+      if (update.version <= version) continue;
+      if (update.item === null) remove.push(parseKey(key));
+      else put.push(update.item);
     }
     const parts = partsOf(put, remove);
     this.#parts.set(version, parts);
@@ -163,19 +163,19 @@ export class Broadcasts {
 
   /** Discards the updates up to a version that every session has been sent. */
   forget(upTo: number): void {
-    for (const [key, { version }] of this.#news) {
+    for (const [key, { version }] of this.#updates) {
       if (version > upTo) return;
-      this.#news.delete(key);
+      this.#updates.delete(key);
     }
   }
 }
 
 /** Largest number of recipients for which urgent broadcasts are not delayed. */
-const TOLD_AT_ONCE_MAX = 50;
+const UNDELAYED_NODES_MAX = 50;
 /** Delay between broadcasts, per recipient, above that size. */
-const TELL_APART_MS = 0.5;
+const DELAY_PER_NODE_MS = 0.5;
 /** Minimum delay for non-urgent changes (new services, which have no endpoints yet). They wait four times as long. */
-const TELL_QUIET_MS = 100;
+const NON_URGENT_DELAY_MIN_MS = 100;
 
 /**
  * Rate limit for broadcasts to all nodes. Small clusters get each change at once. In large ones, changes are batched
@@ -183,17 +183,17 @@ const TELL_QUIET_MS = 100;
  */
 export class BroadcastPace {
   #urgentAtMs = 0;
-  #quietAtMs = TELL_QUIET_MS;
+  #nonUrgentAtMs = NON_URGENT_DELAY_MIN_MS;
 
   /** Records a broadcast to `nodes` recipients. A non-urgent broadcast does not delay urgent ones. */
-  told(nowMs: number, nodes: number, wasUrgent: boolean): void {
-    const apartMs = nodes > TOLD_AT_ONCE_MAX ? nodes * TELL_APART_MS : 0;
-    if (wasUrgent) this.#urgentAtMs = nowMs + apartMs;
-    this.#quietAtMs = nowMs + Math.max(TELL_QUIET_MS, 4 * apartMs);
+  recordBroadcast(nowMs: number, nodes: number, wasUrgent: boolean): void {
+    const delayMs = nodes > UNDELAYED_NODES_MAX ? nodes * DELAY_PER_NODE_MS : 0;
+    if (wasUrgent) this.#urgentAtMs = nowMs + delayMs;
+    this.#nonUrgentAtMs = nowMs + Math.max(NON_URGENT_DELAY_MIN_MS, 4 * delayMs);
   }
 
   /** The earliest time for the next broadcast. */
   nextMs(isUrgent: boolean): number {
-    return isUrgent ? this.#urgentAtMs : this.#quietAtMs;
+    return isUrgent ? this.#urgentAtMs : this.#nonUrgentAtMs;
   }
 }

@@ -10,10 +10,10 @@ import {
 
 /** The leader's liveness state for one node. */
 export interface Silence {
-  readonly contact: Liveness;
+  readonly liveness: Liveness;
   readonly heartbeatMs: number;
   /** Time since the last heartbeat during which the leader itself was stalled. */
-  readonly excusedMs: number;
+  readonly stalledMs: number;
   /**
    * The grace period for reconnecting. Heartbeats do not shorten it: they may predate the node's giving up its session.
    */
@@ -32,16 +32,19 @@ export function unreachableManagerMs(heartbeatMs: number): number {
 }
 
 /** When the node expires unless a heartbeat arrives. */
-export function expiryOf({ contact, excusedMs, heartbeatMs, grace }: Silence): number {
-  return Math.max(aliveUntil(contact) + excusedMs + heartbeatMs * HEARTBEATS_MISSED_MAX, grace?.untilMs ?? 0);
+export function expiryOf({ liveness, stalledMs, heartbeatMs, grace }: Silence): number {
+  return Math.max(
+    aliveUntil(liveness) + stalledMs + heartbeatMs * HEARTBEATS_MISSED_MAX,
+    grace?.untilMs ?? 0,
+  );
 }
 
 /**
  * The latest arrival time of the liveness notice from a node that lost only its path to the leader and whose next
  * keepalive byte is due at `dueMs`. After a full heartbeat, a notice arrives by {@link expiryOf}.
  */
-export function noticeDeadline({ excusedMs, heartbeatMs }: Silence, dueMs: number): number {
-  return dueMs + excusedMs + noticeDelayMs(heartbeatMs, true) + noticeTransitMs(heartbeatMs);
+export function noticeDeadline({ stalledMs, heartbeatMs }: Silence, dueMs: number): number {
+  return dueMs + stalledMs + noticeDelayMs(heartbeatMs, true) + noticeTransitMs(heartbeatMs);
 }
 
 /**
@@ -52,14 +55,14 @@ export function noticeDeadline({ excusedMs, heartbeatMs }: Silence, dueMs: numbe
  * clock, so a leader that stalls again and again still detects a dead node.
  */
 export function afterPause(
-  { contact, heartbeatMs, excusedMs, grace }: Silence,
+  { liveness, heartbeatMs, stalledMs, grace }: Silence,
   { pausedMs, nowMs }: { readonly pausedMs: number; readonly nowMs: number },
   reconnectMs: number,
-): Pick<Silence, 'excusedMs' | 'grace'> {
+): Pick<Silence, 'stalledMs' | 'grace'> {
   const mayHaveGivenUp = pausedMs + heartbeatMs >= heartbeatTimeoutMs(heartbeatMs, false);
-  const isSameSilence = grace !== null && contact.heardMs < grace.fromMs;
+  const isSameSilence = grace !== null && liveness.heardMs < grace.fromMs;
   return {
-    excusedMs: Math.min(heartbeatMs * HEARTBEATS_MISSED_MAX, excusedMs + pausedMs),
+    stalledMs: Math.min(heartbeatMs * HEARTBEATS_MISSED_MAX, stalledMs + pausedMs),
     grace:
       mayHaveGivenUp && !isSameSilence
         ? { fromMs: nowMs, untilMs: nowMs + reconnectMs }

@@ -9,11 +9,11 @@ export interface NextHeartbeat {
   /** Time until its next heartbeat, milliseconds. */
   readonly nextMs: number;
   /** How much longer than one period the node may stay silent. */
-  readonly restMs: number;
+  readonly extraSilenceMs: number;
   /** Whether the node should open a keepalive connection now. */
-  readonly wantsWatch: boolean;
+  readonly offersKeepalive: boolean;
   /** Whether its next heartbeats may be keepalive bytes on that connection. */
-  readonly mayBeShort: boolean;
+  readonly allowsKeepaliveBytes: boolean;
 }
 
 /** The leader's default heartbeat budget. */
@@ -25,7 +25,7 @@ export const HEARTBEAT_PERIODS_MAX = 8;
  */
 export const KEEPALIVE_HEARTBEAT_MS_MIN = 1_000;
 /** Number of points per interval to which heartbeats are aligned. */
-const BEATS_TOGETHER = 4;
+const SLOTS_PER_INTERVAL = 4;
 
 /** Whether a keepalive connection detects failures sooner than heartbeats do. */
 export function keepalivesHelp(heartbeatMs: number): boolean {
@@ -36,7 +36,7 @@ export function keepalivesHelp(heartbeatMs: number): boolean {
  * How much longer than one period a node may stay silent while its keepalive connection is up. A daemon that is starved
  * of CPU is not dead, and replacing its tasks would starve it further.
  */
-export function restOfWatched(heartbeatMs: number): number {
+export function keepaliveExtraSilenceMs(heartbeatMs: number): number {
   return (HEARTBEAT_PERIODS_MAX - 1) * heartbeatMs;
 }
 
@@ -44,15 +44,15 @@ export function restOfWatched(heartbeatMs: number): number {
 export function heartbeatPeriods(
   nodes: number,
   heartbeatMs: number,
-  beatsASecond = HEARTBEATS_PER_SECOND,
+  heartbeatsPerSecond = HEARTBEATS_PER_SECOND,
 ): number {
   if (!keepalivesHelp(heartbeatMs)) return 1;
-  const wanted = Math.ceil((nodes * 1_000) / (heartbeatMs * beatsASecond));
-  return Math.min(HEARTBEAT_PERIODS_MAX, Math.max(1, wanted));
+  const needed = Math.ceil((nodes * 1_000) / (heartbeatMs * heartbeatsPerSecond));
+  return Math.min(HEARTBEAT_PERIODS_MAX, Math.max(1, needed));
 }
 
 /** Heartbeat interval in small clusters, as a fraction of the period. */
-const SOON = 0.65;
+const SMALL_CLUSTER_FRACTION = 0.65;
 
 /**
  * Heartbeat interval of a node without a keepalive connection. In a small cluster it is shorter than a period, so that
@@ -61,10 +61,12 @@ const SOON = 0.65;
 export function plainHeartbeat(
   nodes: number,
   heartbeatMs: number,
-  beatsASecond = HEARTBEATS_PER_SECOND,
+  heartbeatsPerSecond = HEARTBEATS_PER_SECOND,
 ): number {
-  const areFew = nodes * 1_000 <= (heartbeatMs * beatsASecond) / 2;
-  return areFew && heartbeatMs >= KEEPALIVE_HEARTBEAT_MS_MIN ? heartbeatMs * SOON : heartbeatMs;
+  const areFew = nodes * 1_000 <= (heartbeatMs * heartbeatsPerSecond) / 2;
+  return areFew && heartbeatMs >= KEEPALIVE_HEARTBEAT_MS_MIN
+    ? heartbeatMs * SMALL_CLUSTER_FRACTION
+    : heartbeatMs;
 }
 
 /**
@@ -72,12 +74,12 @@ export function plainHeartbeat(
  * separate wake-ups cost the leader several times as much as a thousand heartbeats.
  */
 export function nextHeartbeat(nowMs: number, intervalMs: number): number {
-  const apartMs = intervalMs / BEATS_TOGETHER;
-  return Math.max(1, Math.floor((nowMs + intervalMs) / apartMs) * apartMs - nowMs);
+  const slotMs = intervalMs / SLOTS_PER_INTERVAL;
+  return Math.max(1, Math.floor((nowMs + intervalMs) / slotMs) * slotMs - nowMs);
 }
 
 /** Keepalive connections offered per second, so that they do not double the reconnect storm at a new leader. */
-const OFFERS_A_SECOND = 100;
+const OFFERS_PER_SECOND = 100;
 
 /**
  * A token bucket for offering keepalive connections. It allows a one-second burst, since heartbeats arrive in groups.
@@ -88,7 +90,7 @@ export class KeepaliveOffers {
   take(nowMs: number): boolean {
     const earliestMs = Math.max(this.#nextMs, nowMs - 1_000);
     if (earliestMs > nowMs) return false;
-    this.#nextMs = earliestMs + 1_000 / OFFERS_A_SECOND;
+    this.#nextMs = earliestMs + 1_000 / OFFERS_PER_SECOND;
     return true;
   }
 }

@@ -15,8 +15,8 @@ export interface Session {
   readonly nodeId: NodeId;
   /** @see SessionRequest.takesPeers */
   readonly takesPeers: boolean;
-  contact: Liveness;
-  isWatched: boolean;
+  liveness: Liveness;
+  hasKeepalive: boolean;
   /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
   keepalive: { readonly everyMs: number; readonly dueMs: number } | null;
   /**
@@ -25,14 +25,14 @@ export interface Session {
    */
   isManager: boolean;
   /** Time since the last heartbeat during which the leader itself was stalled. */
-  excusedMs: number;
+  stalledMs: number;
   grace: Silence['grace'];
   readonly dialsConcurrently: boolean;
   /** The heartbeat period last sent to the node. */
   heartbeatMs: number;
   sequence: number;
   /** The last broadcast version sent to the node. */
-  told: number;
+  broadcastVersion: number;
   /** Unsent node-specific changes by id. Null is a removal. */
   readonly pending: Readonly<Record<OwnKind, Map<string, AssignmentItem | null>>>;
   /** Version of each secret, config and credential the node was sent, by `kind/id`. */

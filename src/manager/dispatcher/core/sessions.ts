@@ -34,7 +34,7 @@ import {
   type NextHeartbeat,
   nextHeartbeat,
   plainHeartbeat,
-  restOfWatched,
+  keepaliveExtraSilenceMs,
   keepalivesHelp,
   KeepaliveOffers,
 } from './heartbeat-period.ts';
@@ -58,7 +58,7 @@ export interface DispatcherCoreOptions {
   readonly heartbeatMs: number;
   readonly nowMs: number;
   /** The heartbeat budget; default {@link HEARTBEATS_PER_SECOND}. */
-  readonly beatsASecond?: number | undefined;
+  readonly heartbeatsPerSecond?: number | undefined;
   /** The leader's own node. It cannot fail without the leader, so its heartbeats are infrequent. */
   readonly ownNode?: NodeId | undefined;
 }
@@ -71,10 +71,10 @@ export class DispatcherCore {
   /** Nodes expected to open a session, with the end of their grace period. */
   readonly #awaited = new Map<NodeId, number>();
   /** No node expires before this time. */
-  #patientUntilMs = 0;
+  #graceUntilMs = 0;
   #heartbeatMs: number;
   #managers: number;
-  readonly #beatsASecond: number | undefined;
+  readonly #heartbeatsPerSecond: number | undefined;
   readonly #ownNode: NodeId | undefined;
   readonly #withdrawals = new Withdrawals();
   readonly #broadcasts = new Broadcasts();
@@ -96,13 +96,13 @@ export class DispatcherCore {
   /** `nowMs` is monotonic time here and in every method. */
   constructor(view: StateView, options: DispatcherCoreOptions) {
     this.#heartbeatMs = options.heartbeatMs;
-    this.#beatsASecond = options.beatsASecond;
+    this.#heartbeatsPerSecond = options.heartbeatsPerSecond;
     this.#ownNode = options.ownNode;
     const nodes = [...view.all('node')].filter(({ status }) => status.state !== 'down');
     this.#managers = [...view.all('node')].filter(({ manager }) => manager !== undefined).length;
     for (const node of nodes) {
       const isManager = node.spec.role === 'manager';
-      const periods = isManager ? 1 : this.#beatPeriods(nodes.length);
+      const periods = isManager ? 1 : this.#heartbeatPeriods(nodes.length);
       let graceMs = this.#reconnectMs(node.description.dialsConcurrently === true, periods);
       // The leader's own node is alive; on a slow machine its worker may still be starting.
       if (node.status.state === 'disconnected' || node.id === options.ownNode)
@@ -127,8 +127,8 @@ export class DispatcherCore {
     const items = ownSet(view, node);
     const files = sentFiles(view, node.id);
     // Merely renewing a session does not extend the grace period, or one node could postpone expiry forever.
-    if (this.#sessions.get(node.id)?.excusedMs !== 0)
-      this.#patientUntilMs = graceUntil(this.#patientUntilMs, nowMs, this.#heartbeatMs);
+    if (this.#sessions.get(node.id)?.stalledMs !== 0)
+      this.#graceUntilMs = graceUntil(this.#graceUntilMs, nowMs, this.#heartbeatMs);
     this.#awaited.delete(node.id);
     this.#release(this.#withdrawals.seal());
     this.#withdrawals.join(node.id);
@@ -137,16 +137,16 @@ export class DispatcherCore {
       id: sessionId,
       nodeId: node.id,
       takesPeers,
-      contact: { heardMs: nowMs, restMs: 0 },
-      isWatched: false,
+      liveness: { heardMs: nowMs, restMs: 0 },
+      hasKeepalive: false,
       keepalive: null,
       isManager: node.spec.role === 'manager',
-      excusedMs: 0,
+      stalledMs: 0,
       grace: null,
       dialsConcurrently: node.description.dialsConcurrently === true,
       heartbeatMs: this.#heartbeatMs,
       sequence: 1,
-      told: this.#broadcasts.version,
+      broadcastVersion: this.#broadcasts.version,
       pending: { network: new Map(), task: new Map() },
       files,
       withdrawal: version,
@@ -155,7 +155,7 @@ export class DispatcherCore {
     const unrouted = [...view.tasksOfNode(node.id)].flatMap((task) =>
       isLeaving(task) && !this.#withdrawals.isWaiting(task.id) ? [task.id] : [],
     );
-    const parts = [...this.#broadcasts.whole(() => commonSet(view)), ...partsOf(items, [])];
+    const parts = [...this.#broadcasts.fullSet(() => commonSet(view)), ...partsOf(items, [])];
     const list = messages('complete', 1, parts, { withdrawal: version, unrouted });
     return takesPeers ? list : list.map((message) => withPeersInside(view, node.id, message));
   }
@@ -176,37 +176,40 @@ export class DispatcherCore {
     const heartbeatMs = this.#heartbeatMs;
     const periods = this.#periodsOf(session);
     // Managers send as often as in a small cluster, but in a large one their keepalive bytes add almost no cost.
-    const mayBeShort = session.isWatched && (periods > 1 || this.#beatPeriods(this.#sessions.size) > 1);
-    const plainMs = plainHeartbeat(this.#sessions.size, heartbeatMs, this.#beatsASecond);
-    const nextMs = mayBeShort ? heartbeatMs * periods : nextHeartbeat(nowMs, plainMs);
-    const restMs = session.isWatched ? restOfWatched(heartbeatMs) : Math.max(0, nextMs - heartbeatMs);
-    session.contact = { heardMs: nowMs, restMs };
-    session.keepalive = mayBeShort ? { everyMs: nextMs, dueMs: nowMs + nextMs } : null;
-    session.excusedMs = 0;
+    const allowsKeepaliveBytes =
+      session.hasKeepalive && (periods > 1 || this.#heartbeatPeriods(this.#sessions.size) > 1);
+    const plainMs = plainHeartbeat(this.#sessions.size, heartbeatMs, this.#heartbeatsPerSecond);
+    const nextMs = allowsKeepaliveBytes ? heartbeatMs * periods : nextHeartbeat(nowMs, plainMs);
+    const extraSilenceMs = session.hasKeepalive
+      ? keepaliveExtraSilenceMs(heartbeatMs)
+      : Math.max(0, nextMs - heartbeatMs);
+    session.liveness = { heardMs: nowMs, restMs: extraSilenceMs };
+    session.keepalive = allowsKeepaliveBytes ? { everyMs: nextMs, dueMs: nowMs + nextMs } : null;
+    session.stalledMs = 0;
     session.heartbeatMs = heartbeatMs;
-    const wantsWatch = keepalivesHelp(heartbeatMs) && !session.isWatched && this.#offers.take(nowMs);
-    return { nextMs, restMs, wantsWatch, mayBeShort };
+    const offersKeepalive = keepalivesHelp(heartbeatMs) && !session.hasKeepalive && this.#offers.take(nowMs);
+    return { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes };
   }
 
   /**
    * Records a keepalive byte. Returns the current number of periods between the node's heartbeats; 0 without a session.
    */
-  heard(nodeId: NodeId, nowMs: number): number {
+  keepaliveReceived(nodeId: NodeId, nowMs: number): number {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return 0;
-    session.contact = { heardMs: nowMs, restMs: session.contact.restMs };
+    session.liveness = { heardMs: nowMs, restMs: session.liveness.restMs };
     session.keepalive &&= { ...session.keepalive, dueMs: nowMs + session.keepalive.everyMs };
-    session.excusedMs = 0;
+    session.stalledMs = 0;
     return this.#periodsOf(session);
   }
 
   #periodsOf({ nodeId, isManager }: Session): number {
     if (nodeId === this.#ownNode) return keepalivesHelp(this.#heartbeatMs) ? HEARTBEAT_PERIODS_MAX : 1;
-    return isManager ? 1 : this.#beatPeriods(this.#sessions.size);
+    return isManager ? 1 : this.#heartbeatPeriods(this.#sessions.size);
   }
 
-  #beatPeriods(nodes: number): number {
-    return heartbeatPeriods(nodes, this.#heartbeatMs, this.#beatsASecond);
+  #heartbeatPeriods(nodes: number): number {
+    return heartbeatPeriods(nodes, this.#heartbeatMs, this.#heartbeatsPerSecond);
   }
 
   #reconnectMs(dialsConcurrently: boolean, periodsApart: number): number {
@@ -253,24 +256,24 @@ export class DispatcherCore {
     // A notice needs another manager, and nodes of 0.1.0 send none.
     const mayNotify = keepalive !== null && dialsConcurrently && this.#managers > 1;
     const noticeMs = mayNotify ? noticeDeadline(session, keepalive.dueMs) : 0;
-    return Math.max(expiryOf(session), session.contact.heardMs + ownMs, noticeMs);
+    return Math.max(expiryOf(session), session.liveness.heardMs + ownMs, noticeMs);
   }
 
   /** Records that the node has opened a keepalive connection. */
-  watched(nodeId: NodeId): void {
+  keepaliveOpened(nodeId: NodeId): void {
     const session = this.#sessions.get(nodeId);
-    if (session !== undefined) session.isWatched = true;
+    if (session !== undefined) session.hasKeepalive = true;
   }
 
   /**
    * Records the loss of a keepalive connection, whose peer last responded at `seenMs`. The node now expires unless it
-   * sends a heartbeat. `isSilent` means that the connection timed out instead of closing, so the node may not know yet.
+   * sends a heartbeat. `isUnreachable` means that the connection timed out instead of closing, so the node may not know yet.
    */
-  unwatched(nodeId: NodeId, seenMs: number, isSilent = false): void {
+  keepaliveLost(nodeId: NodeId, seenMs: number, isSilent = false): void {
     const session = this.#sessions.get(nodeId);
-    if (session?.isWatched !== true) return;
-    session.isWatched = false;
-    session.contact = withoutKeepalive(session.contact, seenMs);
+    if (session?.hasKeepalive !== true) return;
+    session.hasKeepalive = false;
+    session.liveness = withoutKeepalive(session.liveness, seenMs);
     session.keepalive &&= isSilent
       ? { ...session.keepalive, dueMs: Math.min(session.keepalive.dueMs, seenMs + KEEPALIVE_LAG_MS) }
       : null;
@@ -297,7 +300,7 @@ export class DispatcherCore {
 
   /** Ends the sessions of expired nodes and returns their ids, each only once. */
   expire(nowMs: number): NodeId[] {
-    if (nowMs < this.#patientUntilMs) return [];
+    if (nowMs < this.#graceUntilMs) return [];
     const gone: NodeId[] = [];
     // An abandoned session request must not expire the session that the node already has.
     for (const [nodeId, until] of this.#awaited)
@@ -311,7 +314,7 @@ export class DispatcherCore {
   }
 
   /** Extends heartbeat deadlines after this process stalled for `pausedMs`. */
-  excuse(pausedMs: number, nowMs: number): void {
+  compensateForPause(pausedMs: number, nowMs: number): void {
     for (const session of this.#sessions.values()) {
       const reconnectMs = this.#reconnectMs(session.dialsConcurrently, 1);
       Object.assign(session, afterPause(session, { pausedMs, nowMs }, reconnectMs));
@@ -333,8 +336,8 @@ export class DispatcherCore {
     }
     for (const at of this.#awaited.values()) if (next === null || at < next) next = at;
     // Wake up during the grace period too: only a late timer reveals that the leader stalled.
-    const patientMs = Math.min(this.#patientUntilMs, nowMs + this.#heartbeatMs / 4);
-    return next === null ? null : Math.max(next, patientMs);
+    const graceMs = Math.min(this.#graceUntilMs, nowMs + this.#heartbeatMs / 4);
+    return next === null ? null : Math.max(next, graceMs);
   }
 
   /** Processes one applied batch. `view` is the state after it. */
@@ -355,26 +358,26 @@ export class DispatcherCore {
   flush(
     view: StateView,
     accepts: (nodeId: NodeId) => boolean = () => true,
-    tellsAll = true,
+    broadcast = true,
   ): { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] {
     const out: { nodeId: NodeId; sessionId: string; messages: AssignmentMessage[] }[] = [];
     this.#release(this.#withdrawals.seal());
-    let told = this.#broadcasts.version;
-    for (const nodeId of tellsAll ? this.#sessions.keys() : this.#due) {
+    let oldestSent = this.#broadcasts.version;
+    for (const nodeId of broadcast ? this.#sessions.keys() : this.#due) {
       const session = this.#sessions.get(nodeId);
-      if (session === undefined || !(hasOwnUpdates(session) || (tellsAll && !this.#knowsAll(session))))
+      if (session === undefined || !(hasOwnUpdates(session) || (broadcast && !this.#isUpToDate(session))))
         continue;
       if (!accepts(nodeId)) {
-        told = Math.min(told, session.told);
+        oldestSent = Math.min(oldestSent, session.broadcastVersion);
         continue;
       }
-      let list = this.#difference(view, session, tellsAll);
+      let list = this.#difference(view, session, broadcast);
       if (!session.takesPeers) list = list.map((message) => withPeersInside(view, nodeId, message));
       out.push({ nodeId, sessionId: session.id, messages: list });
     }
     this.#due.clear();
-    if (tellsAll) {
-      this.#broadcasts.forget(told);
+    if (broadcast) {
+      this.#broadcasts.forget(oldestSent);
       // A skipped node's backlog is no reason to broadcast to the others sooner.
       this.isBehind = this.isUrgent = false;
     }
@@ -386,29 +389,30 @@ export class DispatcherCore {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return false;
     if (hasOwnUpdates(session)) this.#due.add(nodeId);
-    if (this.#knowsAll(session)) return hasOwnUpdates(session);
+    if (this.#isUpToDate(session)) return hasOwnUpdates(session);
     this.isBehind = true;
-    this.isUrgent ||= session.withdrawal !== this.#withdrawals.version || session.told < this.#urgent;
+    this.isUrgent ||=
+      session.withdrawal !== this.#withdrawals.version || session.broadcastVersion < this.#urgent;
     return true;
   }
 
-  #knowsAll({ withdrawal, told }: Session): boolean {
-    return withdrawal === this.#withdrawals.version && told === this.#broadcasts.version;
+  #isUpToDate({ withdrawal, broadcastVersion }: Session): boolean {
+    return withdrawal === this.#withdrawals.version && broadcastVersion === this.#broadcasts.version;
   }
 
   /** Builds the node's incremental set and clears its own pending changes. */
-  #difference(view: StateView, session: Session, tellsAll: boolean): AssignmentMessage[] {
+  #difference(view: StateView, session: Session, broadcast: boolean): AssignmentMessage[] {
     const { put, remove } = takePending(view, session);
     session.sequence += 1;
     const { unrouted } = session;
     session.unrouted = [];
     const own = unrouted.length === 0 ? {} : { unrouted };
-    if (!tellsAll) {
+    if (!broadcast) {
       const parts = partsOf([...servicesOf(view, put), ...put], remove);
       return messages('incremental', session.sequence, parts, own);
     }
-    const parts = [...this.#broadcasts.since(session.told), ...partsOf(put, remove)];
-    session.told = this.#broadcasts.version;
+    const parts = [...this.#broadcasts.since(session.broadcastVersion), ...partsOf(put, remove)];
+    session.broadcastVersion = this.#broadcasts.version;
     const { version } = this.#withdrawals;
     const notes = session.withdrawal === version ? own : { withdrawal: version, ...own };
     session.withdrawal = version;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
 import { diagnose, type LocalHost } from '../../../../src/doctor/diagnose.ts';
-import { leaderRefusal } from '../../../../src/manager/membership/errors.ts';
+import { translateLeaderError } from '../../../../src/manager/membership/errors.ts';
 import type { ApiClient } from '../../../../src/model/api.ts';
 import type { Check } from '../../../../src/model/doctor.ts';
 import { aNode } from '../../../support/fixtures/builders.ts';
@@ -76,7 +76,7 @@ test('a leader of 0.1.0 behind a newer manager is no fault, and equal host names
     info: info('manager'),
     'node.doctor': anExamination('a', { checks: [DISK] }),
     'node.list': [aNode('a'), aNode('b', { description: aNode('a').description })],
-    'cluster.doctor': leaderRefusal(refusal, 'cluster.doctor', { nodes: [] }),
+    'cluster.doctor': translateLeaderError(refusal, 'cluster.doctor', { nodes: [] }),
   });
   const { host, findings } = await diagnose({ call }, null, [], AbortSignal.timeout(30_000));
   assert.deepEqual(

@@ -10,7 +10,7 @@ const port: PortConfig = { protocol: 'tcp', publishedPort: 80, targetPort: 80, p
 
 test('services with networks or ports are known, until both are gone from spec and endpoint', () => {
   const store = makeStore({});
-  const known = (): string[] => [...store.derived(connectedServices).unchecked.keys()];
+  const known = (): string[] => [...store.derived(connectedServices).dirty.keys()];
   const networks = [{ target: 'net', aliases: [] }] as never;
   const onNetwork = aService('a', { spec: aServiceSpec('a', { task: aTaskSpec({ networks }) }) });
   const plain = aService('b');

@@ -35,7 +35,7 @@ function settle(store: Store): void {
       for (const planner of planners) assert.equal(apply(planner.plan(store, context).actions), null);
       attention.end();
     });
-    if (actions.length === 0 && !attention.isOpen) return;
+    if (actions.length === 0 && !attention.hasBacklog) return;
     const batch = decodeBatch(encodeBatch({ at: NOW_MS, actions }));
     assert.ok(batch.ok);
     applyAll(store, batch.value.actions);

@@ -3,10 +3,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
-import { partsOf } from '../../../../src/manager/dispatcher/core/broadcasts.ts';
+import { BroadcastPace, partsOf } from '../../../../src/manager/dispatcher/core/broadcasts.ts';
 import { DispatcherCore } from '../../../../src/manager/dispatcher/core/sessions.ts';
 import { completeSet } from '../../../../src/manager/dispatcher/core/assignments.ts';
-import { BroadcastPace } from '../../../../src/manager/dispatcher/core/broadcasts.ts';
 import { Throttle } from '../../../../src/manager/dispatcher/throttle.ts';
 import type { Action } from '../../../../src/manager/state/actions.ts';
 import type { NodeId } from '../../../../src/model/ids.ts';
@@ -112,10 +111,10 @@ describe('dispatcher: news for many nodes', () => {
 
   it('lets an endpoint wait for the last endpoint, but not for a new service', () => {
     const pace = new BroadcastPace();
-    pace.told(10_000, 1_000, false);
+    pace.recordBroadcast(10_000, 1_000, false);
     assert.ok(pace.nextMs(true) <= 10_000);
     assert.equal(pace.nextMs(false), 12_000);
-    pace.told(10_010, 1_000, true);
+    pace.recordBroadcast(10_010, 1_000, true);
     assert.equal(pace.nextMs(true), 10_510);
   });
 

@@ -69,7 +69,7 @@ describe('a new leader', () => {
 
   it('does not count the time in which it was stalled', () => {
     const core = newLeader(worker);
-    core.excuse(20_000, 21_000);
+    core.compensateForPause(20_000, 21_000);
     assertExpiresAt(core, 30_500);
   });
 });
@@ -77,9 +77,9 @@ describe('a new leader', () => {
 describe('a leader that stalled', () => {
   it('gives back short pauses, up to three periods in total', () => {
     const core = withSession(worker);
-    core.excuse(900, 1_900);
+    core.compensateForPause(900, 1_900);
     assert.equal(core.nextExpiryMs(0), 3_900);
-    for (const nowMs of [2_900, 3_900, 4_900]) core.excuse(900, nowMs);
+    for (const nowMs of [2_900, 3_900, 4_900]) core.compensateForPause(900, nowMs);
     assert.equal(core.nextExpiryMs(0), 6_000);
     core.heartbeat(n1, 's', 5_500);
     assertExpiresAt(core, 8_500);
@@ -87,7 +87,7 @@ describe('a leader that stalled', () => {
 
   it('is like a new leader if nodes may have given up, even when it then reads an old heartbeat', () => {
     const core = withSession(worker);
-    core.excuse(1_000, 2_000);
+    core.compensateForPause(1_000, 2_000);
     core.heartbeat(n1, 's', 2_001);
     assertExpiresAt(core, 12_500);
   });
@@ -97,7 +97,7 @@ describe('a leader that stalled', () => {
     const expired: NodeId[] = [];
     // It runs for one second in every five.
     for (let nowMs = 5_000; nowMs <= 60_000; nowMs += 5_000) {
-      core.excuse(4_000, nowMs);
+      core.compensateForPause(4_000, nowMs);
       expired.push(...core.expire(nowMs));
     }
     assert.deepEqual(expired, [n1]);
@@ -121,15 +121,19 @@ describe('a leader whose path to a node may be lost', () => {
   /** The node has a keepalive connection, and its last heartbeat at time 0. */
   function withKeepalive(node: ClusterNode, beatsASecond: number, managers = others): DispatcherCore {
     const store = makeStore({ nodes: [node, ...managers] });
-    const core = new DispatcherCore(store, { heartbeatMs: 1_000, nowMs: 0, beatsASecond });
+    const core = new DispatcherCore(store, {
+      heartbeatMs: 1_000,
+      nowMs: 0,
+      heartbeatsPerSecond: beatsASecond,
+    });
     core.open(store, node, 's', 0);
-    core.watched(n1);
+    core.keepaliveOpened(n1);
     core.heartbeat(n1, 's', 0);
     return core;
   }
 
   function afterLoss(core: DispatcherCore, seenMs: number, isSilent = true): DispatcherCore {
-    core.unwatched(n1, seenMs, isSilent);
+    core.keepaliveLost(n1, seenMs, isSilent);
     return core;
   }
 
@@ -138,7 +142,7 @@ describe('a leader whose path to a node may be lost', () => {
     assertExpiresAt(afterLoss(withKeepalive(worker, 1 / 8), 6_000), 11_000);
     assertExpiresAt(afterLoss(withKeepalive(manager, 1 / 8), 0), 4_000);
     const core = withKeepalive(worker, 1 / 8);
-    core.heard(n1, 8_000);
+    core.keepaliveReceived(n1, 8_000);
     assertExpiresAt(core, 19_000);
   });
 

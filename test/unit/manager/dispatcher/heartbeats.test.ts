@@ -61,7 +61,12 @@ function aLeader(
   const description = { ...plain.description, dialsConcurrently: true } as const;
   const node = { ...plain, description, spec: { ...plain.spec, role } };
   store.apply(1, { at: 1, actions: [{ kind: 'create', table: 'node', object: node }] });
-  const core = new DispatcherCore(store, { heartbeatMs: HEARTBEAT_MS, nowMs: 0, beatsASecond, ownNode });
+  const core = new DispatcherCore(store, {
+    heartbeatMs: HEARTBEAT_MS,
+    nowMs: 0,
+    heartbeatsPerSecond: beatsASecond,
+    ownNode,
+  });
   return { core, open: () => core.open(store, node, 's', 0) };
 }
 
@@ -69,7 +74,7 @@ function aLeader(
 function aWatchingLeader(role: 'manager' | 'worker' = 'worker', beatsASecond?: number): DispatcherCore {
   const { core, open } = aLeader(role, beatsASecond);
   open();
-  if (core.heartbeat(n0, 's', 0)?.wantsWatch === true) core.watched(n0);
+  if (core.heartbeat(n0, 's', 0)?.offersKeepalive === true) core.keepaliveOpened(n0);
   return core;
 }
 
@@ -95,7 +100,7 @@ describe('dispatcher: nodes with a watch', () => {
   it('are lost three periods after their machine answered last, unless they are heard of', () => {
     const core = aWatchingLeader();
     core.heartbeat(n0, 's', 2_000);
-    core.unwatched(n0, 4_000);
+    core.keepaliveLost(n0, 4_000);
     assert.equal(core.nextExpiryMs(0), 7_000);
     assert.deepEqual(core.heartbeat(n0, 's', 6_010), {
       nextMs: 990,
@@ -120,8 +125,8 @@ describe('dispatcher: nodes with a watch', () => {
   it('the leader’s own node is heard of every eighth period in a cluster of any size', () => {
     const { core, open } = aLeader('manager', HEARTBEATS_PER_SECOND, n0);
     open();
-    assert.equal(core.heartbeat(n0, 's', 0)?.wantsWatch, true);
-    core.watched(n0);
+    assert.equal(core.heartbeat(n0, 's', 0)?.offersKeepalive, true);
+    core.keepaliveOpened(n0);
     assert.equal(core.heartbeat(n0, 's', 2_000)?.nextMs, 8_000);
     assertLostAt(core, 32_000);
   });
@@ -129,9 +134,9 @@ describe('dispatcher: nodes with a watch', () => {
   it('in a small cluster: one whose daemon is starved is kept, one whose machine is gone is lost as soon as without', () => {
     const core = aWatchingLeader('worker', HEARTBEATS_PER_SECOND);
     const next = core.heartbeat(n0, 's', 2_000);
-    assert.deepEqual([next?.nextMs, next?.mayBeShort], [600, false]);
+    assert.deepEqual([next?.nextMs, next?.allowsKeepaliveBytes], [600, false]);
     assert.equal(core.nextExpiryMs(0), 12_000);
-    core.unwatched(n0, 2_500);
+    core.keepaliveLost(n0, 2_500);
     assertLostAt(core, 5_500);
   });
 
@@ -158,8 +163,8 @@ describe('dispatcher: nodes with a watch', () => {
           assert.ok(next !== null);
           nextMs = nowMs + next.nextMs;
           contact = { heardMs: nowMs, restMs: Math.max(0, next.nextMs - HEARTBEAT_MS) };
-          if (next.wantsWatch) core.watched(n0);
-          isWatched ||= next.wantsWatch;
+          if (next.offersKeepalive) core.keepaliveOpened(n0);
+          isWatched ||= next.offersKeepalive;
         };
         const beatUntil = (atMs: number): void => {
           while (nextMs < atMs) beat(nextMs);
@@ -168,7 +173,7 @@ describe('dispatcher: nodes with a watch', () => {
         for (const { afterMs, isReset } of losses) {
           nowMs += afterMs;
           beatUntil(nowMs);
-          core.unwatched(n0, nowMs - (isReset ? 0 : SILENCE_MS));
+          core.keepaliveLost(n0, nowMs - (isReset ? 0 : SILENCE_MS));
           isWatched = false;
           beat(nowMs);
         }
@@ -177,7 +182,7 @@ describe('dispatcher: nodes with a watch', () => {
         // Either its daemon hangs, or its machine is cut off, which both kernels notice by themselves.
         const isCutOff = end.isReset;
         if (isCutOff && isWatched) {
-          core.unwatched(n0, goneMs - askedByLeader);
+          core.keepaliveLost(n0, goneMs - askedByLeader);
           contact = withoutKeepalive(contact, goneMs - askedByNode);
         }
         const lostMs = core.nextExpiryMs(0) ?? Number.NaN;

@@ -35,7 +35,7 @@ describe('dispatcher: a crowd at a new leader', () => {
     const { core, open } = crowd(200);
     for (let i = 0; i < 200; i++) open(i, 0);
     const lateMs = 10_300 - (core.nextExpiryMs(2_000) as number);
-    core.excuse(lateMs, 10_300);
+    core.compensateForPause(lateMs, 10_300);
     assert.deepEqual(core.expire(5_000 + lateMs), ['lost']);
   });
 

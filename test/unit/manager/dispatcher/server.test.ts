@@ -56,7 +56,7 @@ function setUp(beatsASecond?: number) {
     clock,
     random: seededRandom(1),
     log: recordingLogger(lines),
-    ...(beatsASecond === undefined ? {} : { beatsASecond }),
+    ...(beatsASecond === undefined ? {} : { heartbeatsPerSecond: beatsASecond }),
   });
   open.push(server);
   log.onApplied = (changes) => server.changed(changes);
@@ -514,15 +514,16 @@ describe('dispatcher server: nodes that go and return', () => {
     const beat = () => it.server.heartbeat({ sessionId }, session.context);
     const first = aWatch();
     const { watch: token = '' } = beat();
-    for (const wrong of ['', 'n1', 'n1.', 'n2.x', `${token}x`]) assert.ok(!it.server.watch(wrong, aWatch()));
-    assert.ok(it.server.watch(token, first));
-    assert.ok(!it.server.watch(token, aWatch()), 'a token is good once');
+    for (const wrong of ['', 'n1', 'n1.', 'n2.x', `${token}x`])
+      assert.ok(!it.server.acceptKeepalive(wrong, aWatch()));
+    assert.ok(it.server.acceptKeepalive(token, first));
+    assert.ok(!it.server.acceptKeepalive(token, aWatch()), 'a token is good once');
     assert.deepEqual(beat(), { heartbeatMs: HEARTBEAT_MS, nextMs: 8 * HEARTBEAT_MS });
     it.clock.advance(5 * HEARTBEAT_MS);
     first.lose(2_000);
     await settle();
     const second = aWatch();
-    assert.ok(it.server.watch(beat().watch ?? '', second));
+    assert.ok(it.server.acceptKeepalive(beat().watch ?? '', second));
     beat();
     it.clock.advance(5 * HEARTBEAT_MS);
     await settle();
@@ -541,7 +542,7 @@ describe('dispatcher server: nodes that go and return', () => {
     const session = openSession(it);
     const sessionId = await session.welcome();
     const watch = aWatch();
-    it.server.watch(it.server.heartbeat({ sessionId }, session.context).watch ?? '', watch);
+    it.server.acceptKeepalive(it.server.heartbeat({ sessionId }, session.context).watch ?? '', watch);
     await waitFor('the node', () => stateOf(it.log) === 'ready', quick);
     it.clock.stall(20_000);
     session.leave.abort();
@@ -559,7 +560,7 @@ describe('dispatcher server: nodes that go and return', () => {
     const sessionId = await session.welcome();
     const watch = aWatch();
     const beat = () => it.server.heartbeat({ sessionId }, session.context);
-    it.server.watch(beat().watch ?? '', watch);
+    it.server.acceptKeepalive(beat().watch ?? '', watch);
     beat();
     session.stream.finish();
     await session.ended;

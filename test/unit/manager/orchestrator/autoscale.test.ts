@@ -13,7 +13,7 @@ import {
   SAMPLE_INTERVAL_MS,
   type SampleHistory,
   type Sample,
-  SETTLED_MS,
+  WARM_UP_MS,
   type TaskUsage,
   usageOf,
   withDecision,
@@ -36,7 +36,7 @@ function configOf(more: Partial<AutoscaleConfig> = {}): AutoscaleConfig {
 
 /** Tasks that are up for long, each with its CPU in cores. */
 const using = (...cores: readonly number[]): TaskUsage[] =>
-  cores.map((core) => ({ cpu: core * 1e9, memory: 10, isSettled: true }));
+  cores.map((core) => ({ cpu: core * 1e9, memory: 10, isWarm: true }));
 
 /** What the first look finds. */
 const atFirst = (replicas: number, uses: readonly TaskUsage[], config = configOf()): ScalingDecision =>
@@ -62,7 +62,7 @@ describe('one look', () => {
   test('growth is bounded: twice the tasks of a minute ago, or what the user says, and never over the most', () => {
     assert.equal(atFirst(1, using(8)).replicas, 5);
     assert.equal(atFirst(8, using(8, 8, 8, 8, 8, 8, 8, 8)).replicas, 16);
-    assert.match(atFirst(8, using(8, 8, 8, 8, 8, 8, 8, 8)).view.held, /step by step/);
+    assert.match(atFirst(8, using(8, 8, 8, 8, 8, 8, 8, 8)).view.held, /scaling up in steps/);
     assert.equal(atFirst(5, using(8, 8, 8, 8, 8), configOf({ growMax: 2 })).replicas, 7);
     const { replicas, view } = atFirst(5, using(8, 8, 8, 8, 8), configOf({ max: 6 }));
     assert.deepEqual([replicas, view.needed, view.held], [6, 80, 'at the maximum of 6 tasks']);
@@ -73,11 +73,14 @@ describe('one look', () => {
     assert.equal(atFirst(4, using(0.9)).view.needed, 4);
     assert.equal(atFirst(4, using(0)).view.needed, 3, 'the other three count as busy');
     const { replicas, view } = atFirst(4, []);
-    assert.deepEqual([replicas, view], [4, { needed: 4, measured: 0, held: 'no task has reported stats yet' }]);
+    assert.deepEqual(
+      [replicas, view],
+      [4, { needed: 4, measured: 0, held: 'no task has reported stats yet' }],
+    );
   });
 
   test('what young tasks do to begin is no reason for more of them', () => {
-    const young = using(4, 4).map((use) => ({ ...use, isSettled: false }));
+    const young = using(4, 4).map((use) => ({ ...use, isWarm: false }));
     assert.equal(atFirst(4, [...using(0.5, 0.5), ...young]).replicas, 4);
     assert.equal(atFirst(2, young).replicas, 2);
     assert.equal(
@@ -122,7 +125,7 @@ function lookFor(
     const count = mode.kind === 'replicated' ? mode.replicas : 0;
     const uses = using(...Array.from({ length: count }, () => coresAt(atMs) / count));
     const judgement = decideScale(service, config, uses, atMs, looks);
-    ({ looks } = judgement);
+    ({ history: looks } = judgement);
     if (judgement.replicas !== count) changes.push({ atMs, to: judgement.replicas });
     service = withDecision(service, judgement, NOW_MS + atMs);
   }
@@ -166,7 +169,7 @@ describe('taking tasks away', () => {
 describe('figures of tasks', () => {
   const sample = (atMs: number, cpuNanos: number, heardMs = atMs - NOW_MS): Sample => {
     const stats = { taskId: 't', atMs, cpuNanos, memoryBytes: 7, memoryLimitBytes: 0, pids: 1 };
-    return { stats: stats as unknown as TaskStats, heardMs };
+    return { stats: stats as unknown as TaskStats, receivedMs: heardMs };
   };
   const up = makeTask('t', { status: { state: 'running', at: NOW_MS } });
   const usesWith = (task: Task, before?: Sample, now?: Sample): TaskUsage[] =>
@@ -174,9 +177,9 @@ describe('figures of tasks', () => {
 
   test('are averages between two looks at a task that was up at both', () => {
     const [from, to] = [sample(NOW_MS + 1, 1e9), sample(NOW_MS + 1 + SAMPLE_INTERVAL_MS, 1e9 + 7.5e9)];
-    assert.deepEqual(usesWith(up, from, to), [{ cpu: 5e8, memory: 7, isSettled: false }]);
-    const older = { ...up, status: { ...up.status, at: NOW_MS - SETTLED_MS } };
-    assert.equal(usesWith(older, from, to)[0]?.isSettled, true);
+    assert.deepEqual(usesWith(up, from, to), [{ cpu: 5e8, memory: 7, isWarm: false }]);
+    const older = { ...up, status: { ...up.status, at: NOW_MS - WARM_UP_MS } };
+    assert.equal(usesWith(older, from, to)[0]?.isWarm, true);
     assert.deepEqual(usesWith(up, undefined, to), []);
     assert.deepEqual(usesWith(up, from), []);
     assert.deepEqual(usesWith({ ...up, status: { ...up.status, at: NOW_MS + 2 } }, from, to), [], 'starting');
@@ -216,7 +219,7 @@ const randomOf = (seed: number): number => Math.abs(Math.sin(seed) * 43_758.5453
 function simulate({ startMs, percent, replicas, missing = 0, loadAt }: Scenario, forMs: number): Moment[] {
   const config = configOf({ cpu: { percent }, max: 100 });
   let service = serviceOf(replicas);
-  let upSince: number[] = Array.from({ length: replicas }, () => -SETTLED_MS);
+  let upSince: number[] = Array.from({ length: replicas }, () => -WARM_UP_MS);
   let looks: SampleHistory | null = null;
   const moments: Moment[] = [];
   for (let atMs = 0; atMs <= forMs; atMs += SAMPLE_INTERVAL_MS) {
@@ -225,9 +228,9 @@ function simulate({ startMs, percent, replicas, missing = 0, loadAt }: Scenario,
     const each = Math.min(1, load / Math.max(1, working.length)) * 1e9;
     const uses = working
       .filter((since, i) => since <= atMs - SAMPLE_INTERVAL_MS && randomOf(atMs + i * 7.1) >= missing)
-      .map((since) => ({ cpu: each, memory: 1, isSettled: atMs - since >= SETTLED_MS }));
+      .map((since) => ({ cpu: each, memory: 1, isWarm: atMs - since >= WARM_UP_MS }));
     const judgement: ScalingDecision = decideScale(service, config, uses, atMs, looks);
-    ({ looks } = judgement);
+    ({ history: looks } = judgement);
     service = withDecision(service, judgement, NOW_MS + atMs);
     const added = Math.max(0, judgement.replicas - upSince.length);
     upSince = [...upSince, ...Array.from({ length: added }, () => atMs + startMs)].slice(
@@ -333,18 +336,18 @@ describe('simulated loads', () => {
     const config = configOf({ max: 100 });
     let service = serviceOf(4);
     let looks: SampleHistory | null = null;
-    let ages = [SETTLED_MS, SETTLED_MS, SETTLED_MS, SETTLED_MS];
+    let ages = [WARM_UP_MS, WARM_UP_MS, WARM_UP_MS, WARM_UP_MS];
     for (let atMs = 0; atMs < 30 * MINUTE_MS; atMs += SAMPLE_INTERVAL_MS) {
       const load = 3 / ages.length;
       const uses = ages
         .filter((age) => age >= SAMPLE_INTERVAL_MS)
         .map((age) => ({
-          cpu: (age < SETTLED_MS ? 1 : load) * 1e9,
+          cpu: (age < WARM_UP_MS ? 1 : load) * 1e9,
           memory: 1,
-          isSettled: age >= SETTLED_MS,
+          isWarm: age >= WARM_UP_MS,
         }));
       const judgement: ScalingDecision = decideScale(service, config, uses, atMs, looks);
-      ({ looks } = judgement);
+      ({ history: looks } = judgement);
       service = withDecision(service, judgement, NOW_MS);
       const added = Array.from({ length: judgement.replicas - ages.length }, () => -SAMPLE_INTERVAL_MS);
       ages = [...ages, ...added].map((age) => age + SAMPLE_INTERVAL_MS);

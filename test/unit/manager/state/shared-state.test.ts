@@ -53,7 +53,7 @@ it('a replica that differs from the leader ends, one that does not goes on', () 
       for (const store of [leader, same, other]) check(store, slice, before);
     }
   };
-  assert.throws(compare, /the state of this manager is not the leader's/);
+  assert.throws(compare, /the state of this manager differs from the leader's/);
   assert.deepEqual(same.checked, leader.checked);
 });
 
