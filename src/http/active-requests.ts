@@ -1,4 +1,4 @@
-/** The requests under way: each has a signal that tells its work when nobody waits for it any more. */
+/** Tracks in-flight requests and gives each an abort signal. */
 import type { ServerResponse } from 'node:http';
 import { SwarmdError } from '../base/errors.ts';
 
@@ -6,12 +6,12 @@ export class ActiveRequests {
   readonly #open = new Set<AbortController>();
   #closed = false;
 
-  /** Aborts when the client goes away before its answer is out, or the server stops. */
+  /** A signal that aborts when the client disconnects before the response is sent, or when the server stops. */
   signalOf(response: ServerResponse): AbortSignal {
     const request = new AbortController();
     this.#open.add(request);
     if (this.#closed) request.abort(stopping());
-    // One listener a response: a connection that is kept open serves many requests.
+    // Listen on the response, not the socket: a keep-alive connection serves many requests.
     response.once('close', () => {
       this.#open.delete(request);
       if (!response.writableFinished) request.abort(new SwarmdError('CANCELLED', 'the client went away'));
@@ -19,7 +19,7 @@ export class ActiveRequests {
     return request.signal;
   }
 
-  /** Ends every request, and those that still come. */
+  /** Aborts all current and future requests. */
   close(): void {
     this.#closed = true;
     for (const request of this.#open) request.abort(stopping());
@@ -27,5 +27,5 @@ export class ActiveRequests {
 }
 
 function stopping(): SwarmdError {
-  return new SwarmdError('UNAVAILABLE', 'the daemon is stopping; ask again when it is back');
+  return new SwarmdError('UNAVAILABLE', 'the daemon is stopping; retry when it is back');
 }

@@ -1,7 +1,6 @@
 /**
- * swarmd's own API under /swarmd/v1: `POST /swarmd/v1/METHOD` with the parameters as a JSON object. Beside it, the metrics.
- *
- * Invariant: a request body is bounded; an error always has a code and a message.
+ * The routes of swarmd's own API, `POST /swarmd/v1/METHOD` with the parameters as a JSON object, and `/metrics`. Every
+ * error response has a code and a message.
  */
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
@@ -22,23 +21,23 @@ import {
   tooLargeMessage,
 } from './wire.ts';
 
-/** What the server serves: the node's end of the API. */
+/** The daemon's implementation of the API. */
 export interface ApiEndpoint {
   call(method: string, params: unknown, signal: AbortSignal): Promise<unknown>;
   serviceLogs(params: ServiceLogsParams, signal: AbortSignal): AsyncIterable<ServiceLogBatch>;
-  /** In Prometheus' text format. */
+  /** The metrics in the Prometheus text format. */
   metrics(): Promise<Buffer>;
   readonly openChannel: OpenChannel;
 }
 
-interface OwnRoutesOptions {
+interface ApiRoutesOptions {
   readonly endpoint: ApiEndpoint;
   readonly log: Logger;
   signalOf(reply: FastifyReply): AbortSignal;
 }
 
-/** Adds the routes. The instance must be the routes' own. */
-export function addApiRoutes(app: FastifyInstance, { endpoint, log, signalOf }: OwnRoutesOptions): void {
+/** Adds the routes. `app` must be their own fastify scope, because this sets its error handler. */
+export function addApiRoutes(app: FastifyInstance, { endpoint, log, signalOf }: ApiRoutesOptions): void {
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, log));
   app.get(`${API_PREFIX}/openapi.json`, async (_request, reply) => {
     const { version } = (await endpoint.call('info', {}, signalOf(reply))) as InfoView;
@@ -61,13 +60,13 @@ export function addApiRoutes(app: FastifyInstance, { endpoint, log, signalOf }: 
   });
 }
 
-/** The snapshot as JSON, its state in base64, in pieces between which other work is done. */
+/** Streams the snapshot as JSON with its state in base64, yielding to the event loop between chunks. */
 async function* snapshotText({ state, ...others }: SnapshotInPieces): AsyncGenerator<string, undefined> {
   yield `${JSON.stringify(others).slice(0, -1)},"state":"`;
   let rest: Uint8Array = new Uint8Array();
   for (const piece of state) {
     const bytes = Buffer.concat([rest, piece]);
-    // Three bytes are four characters.
+    // Encode whole groups of three bytes, so that there is no padding between chunks.
     const whole = bytes.length - (bytes.length % 3);
     yield bytes.toString('base64', 0, whole);
     rest = bytes.subarray(whole);
@@ -83,9 +82,9 @@ async function sendLogs(
   signal: AbortSignal,
 ): Promise<FastifyReply> {
   const records = endpoint.serviceLogs(parseLogsParams(request.body), signal)[Symbol.asyncIterator]();
-  // A wrong name fails the first step at once: then it is an error status, not a broken stream.
+  // Start before sending headers, so that an unknown name gives an error status instead of a broken stream.
   const first = records.next();
-  // The client may go before anybody looks at this step: then its failure is nobody's.
+  // Avoid an unhandled rejection if the client disconnects before `first` is awaited.
   first.catch(() => {});
   await Promise.race([first, setImmediate()]);
   return reply.type('application/x-ndjson').send(Readable.from(logLines(first, records, signal)));
@@ -100,7 +99,7 @@ function sendError(reply: FastifyReply, error: unknown, log: Logger): FastifyRep
     .send(JSON.stringify(errorBody(fault)));
 }
 
-/** One JSON batch a line; what breaks it off becomes the last line, unless nobody is there to read it. */
+/** Yields one JSON batch per line. An error becomes the last line. */
 async function* logLines(
   first: Promise<IteratorResult<ServiceLogBatch>>,
   records: AsyncIterator<ServiceLogBatch>,
@@ -117,7 +116,7 @@ async function* logLines(
     const reason = signal.aborted ? signal.reason : error;
     yield `${JSON.stringify({ error: errorBody(toSwarmdError(reason)) })}\n`;
   } finally {
-    // A reader that went away leaves the source open.
+    // Close the source even if the client disconnected.
     await records.return?.();
   }
 }
@@ -126,7 +125,7 @@ function errorBody(error: SwarmdError): ErrorBody {
   return { code: error.code, message: error.message, details: error.details };
 }
 
-/** Fastify's own refusals (bad JSON, body too large) are the caller's errors. */
+/** Maps fastify's own 4xx errors (invalid JSON, body too large) to client errors. */
 function fromFastify(error: unknown): SwarmdError {
   if (error instanceof SwarmdError) return error;
   const status = (error as { statusCode?: number } | null)?.statusCode ?? 500;

@@ -1,8 +1,8 @@
-/** The client's end of a channel to a task. It can be used at once, while its connection is still being made. */
+/** The client's end of a channel to a task. */
 import type { SwarmdError } from '../base/errors.ts';
 import type { ChannelFrame, TaskChannel } from '../model/task-io.ts';
 
-/** A channel whose connection is on its way. What refuses it surfaces in the iteration. */
+/** A channel that can be used while it is still connecting. Iterating over it throws if the connection fails. */
 export class ClientChannel implements TaskChannel {
   readonly closed: Promise<void>;
   readonly #connecting: Promise<TaskChannel>;
@@ -38,7 +38,7 @@ export class ClientChannel implements TaskChannel {
   }
 
   async #withChannel(act: (channel: TaskChannel) => void): Promise<void> {
-    // A connection that was refused has told the iteration.
+    // A connection failure is reported by the iterator.
     await this.#connecting.then(act, () => {});
   }
 }

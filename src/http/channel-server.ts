@@ -1,8 +1,4 @@
-/**
- * Serves channels to tasks on the API's connections.
- *
- * Data owned: the upgraded sockets, which the HTTP server has no part in any more.
- */
+/** Serves channels to tasks. It owns the upgraded sockets, which the HTTP server no longer tracks. */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { joinChannels } from '../base/channel.ts';
@@ -15,12 +11,12 @@ import { API_PREFIX } from './wire.ts';
 
 export type OpenChannel = (params: TaskChannelParams, signal: AbortSignal) => Promise<TaskChannel>;
 
-/** Whether a request that would change its protocol is for a channel. */
+/** Whether an upgrade request is for a channel. */
 export function isChannelRequest({ url, headers }: IncomingMessage): boolean {
   return url === `${API_PREFIX}/${CHANNEL_METHOD}` && headers.upgrade === CHANNEL_PROTOCOL;
 }
 
-/** The channels of one server. */
+/** The open channels of one server. */
 export class ChannelServer {
   readonly #open: OpenChannel;
   readonly #channels = new Set<SocketChannel>();
@@ -29,7 +25,7 @@ export class ChannelServer {
     this.#open = open;
   }
 
-  /** Takes over the connection of a {@link isChannelRequest | channel's request}. */
+  /** Takes over the connection of a request that passed {@link isChannelRequest}. */
   take(socket: Duplex, head: Buffer): void {
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${CHANNEL_PROTOCOL}\r\n\r\n`,
@@ -37,9 +33,9 @@ export class ChannelServer {
     void this.#serve(new SocketChannel(socket, head));
   }
 
-  /** Ends every channel, telling its client why. */
+  /** Closes every channel with an UNAVAILABLE error. */
   close(): void {
-    const reason = new SwarmdError('UNAVAILABLE', 'the daemon is stopping; ask again when it is back');
+    const reason = new SwarmdError('UNAVAILABLE', 'the daemon is stopping; retry when it is back');
     for (const channel of this.#channels) channel.destroy(reason);
   }
 

@@ -1,4 +1,4 @@
-/** Connects a container to a network of the cluster, or disconnects it, for the CLI and for Docker's API alike. */
+/** Connects standalone containers to cluster networks and disconnects them. Shared by the CLI and the Docker API. */
 import { type Clock, sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
 import type { ApiParams } from '../model/api.ts';
@@ -10,7 +10,7 @@ const POLL_MS = 50;
 
 type ConnectParams = ApiParams<'network.connect'>;
 
-/** Managers of version 0.1.0 know no names, and connect the container without them. */
+/** Calls `connect`, and retries without DNS names if the manager is 0.1.0, which does not support them. */
 export async function connectWithNames(
   connect: (params: ConnectParams) => Promise<unknown>,
   params: ConnectParams,
@@ -24,7 +24,7 @@ export async function connectWithNames(
   }
 }
 
-/** Waits until the node has acted on the managers' decision, so that the caller's next command sees the result. */
+/** Polls until the container's networks have changed, so that the caller's next command sees the result. */
 export async function networksChanged(
   before: InspectedContainer,
   inspect: () => Promise<InspectedContainer | null>,

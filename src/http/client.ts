@@ -19,41 +19,46 @@ import { API_PREFIX, LOGS_METHOD, REQUEST_BYTES_MAX, tooLargeMessage } from './w
 
 export { parseTarget };
 
-/** What a client shows a daemon that serves the API over TCP, and whom it trusts. PEM texts. */
+/** The client certificate and the trusted CA for the API over TCP, as PEM. */
 export interface ClientCertificates {
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
 }
 
-/** Opens connections to a daemon by other means than its address, such as through ssh. */
+/** Opens connections to a daemon through a tunnel such as ssh. */
 export interface Dialer {
   dial(): Promise<Duplex>;
 }
 
-/** How connections are made where a plain socket is not enough. */
+/** How to connect when a plain socket is not enough. */
 export type Transport = ClientCertificates | Dialer;
 
-/** Node's client for a route. An import would also load TLS, a WebSocket and `fetch`, which most commands do not need. */
+/**
+ * Loads Node's HTTP or HTTPS client. An import would also load TLS, WebSocket and `fetch`, which most commands do not
+ * need.
+ */
 function clientOf({ cert }: Route): { readonly request: typeof request; readonly Agent: typeof Agent } {
   return cert === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https');
 }
 
-/** The options of a request that say where it goes. Only an `agent` keeps connections between requests. */
+/** The request options that select the destination. Connections are reused only with an `agent`. */
 type Route = (Target | Pick<RequestOptions, 'createConnection'>) &
   Partial<ClientCertificates> & { readonly agent?: Agent | false; readonly servername?: string };
 
-/** Time for which an unused connection is kept, milliseconds: far below that after which the daemon closes it. */
+/** How long an idle connection is kept; far below the daemon's own idle timeout. */
 const KEPT_MS = 1_000;
-/** Largest answer taken, bytes. */
+/** The largest response body accepted. */
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
-/** Longest line of a log stream, characters. */
+/** The longest line accepted in a log stream. */
 const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
 
 /**
- * A client for the daemon at `host`: `unix:///path/to.sock`, a plain path, or `tcp://host:port`; with a dialer, any name.
- * Throws INVALID_ARGUMENT for another form. Calls that follow each other closely use the same connections: a busy daemon
- * takes one new connection a turn, so that changes on new ones would each be committed alone.
+ * Creates a client for the daemon at `host`: `unix:///path/to.sock`, a plain path, `tcp://host:port`, or any name with
+ * a dialer. Throws INVALID_ARGUMENT for any other form.
+ *
+ * Calls in quick succession reuse connections. A busy daemon accepts only one new connection per event loop iteration,
+ * so writes on new connections would miss group commit.
  */
 export function connectApi(host: string, transport?: Transport): ApiClient & { close(): void } {
   const target = routeTo(host, transport);
@@ -71,7 +76,8 @@ export function connectApi(host: string, transport?: Transport): ApiClient & { c
       { signal }: { readonly signal: AbortSignal },
     ): Promise<ApiResult<M>> {
       const either = AbortSignal.any([signal, stop.signal]);
-      // No timer ends them while this process is blocked, as by a prompt of a credential helper.
+      // Drop stale connections: idle timers do not fire while this process is blocked, as by a credential helper's
+      // prompt.
       if (performance.now() - answeredMs > KEPT_MS)
         for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
       const answer = await post(kept, host, method, params, either);
@@ -103,7 +109,7 @@ function routeTo(host: string, transport: Transport | undefined): Route {
   };
 }
 
-/** Asks the daemon's engine, through the part of Docker's API that the daemon passes on. */
+/** Sends a GET request to the daemon's engine, through the daemon's Docker API proxy. */
 export async function askEngine(
   host: string,
   path: string,
@@ -139,7 +145,7 @@ async function* logs(
   }
 }
 
-/** Asks for the connection itself; it ends with `signal`. */
+/** Upgrades a connection to a channel, which `signal` closes. */
 async function openChannel(
   target: Route,
   host: string,
@@ -165,7 +171,7 @@ async function openChannel(
   return channel;
 }
 
-/** The lines of an answer. A break in the middle is an error, never a silent end. */
+/** Yields the lines of a response. A truncated response throws. */
 async function* readLines(
   answer: IncomingMessage,
   host: string,
@@ -177,13 +183,13 @@ async function* readLines(
     const lines = (rest + decoder.write(chunk)).split('\n');
     rest = lines.pop() ?? '';
     if (rest.length > LINE_CHARACTERS_MAX)
-      throw new SwarmdError('RESOURCE_EXHAUSTED', 'the daemon sent a log record without an end');
+      throw new SwarmdError('RESOURCE_EXHAUSTED', 'the daemon sent a log record that is too long');
     yield* lines;
   }
   if (rest !== '') yield rest;
 }
 
-/** The body of an answer piece by piece; what goes wrong is a SwarmdError. */
+/** Yields the chunks of a response, converting failures to SwarmdError. */
 async function* readChunks(
   answer: IncomingMessage,
   host: string,
@@ -204,7 +210,7 @@ function post(
   signal: AbortSignal,
 ): Promise<IncomingMessage> {
   const body = JSON.stringify(params);
-  // Checked here too: that saves the upload, and a daemon of 0.1.0 would close the connection in the middle of it.
+  // Checking here saves the upload, which a 0.1.0 daemon would abort by closing the connection.
   if (Buffer.byteLength(body) > REQUEST_BYTES_MAX)
     return Promise.reject(new SwarmdError('RESOURCE_EXHAUSTED', tooLargeMessage));
   return new Promise((resolve, reject) => {
@@ -246,7 +252,7 @@ async function readJson(answer: IncomingMessage, host: string, signal: AbortSign
   let bytes = 0;
   for await (const chunk of readChunks(answer, host, signal)) {
     bytes += chunk.length;
-    if (bytes > ANSWER_BYTES_MAX) throw new SwarmdError('RESOURCE_EXHAUSTED', 'the daemon answered too much');
+    if (bytes > ANSWER_BYTES_MAX) throw new SwarmdError('RESOURCE_EXHAUSTED', 'the daemon\'s response is too large');
     chunks.push(chunk);
   }
   return parseJson(Buffer.concat(chunks).toString('utf8'), host);
@@ -258,7 +264,7 @@ function parseJson(text: string, host: string): unknown {
   } catch (cause) {
     throw new SwarmdError(
       'UNAVAILABLE',
-      `what answers at ${host} is not a swarmd daemon of this version; check --host`,
+      `the server at ${host} is not a swarmd daemon of this version; check --host`,
       { cause },
     );
   }
@@ -266,7 +272,7 @@ function parseJson(text: string, host: string): unknown {
 
 function errorOf(body: unknown, status: number): SwarmdError {
   if (isErrorCode((body as { code?: unknown } | null)?.code)) return errorFrom(body);
-  return new SwarmdError('INTERNAL', `the daemon answered with status ${status} and no message`);
+  return new SwarmdError('INTERNAL', `the daemon responded with status ${status} and no message`);
 }
 
 function connectionError(host: string, error: unknown): SwarmdError {
@@ -294,7 +300,7 @@ function connectionError(host: string, error: unknown): SwarmdError {
     : '';
   return new SwarmdError(
     'UNAVAILABLE',
-    `the daemon at ${host} broke off (${errorMessage(error)}); it may have stopped, its log says why${certificate}`,
+    `the connection to the daemon at ${host} broke off (${errorMessage(error)}); it may have stopped, see its log${certificate}`,
     { cause: error },
   );
 }

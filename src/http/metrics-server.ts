@@ -1,9 +1,9 @@
 /**
- * Serves metrics over plain HTTP: `GET /metrics` and nothing else.
+ * A read-only plain HTTP server for `GET /metrics`.
  *
- * Data owned: the listener and its connections. Invariants: nothing can be changed through it; each connection carries one
- * request and ends after a bounded time, however slow its client is; when there are too many, the oldest makes room. It
- * has no timer while nobody is connected.
+ * - Each connection serves one request and has a time limit, however slow the client.
+ * - At the connection limit, the oldest connection is closed.
+ * - No timer runs while there are no connections.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -12,18 +12,18 @@ import { errorMessage } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { METRICS_TYPE } from '../model/metrics-text.ts';
 
-/** Connections at a time; with one more the oldest is closed. */
+/** The most concurrent connections. */
 export const METRICS_CONNECTIONS_MAX = 64;
-/** Life of a connection, milliseconds. */
+/** The maximum lifetime of a connection. */
 export const METRICS_CONNECTION_MS = 30_000;
 const HEADER_BYTES_MAX = 16 * 1024;
-/** Node's own look at slow connections would wake an idle daemon. */
+/** Disables Node's periodic check for slow connections, which would wake an idle daemon. */
 const NEVER_MS = 2 ** 31 - 1;
 
 export interface MetricsServerOptions {
   readonly host: string;
   readonly port: number;
-  /** The text to serve. */
+  /** Returns the metrics text. */
   readonly read: () => Promise<Buffer>;
   readonly clock: Clock;
   readonly log: Logger;
@@ -35,7 +35,7 @@ export class MetricsServer {
   /** Oldest first. */
   readonly #sockets = new Set<Socket>();
 
-  /** Listens. Rejects with the system's error. */
+  /** Starts listening. Rejects with the system error. */
   static async listen(options: MetricsServerOptions): Promise<MetricsServer> {
     const { host, port } = options;
     const metrics = new MetricsServer(options);
@@ -53,7 +53,7 @@ export class MetricsServer {
       (request, response) => void answer(request, response, options),
     );
     this.#server.on('connection', (socket) => this.#accept(socket));
-    // A client that cannot be accepted, for want of file descriptors, must not end the daemon.
+    // A failed accept, such as EMFILE, must not crash the daemon.
     this.#server.on('error', () => {});
   }
 
@@ -75,7 +75,7 @@ export class MetricsServer {
     socket.destroy();
   }
 
-  /** Ends every connection and stops listening. */
+  /** Closes every connection and stops listening. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const socket of [...this.#sockets]) this.#drop(socket);
@@ -99,6 +99,6 @@ async function answer(
     say(200, await read(), METRICS_TYPE);
   } catch (error) {
     log.error('metrics cannot be read', { error: errorMessage(error) });
-    say(503, 'The metrics cannot be read now; the log of the daemon says why.\n');
+    say(503, 'The metrics cannot be read now; see the log of the daemon.\n');
   }
 }

@@ -1,4 +1,4 @@
-/** The description of swarmd's own API, made from the table that its parameters are checked by. */
+/** Generates the OpenAPI document of swarmd's own API from the schemas that validate its parameters. */
 import { errorCodes } from '../base/errors.ts';
 import { methodShapes, type MethodShape, paramsSchema, specSchemas } from '../model/validation/api-schema.ts';
 import type { ApiMethod } from '../model/api.ts';
@@ -39,7 +39,7 @@ export function openApi(version: string): JsonSchema {
       title: 'swarmd',
       version,
       description:
-        'The own API of swarmd: every method is a POST with its parameters as a JSON object. The daemon serves the Docker Engine API beside it.',
+        'The native API of swarmd: every method is a POST with its parameters as a JSON object. The daemon also serves the Docker Engine API.',
     },
     paths: {
       ...Object.fromEntries(paths),
@@ -81,7 +81,7 @@ function operation(name: ApiMethod, { summary, returns }: MethodShape): JsonSche
     summary,
     requestBody: body(jsonSchemaOf(paramsSchema(name))),
     responses: {
-      200: { description: 'Done.', content: { 'application/json': { schema: resultSchema(returns) } } },
+      200: { description: 'Success.', content: { 'application/json': { schema: resultSchema(returns) } } },
       ...errorResponses,
     },
   };
@@ -99,7 +99,7 @@ function body(schema: JsonSchema): JsonSchema {
 const logs: JsonSchema = {
   operationId: LOGS_METHOD,
   summary:
-    'Lines of the tasks of a service, or of one task: a JSON object for some lines of a task each, `{"error": ...}` where it breaks off.',
+    'Streams the logs of a service or task: one JSON object per batch of lines, and a final `{"error": ...}` on failure.',
   requestBody: body(jsonSchemaOf(taskIoSchemas.serviceLogs)),
   responses: {
     200: { description: 'A stream.', content: { 'application/x-ndjson': {} } },
@@ -107,16 +107,16 @@ const logs: JsonSchema = {
   },
 };
 
-/** OpenAPI has no words for what follows a change of protocol. */
+/** OpenAPI cannot describe an upgraded connection, so this is prose. */
 const channel: JsonSchema = {
   operationId: CHANNEL_METHOD,
   summary:
-    'A two-way stream with a running task: a command beside it, its own input and output, files, a port.',
+    'Opens a bidirectional stream to a running task, for exec, attach, copy or port forwarding.',
   description: [
-    'The request has no body. After the answer 101 both sides send messages: one byte for the kind, four for the length of the body (big endian), the body.',
-    'Kinds: 0 what the channel is for (`ChannelRequest` as JSON; once, first, by the client), 1 data, 2 data of standard error, 3 control as JSON, 4 end of this side, 5 an `Error` as JSON, which ends the channel.',
+    'The request has no body. After the 101 response both sides send messages: one byte for the kind, four for the length of the body (big endian), the body.',
+    'Kinds: 0 open (`ChannelRequest` as JSON; the first message of the client), 1 data, 2 data of standard error, 3 control as JSON, 4 end of this side, 5 an `Error` as JSON, which ends the channel.',
     'Control to the task: `{"kind":"resize","size":{"columns","rows"}}`, `{"kind":"signal","name"}`, `{"kind":"detach"}`. From the task: `{"kind":"file","name","isFolder"}` before an archive, `{"kind":"exit","code"}` last.',
-    'The channel is over when each side has said 4, or one 5.',
+    'The channel closes when both sides have sent 4, or one has sent 5.',
   ].join('\n\n'),
   parameters: [
     { name: 'Connection', in: 'header', required: true, schema: { const: 'Upgrade' } },

@@ -1,8 +1,8 @@
 /**
- * Refuses requests that exceed a limit in a way that every client can read.
+ * Rejects oversized requests in a way that lets every client read the error.
  *
- * Closing a connection while the client still writes gives it EPIPE or a reset in place of the response. So the response
- * goes out at once, and the rest of the request is read and discarded before the connection closes.
+ * Closing a connection while the client is still writing gives it EPIPE or a reset instead of the response. So the
+ * response is sent at once, and the rest of the request is drained before the connection closes.
  */
 import { STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -12,7 +12,7 @@ import { tooLargeMessage } from './wire.ts';
 
 /** Largest request line and headers, bytes. Some clients repeat the body in the query of their requests. */
 export const HEADER_BYTES_MAX = 1024 * 1024;
-/** How long the rest of a refused request is discarded, milliseconds. */
+/** How long the rest of a rejected request is drained. */
 const DISCARD_MS = 60_000;
 
 /** Applies to every route that is added afterwards. Each API still formats the error in its own way. */
@@ -41,7 +41,7 @@ export function rejectLargeBodies(app: FastifyInstance): void {
   });
 }
 
-/** Answers a request that could not be parsed. Node calls this again for each further chunk of it. */
+/** Responds to a request that could not be parsed. Node calls this again for each further chunk of it. */
 export function rejectMalformed(error: Error, socket: Duplex): void {
   if (socket.writableEnded) return;
   const code = systemErrorCode(error);

@@ -1,7 +1,6 @@
 /**
- * The HTTP APIs of a daemon, on its unix socket and on TCP with TLS: swarmd's own, Docker's, and what the node's engine serves.
- *
- * Data owned: the socket file. Invariant: what is left of a stopped server is nothing: no request, no socket.
+ * The daemon's HTTP server, on a unix socket or on TCP with TLS. It serves swarmd's own API, the Docker API and the
+ * engine proxy. Closing it aborts all requests and removes the socket file.
  */
 import { chmod } from 'node:fs/promises';
 import {
@@ -30,22 +29,25 @@ import { ActiveRequests } from './active-requests.ts';
 import { removeStaleSocket, requireSocketPath } from './unix-socket.ts';
 import { REQUEST_BYTES_MAX } from './wire.ts';
 
-/** Time after which an unused connection is closed: longer than a stall of the daemon, in which a request may wait on it. */
+/**
+ * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
+ * connection.
+ */
 const UNUSED_MS = 120_000;
 
-/** Where and as whom to listen on TCP. PEM texts; `privateKeyPem` is a secret. */
+/** The address and credentials for listening on TCP. */
 export interface TlsOptions {
   readonly host: string;
   readonly port: number;
   readonly credentials: TlsCredentials;
-  /** Whether a client with this organizational unit in its certificate may call; null: any whom `caPem` signed. */
+  /** The organizational unit that client certificates must have; null accepts any certificate signed by `caPem`. */
   readonly clientUnit: string | null;
 }
 
 export interface TlsCredentials {
   readonly certificatePem: string;
   readonly privateKeyPem: string;
-  /** Who signs the certificates of clients. */
+  /** The CA of client certificates. */
   readonly caPem: string;
 }
 
@@ -54,7 +56,7 @@ export interface HttpServerOptions {
   readonly endpoint: ApiEndpoint;
   /** Address of the node's container engine; null: none. */
   readonly engineHost: string | null;
-  /** What happens in the cluster. */
+  /** The source of cluster events. */
   readonly events: EventFeed;
   readonly log: Logger;
 }
@@ -63,11 +65,11 @@ export class HttpServer {
   readonly #app: FastifyInstance;
   readonly #requests = new ActiveRequests();
   readonly #channels: ChannelServer;
-  /** Connections that were joined with the engine's. */
+  /** Upgraded connections that are proxied to the engine. */
   readonly #joined = new Set<Duplex>();
-  /** Every open connection over TLS, also those still in their handshake. */
+  /** All open TLS connections, including those still in their handshake. */
   readonly #connections = new Set<Duplex>();
-  /** Who signs the certificates of clients. */
+  /** The CA of client certificates. */
   #caPem: string;
   #closing: Promise<void> | null = null;
 
@@ -78,7 +80,7 @@ export class HttpServer {
     if (engineHost === `unix://${socketPath}`) {
       throw new SwarmdError(
         'INVALID_ARGUMENT',
-        `${socketPath} is where swarmd itself will answer, not a container engine; name the engine's own socket`,
+        `${socketPath} is the socket of swarmd itself, not a container engine; name the engine's own socket`,
       );
     }
     this.#caPem = tls?.credentials.caPem ?? '';
@@ -93,7 +95,7 @@ export class HttpServer {
         const common: ServerOptions = {
           maxHeaderSize: HEADER_BYTES_MAX,
           keepAliveTimeout: UNUSED_MS,
-          // Only channels to tasks and the engine have protocols to change to: elsewhere the wish is ignored.
+          // Only task channels and the engine support upgrades; elsewhere the header is ignored.
           shouldUpgradeCallback: (request) =>
             isChannelRequest(request) ||
             (engine !== null && isEnginePath(pathOf(withoutVersion(request.url ?? '')))),
@@ -121,7 +123,7 @@ export class HttpServer {
     });
   }
 
-  /** Listens on `socketPath` (mode 0660). Throws LOCKED when another daemon answers there. */
+  /** Listens on `socketPath` (mode 0660). Throws LOCKED if another daemon is listening there. */
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const { socketPath } = options;
     requireSocketPath(socketPath);
@@ -134,7 +136,7 @@ export class HttpServer {
       await server.#app.close();
       throw new SwarmdError(
         'UNAVAILABLE',
-        `the API socket ${socketPath} cannot be made: ${(error as Error).message}`,
+        `the API socket ${socketPath} cannot be created: ${(error as Error).message}`,
         {
           cause: error,
         },
@@ -169,14 +171,14 @@ export class HttpServer {
     return typeof address === 'object' ? (address?.port ?? 0) : 0;
   }
 
-  /** New certificates for connections from now on. With another authority, the clients of the former one are disconnected. */
+  /** Replaces the certificates for new connections. If the CA changed, existing connections are closed. */
   setCredentials(credentials: TlsCredentials): void {
     (this.#app.server as SecureServer).setSecureContext(contextOf(credentials));
     if (credentials.caPem !== this.#caPem) for (const socket of this.#connections) socket.destroy();
     this.#caPem = credentials.caPem;
   }
 
-  /** Ends every request, then stops listening. Safe to call twice. */
+  /** Aborts all requests and stops listening. Idempotent. */
   close(): Promise<void> {
     this.#requests.close();
     this.#channels.close();
@@ -197,19 +199,19 @@ function contextOf({ certificatePem, privateKeyPem, caPem }: TlsCredentials): Se
   return { cert: certificatePem, key: privateKeyPem, ca: caPem, minVersion: 'TLSv1.2' };
 }
 
-/** A server that hears only clients whose certificate it believes. */
+/** Creates a server that requires mutual TLS. */
 function secureServer(common: ServerOptions, tls: TlsOptions, handler: RequestListener): Server {
   const mutual = { requestCert: true, rejectUnauthorized: true } as const;
   const server = createSecureServer({ ...common, ...contextOf(tls.credentials), ...mutual }, handler);
   server.on('secureConnection', (socket) => {
     const unit: unknown = socket.getPeerCertificate().subject?.OU;
-    // The certificates of nodes have the same authority, and are for other things.
+    // Node certificates have the same CA but must not grant API access.
     if (tls.clientUnit !== null && unit !== tls.clientUnit) socket.destroy();
   });
   return server as unknown as Server;
 }
 
-/** swarmd's own API as the routes of Docker's call it. */
+/** Adapts the endpoint for the Docker routes. */
 function swarmCalls(endpoint: ApiEndpoint): SwarmCalls {
   const call = async <M extends ApiMethod>(
     method: M,

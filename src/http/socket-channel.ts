@@ -1,22 +1,22 @@
 /**
- * A channel to a task over one upgraded HTTP connection: `POST /swarmd/v1/task.channel`, `Upgrade: swarmd-channel`.
+ * A channel to a task over an upgraded HTTP connection: `POST /swarmd/v1/task.channel`, `Upgrade: swarmd-channel`.
  *
- * Each message is `u8 kind | u32 length | body`. The client's first says what the channel is for; then both sides send
- * frames until each has said `end`, or one an error.
- * Invariants: a connection that breaks is an error, never a quiet end; a body is bounded.
+ * Each message is `u8 kind | u32 length | body`. The client first sends `open` with the channel's purpose. Then both
+ * sides send frames until each has sent `end`, or one has sent an error. A lost connection is always an error, never a
+ * clean end.
  */
 import type { Duplex } from 'node:stream';
 import { escapeValue } from '../base/control-characters.ts';
 import { errorMessage, isErrorCode, SwarmdError } from '../base/errors.ts';
 import { type ChannelFrame, isChannelFrame, type TaskChannel } from '../model/task-io.ts';
 
-/** Where channels are opened, below the prefix of the API. */
+/** The method name for opening a channel. */
 export const CHANNEL_METHOD = 'task.channel';
 /** Value of the Upgrade header. */
 export const CHANNEL_PROTOCOL = 'swarmd-channel';
 
 const HEAD_BYTES = 5;
-/** Largest body, bytes. Data is cut smaller by whoever reads it. */
+/** The largest message body. Senders split data into smaller frames. */
 const BODY_BYTES_MAX = 8 * 1024 * 1024;
 
 const kinds = { open: 0, data: 1, stderr: 2, control: 3, end: 4, error: 5 } as const;
@@ -29,7 +29,9 @@ export interface SocketMessage {
   readonly body: Buffer;
 }
 
-/** Takes whole messages from the front of `buffer`; `rest` is what is left. Throws CORRUPT on what is none. */
+/**
+ * Parses the complete messages at the start of `buffer` and returns the `rest`. Throws CORRUPT on an invalid header.
+ */
 export function takeMessages(buffer: Buffer): { readonly messages: SocketMessage[]; readonly rest: Buffer } {
   const messages: SocketMessage[] = [];
   let at = 0;
@@ -37,7 +39,7 @@ export function takeMessages(buffer: Buffer): { readonly messages: SocketMessage
     const kind = kindNames[buffer[at] as number];
     const length = buffer.readUInt32BE(at + 1);
     if (kind === undefined || length > BODY_BYTES_MAX) {
-      throw new SwarmdError('CORRUPT', 'what came on the connection is no channel of this version');
+      throw new SwarmdError('CORRUPT', 'invalid channel message; the peer may be of another version');
     }
     const end = at + HEAD_BYTES + length;
     if (end > buffer.length) break;
@@ -47,7 +49,7 @@ export function takeMessages(buffer: Buffer): { readonly messages: SocketMessage
   return { messages, rest: buffer.subarray(at) };
 }
 
-/** A message ready to be written. */
+/** Encodes a message with its header. */
 export function encodeMessage(kind: Kind, body: Uint8Array): Buffer {
   const message = Buffer.allocUnsafe(HEAD_BYTES + body.byteLength);
   message[0] = kinds[kind];
@@ -65,7 +67,10 @@ function encodeFrame(frame: ChannelFrame): Buffer {
   return encodeMessage('control', json(frame));
 }
 
-/** Reads an error that was sent. A daemon's message is one line: control characters in it are a user's, and are escaped. */
+/**
+ * Parses a received error. A daemon's own message is one line, so any control characters come from user input and are
+ * escaped.
+ */
 export function errorFrom(value: unknown): SwarmdError {
   const { code, message, details } = (value ?? {}) as {
     code?: unknown;
@@ -73,7 +78,7 @@ export function errorFrom(value: unknown): SwarmdError {
     details?: unknown;
   };
   if (!isErrorCode(code) || typeof message !== 'string')
-    return new SwarmdError('INTERNAL', 'an error without words');
+    return new SwarmdError('INTERNAL', 'the daemon sent a malformed error');
   return new SwarmdError(code, escapeValue(message), { details: (details ?? {}) as Record<string, unknown> });
 }
 
@@ -84,7 +89,7 @@ export class SocketChannel implements TaskChannel {
   readonly #messages: AsyncGenerator<SocketMessage, undefined>;
   #ended = false;
 
-  /** `head`: what was read of the socket already. */
+  /** `head` is the data already read from the socket. */
   constructor(socket: Duplex, head: Buffer) {
     this.#socket = socket;
     if (head.length > 0) socket.unshift(head);
@@ -96,7 +101,7 @@ export class SocketChannel implements TaskChannel {
     this.#messages = readMessages(socket);
   }
 
-  /** The client's first message. */
+  /** Sends the client's first message. */
   async sendRequest(request: unknown): Promise<void> {
     await this.#send(encodeMessage('open', json(request)));
   }
@@ -105,11 +110,11 @@ export class SocketChannel implements TaskChannel {
   async readRequest(): Promise<unknown> {
     const { value } = await this.#messages.next();
     if (value?.kind === 'open') return parseJson(value.body);
-    throw new SwarmdError('INVALID_ARGUMENT', 'a channel begins with what it is for');
+    throw new SwarmdError('INVALID_ARGUMENT', 'the first message of a channel must be its request');
   }
 
   async write(frame: ChannelFrame): Promise<void> {
-    if (this.#ended) throw new SwarmdError('CANCELLED', 'the channel was ended here');
+    if (this.#ended) throw new SwarmdError('CANCELLED', 'the channel is closed for writing');
     await this.#send(encodeFrame(frame));
   }
 
@@ -119,19 +124,19 @@ export class SocketChannel implements TaskChannel {
     this.#send(encodeMessage('end', Buffer.alloc(0))).catch(() => {});
   }
 
-  /** Ends it in order: what was written arrives, what still comes is void. */
+  /** Closes gracefully: pending writes are delivered and further input is discarded. */
   finish(): void {
     this.end();
     this.#socket.end();
     void this.#discard();
   }
 
-  /** Reads until the other side has closed: input that nobody reads would keep the socket open. */
+  /** Drains the socket until the peer closes it; unread input would keep it open. */
   async #discard(): Promise<void> {
     try {
       while ((await this.#messages.next()).done !== true);
     } catch {
-      // It broke off: over all the same.
+      // The connection was lost, which also ends the drain.
     }
     this.#socket.destroy();
   }
@@ -144,7 +149,7 @@ export class SocketChannel implements TaskChannel {
     this.#ended = true;
     const { code, message, details } = error;
     this.#socket.end(encodeMessage('error', json({ code, message, details })));
-    // Closed at once, it would break off under what the other side still writes, before that has read why.
+    // Drain instead of closing, or a peer that is still writing would get a reset before it reads the error.
     void this.#discard();
   }
 
@@ -160,7 +165,7 @@ export class SocketChannel implements TaskChannel {
           break;
         case 'control': {
           const frame = parseJson(message.body);
-          if (!isChannelFrame(frame)) throw new SwarmdError('INVALID_ARGUMENT', 'a message that is no frame');
+          if (!isChannelFrame(frame)) throw new SwarmdError('INVALID_ARGUMENT', 'invalid channel frame');
           yield frame;
           break;
         }
@@ -169,7 +174,7 @@ export class SocketChannel implements TaskChannel {
         case 'error':
           throw errorFrom(parseJson(message.body));
         default:
-          throw new SwarmdError('UNAVAILABLE', 'the connection to the task broke off');
+          throw new SwarmdError('UNAVAILABLE', 'the connection to the task was lost');
       }
     }
   }
@@ -178,7 +183,7 @@ export class SocketChannel implements TaskChannel {
     return new Promise((resolve, reject) => {
       this.#socket.write(message, (error) => {
         if (error === null || error === undefined) resolve();
-        else reject(new SwarmdError('UNAVAILABLE', `the connection broke off: ${error.message}`));
+        else reject(new SwarmdError('UNAVAILABLE', `the connection was lost: ${error.message}`));
       });
     });
   }
@@ -188,7 +193,7 @@ function parseJson(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString('utf8'));
   } catch (cause) {
-    throw new SwarmdError('INVALID_ARGUMENT', 'a message that is no JSON', { cause });
+    throw new SwarmdError('INVALID_ARGUMENT', 'invalid JSON in a channel message', { cause });
   }
 }
 
@@ -204,7 +209,7 @@ async function* readMessages(socket: Duplex): AsyncGenerator<SocketMessage, unde
     }
   } catch (error) {
     if (error instanceof SwarmdError) throw error;
-    throw new SwarmdError('UNAVAILABLE', `the connection broke off: ${errorMessage(error)}`, {
+    throw new SwarmdError('UNAVAILABLE', `the connection was lost: ${errorMessage(error)}`, {
       cause: error,
     });
   }

@@ -1,4 +1,4 @@
-/** Where an HTTP server listens, in the form that Node's client takes. */
+/** Parses a daemon's address into the options of Node's HTTP client. */
 import { SwarmdError } from '../base/errors.ts';
 
 export type Target = { readonly socketPath: string } | { readonly host: string; readonly port: number };
@@ -11,7 +11,7 @@ export function parseTarget(host: string): Target {
   if (tcp === null) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `the host ${host} is not understood; give unix:///path/to/swarmd.sock, ssh://user@host or tcp://host:port`,
+      `invalid host ${host}: use unix:///path/to/swarmd.sock, ssh://user@host or tcp://host:port`,
     );
   }
   return { host: (tcp[1] as string).replace(/^\[|\]$/g, ''), port: Number(tcp[2]) };

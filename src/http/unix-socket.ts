@@ -1,8 +1,4 @@
-/**
- * The socket file of a daemon.
- *
- * Invariant: a stale socket of a dead daemon is replaced, a live one never.
- */
+/** Checks the daemon's socket file. A stale socket is replaced; a live one never is. */
 import { lstat, unlink } from 'node:fs/promises';
 import { createConnection } from 'node:net';
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
@@ -10,7 +6,7 @@ import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 /** Longest path a unix socket may have on Linux, bytes. */
 const SOCKET_PATH_BYTES_MAX = 107;
 
-/** Throws INVALID_ARGUMENT for a path that no socket can have. */
+/** Throws INVALID_ARGUMENT if the path is too long for a socket. */
 export function requireSocketPath(socketPath: string): void {
   if (Buffer.byteLength(socketPath) <= SOCKET_PATH_BYTES_MAX) return;
   throw new SwarmdError(
@@ -19,13 +15,15 @@ export function requireSocketPath(socketPath: string): void {
   );
 }
 
-/** Removes the socket that a dead daemon left. Throws LOCKED when one answers; anything else there is left alone. */
+/**
+ * Removes a dead daemon's socket. Throws LOCKED if a daemon may be listening, and never removes other kinds of file.
+ */
 export async function removeStaleSocket(path: string): Promise<void> {
   const file = await lstat(path).catch((error: unknown) => {
     if (systemErrorCode(error) === 'ENOENT') return null;
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `the API socket ${path} cannot be made: ${errorMessage(error)}; choose another path with --socket`,
+      `the API socket ${path} cannot be created: ${errorMessage(error)}; choose another path with --socket`,
       { cause: error },
     );
   });
@@ -33,7 +31,7 @@ export async function removeStaleSocket(path: string): Promise<void> {
   if (!file.isSocket()) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `${path} is there and is not a socket; choose another path with --socket`,
+      `${path} exists and is not a socket; choose another path with --socket`,
     );
   }
   const failure = await new Promise<string | null>((resolve) => {
@@ -44,12 +42,12 @@ export async function removeStaleSocket(path: string): Promise<void> {
     });
     socket.once('error', (error) => resolve(systemErrorCode(error) ?? error.message));
   });
-  // Only a refusal proves that nobody listens; a full queue or missing rights do not.
+  // Only ECONNREFUSED proves that nobody listens; a full backlog or missing permissions do not.
   if (failure === 'ECONNREFUSED') await unlink(path).catch(ignoreMissing);
   else if (failure !== 'ENOENT') {
     throw new SwarmdError(
       'LOCKED',
-      `another daemon answers on ${path}; stop it, or choose another --socket and --data-dir`,
+      `another daemon is listening on ${path}; stop it, or choose another --socket and --data-dir`,
       { details: failure === null ? {} : { failure } },
     );
   }

@@ -1,17 +1,17 @@
-/** How errors and streams of swarmd's own API look over HTTP, shared by server and client. */
+/** The HTTP encoding of swarmd's own API, shared by server and client. */
 import type { ErrorCode } from '../base/errors.ts';
 
 /** Every method is `POST /swarmd/v1/<method>` with its parameters as a JSON object. */
 export const API_PREFIX = '/swarmd/v1';
-/** Streams newline-delimited JSON: one record a line, an `{"error": ...}` line when it breaks off. */
+/** Streams newline-delimited JSON, ending with an `{"error": ...}` line on failure. */
 export const LOGS_METHOD = 'service.logs';
-/** Its answer is written piece by piece. */
+/** Its response is streamed. */
 export const SNAPSHOT_METHOD = 'cluster.snapshot';
 
-/** Largest request body, bytes: a stack's biggest config in base64, with room. */
+/** The largest request body: the biggest config in base64, with headroom. */
 export const REQUEST_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Why a larger request is refused, in the words of both server and client. */
+/** The error for a larger request, on both server and client. */
 export const tooLargeMessage = `the request is larger than ${REQUEST_BYTES_MAX} bytes (${REQUEST_BYTES_MAX / 2 ** 20} MiB), the limit of the API; send less at once`;
 
 export interface ErrorBody {

@@ -1,4 +1,4 @@
-/** PURE: what swarmd reads from the engine's description of a container that joins an attachable network. */
+/** What swarmd reads from the engine's inspect output of a standalone container on an attachable network. */
 
 /** Holds the `ndots` option of a container, which the engine must not see (`engineDnsOptions`). */
 export const NDOTS_LABEL = 'swarmd.dns.ndots';
@@ -10,7 +10,7 @@ export interface InspectedContainer {
   readonly NetworkSettings?: { readonly Networks?: object | null };
 }
 
-/** Its name first, then its host name and aliases. The engine allows host names that DNS does not. */
+/** The container's DNS names: its name, then its host name and aliases. Skips host names that are invalid in DNS. */
 export function containerNames(container: InspectedContainer, aliases: readonly string[]): string[] {
   const names = [container.Name?.replace(/^\//, '') ?? '', container.Config?.Hostname ?? '', ...aliases];
   return [...new Set(names)].filter((name) => /^[!-~]{1,253}$/.test(name));

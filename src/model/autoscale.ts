@@ -1,26 +1,26 @@
-/** PURE: services that find their number of tasks by what these use: what their bounds and targets mean, in numbers and words. */
+/** Autoscaling: converts a service's bounds and utilization targets to amounts and display text. */
 import type { AutoscaleConfig, ResourceRequirements, ServiceSpec, UseTarget } from './spec.ts';
 
-/** What can have a target. */
+/** The resources that can have a utilization target. */
 export const scaledResources = ['cpu', 'memory'] as const;
 export type ScaledResource = (typeof scaledResources)[number];
 
-/** How far from its target a use may be, as a share of it, before the number of tasks changes. */
+/** The fraction by which usage may deviate from its target before the replica count changes. */
 export const TOLERANCE = 0.1;
 
 const fieldOf = { cpu: 'nanoCpus', memory: 'memoryBytes' } as const;
 
-/** The most that a task may use; undefined: there is no limit. */
+/** A task's limit for the resource; undefined if it has none. */
 export function limitOf(resource: ScaledResource, { limits }: ResourceRequirements): number | undefined {
   return limits?.[fieldOf[resource]] || undefined;
 }
 
-/** What percentages are of: what a task reserves, or else its limit. */
+/** The base of a percentage target: the task's reservation, or else its limit. */
 function basisOf(resource: ScaledResource, resources: ResourceRequirements): number | undefined {
   return resources.reservations?.[fieldOf[resource]] || limitOf(resource, resources);
 }
 
-/** The target of a task in billionths of a core or bytes; null where it is a share of nothing. */
+/** The target per task in nano-CPUs or bytes; null for a percentage without a reservation or limit. */
 export function targetAmount(
   resource: ScaledResource,
   { amount, percent = 0 }: UseTarget,
@@ -31,7 +31,7 @@ export function targetAmount(
   return basis === undefined ? null : (basis * percent) / 100;
 }
 
-/** `cpu 184% (target 70%)`, `memory 312MiB (target 256MiB)`: what a task uses on average. */
+/** Formats average usage per task: `cpu 184% (target 70%)`, `memory 312MiB (target 256MiB)`. */
 export function usageText(
   resource: ScaledResource,
   used: number,
@@ -43,7 +43,7 @@ export function usageText(
   return `${resource} ${now} (${targetText(resource, target).slice(resource.length + 1)})`;
 }
 
-/** `cpu target 70%`. */
+/** Formats a target: `cpu target 70%`. */
 export function targetText(resource: ScaledResource, { percent, amount = 0 }: UseTarget): string {
   return `${resource} target ${percent === undefined ? amountText(resource, amount) : `${percent}%`}`;
 }
@@ -54,14 +54,14 @@ function amountText(resource: ScaledResource, amount: number): string {
     : `${Math.round(amount / 2 ** 20)}MiB`;
 }
 
-/** The nearest number of tasks within the bounds. */
+/** Clamps `replicas` to the bounds. */
 export function withinBounds({ min, max }: Pick<AutoscaleConfig, 'min' | 'max'>, replicas: number): number {
   return Math.min(max, Math.max(min, replicas));
 }
 
 /**
- * The spec with the number of tasks that `current` has, where the service finds it: what a file or a former spec says of it
- * was where it began.
+ * Keeps the replica count of `current` if the service autoscales: the count in a file or an earlier spec is only the
+ * initial value.
  */
 export function keepScaledReplicas(spec: ServiceSpec, current: Pick<ServiceSpec, 'mode'>): ServiceSpec {
   const { autoscale, mode } = spec;

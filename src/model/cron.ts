@@ -1,15 +1,15 @@
 /**
- * PURE: cron expressions, and when they are due by the clocks of a time zone.
+ * Parses cron expressions and computes when they are due in a time zone.
  *
- * Where clocks are set forward, what was due in the time left out is due right after it; where they are set back, what
- * is due in the time that comes twice is due the first time. Only an expression for every hour follows time as it passes.
- * Invariant: of two moments the later one never has an earlier next time, so that the next time may be looked for again
- * from any moment before it.
+ * Daylight saving time: a run in a skipped interval happens right after it, and a run in a repeated interval happens
+ * only the first time. Expressions that match every hour follow elapsed time instead.
+ *
+ * Invariant: {@link nextTime} is monotonic, so the next run can be recomputed from any moment before it.
  */
 import { assertDefined } from '../base/assert.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 
-/** An expression that was read. Numbers are in order. */
+/** A parsed expression. The arrays are sorted. */
 export interface Cron {
   readonly minutes: readonly number[];
   readonly hours: readonly number[];
@@ -17,7 +17,7 @@ export interface Cron {
   readonly months: ReadonlySet<number>;
   /** 0 is Sunday. */
   readonly weekdays: ReadonlySet<number>;
-  /** Both days are restricted: one of them is enough. */
+  /** Both day of month and day of week are restricted, so matching either is enough. */
   readonly isEitherDay: boolean;
 }
 
@@ -25,7 +25,7 @@ interface Field {
   readonly name: string;
   readonly first: number;
   readonly last: number;
-  /** Names of the numbers, from `first` on. */
+  /** Names for the values, starting at `first`. */
   readonly words: readonly string[];
 }
 
@@ -52,22 +52,22 @@ const SHORTHANDS: Readonly<Record<string, string>> = {
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
-/** Days in which every date comes on every day of the week: a 29 February after at most 40 years. */
+/** The search horizon: within 40 years every date, even 29 February, falls on every weekday. */
 const DAYS_MAX = 40 * 366;
-/** Clocks are set by less than this. */
+/** An upper bound on a change of the UTC offset. */
 const CHANGE_MAX_MS = 3 * 60 * MINUTE_MS;
 
-/** Reads an expression; a refusal names the field and what it takes. */
+/** Parses an expression. An error names the field and its valid values. */
 export function parseCron(text: string): Result<Cron> {
   const word = text.trim();
   const expression = word.startsWith('@') ? SHORTHANDS[word.toLowerCase()] : word;
   if (expression === undefined)
-    return refuse(`"${word}" is none of ${Object.keys(SHORTHANDS).join(', ')}, or five fields`);
+    return refuse(`invalid schedule "${word}": must be five fields or one of ${Object.keys(SHORTHANDS).join(', ')}`);
   const parts = expression.split(/\s+/).filter((part) => part !== '');
   if (parts.length !== FIELDS.length) {
-    const seconds = parts.length > FIELDS.length ? ' (there are none for seconds or years)' : '';
+    const seconds = parts.length > FIELDS.length ? ' (seconds and years are not supported)' : '';
     const names = FIELDS.map(({ name }) => name).join(', ');
-    return refuse(`"${text}" has ${parts.length} fields, not these five: ${names}${seconds}`);
+    return refuse(`"${text}" has ${parts.length} fields, expected five: ${names}${seconds}`);
   }
   const values: (readonly number[])[] = [];
   for (const [index, field] of FIELDS.entries()) {
@@ -85,7 +85,7 @@ export function parseCron(text: string): Result<Cron> {
     isEitherDay: !parts[2]?.startsWith('*') && !parts[4]?.startsWith('*'),
   };
   return firstMatch(cron, 0) === null
-    ? refuse(`"${text}" never comes: no such month has such a day`)
+    ? refuse(`"${text}" never matches: that day does not exist in those months`)
     : ok(cron);
 }
 
@@ -101,7 +101,7 @@ function parseField(field: Field, text: string): Result<readonly number[]> {
     if (begin === null || end === null || begin > end || by < 1 || by > last - first) {
       const named = words.length === 0 ? '' : ` (${words[0]}-${words.at(-1)})`;
       return refuse(
-        `the ${name} "${text}" is not valid: it takes ${first}-${last}${named}, ranges from low to high (${first}-${first + 4}), steps of up to ${last - first} (*/2), and lists of these (${first},${first + 5})`,
+        `invalid ${name} "${text}": use ${first}-${last}${named}, ranges from low to high (${first}-${first + 4}), steps of up to ${last - first} (*/2), and lists of these (${first},${first + 5})`,
       );
     }
     for (let number = begin; number <= end; number += by) numbers.add(number);
@@ -116,7 +116,7 @@ function numberOf({ first, last, words }: Field, text = ''): number | null {
   return number >= first && number <= last ? number : null;
 }
 
-/** Whether the name is that of a time zone, by the tables of this machine. */
+/** Whether this machine's time zone database knows `name`. */
 export function isTimeZone(name: string): boolean {
   try {
     return /^[a-z]/i.test(name) && new Intl.DateTimeFormat('en-US', { timeZone: name }) instanceof Object;
@@ -129,13 +129,13 @@ export function isTimeZone(name: string): boolean {
 export function nextTime(cron: Cron, timeZone: string, afterMs: number): number {
   const followsTime = cron.hours.length === 24;
   let from = (Math.floor(afterMs / MINUTE_MS) + 1) * MINUTE_MS;
-  // What a change of the clocks left out, or had twice, can be told only from before it.
+  // A skipped or repeated interval can only be detected by starting before the offset change.
   if (offsetAt(timeZone, from - CHANGE_MAX_MS) !== offsetAt(timeZone, from)) from -= CHANGE_MAX_MS;
   let offset = offsetAt(timeZone, from);
-  /** What clocks show at the time looked at. */
+  /** The candidate time, as local wall-clock time. */
   let wall = from + offset;
   for (;;) {
-    wall = assertDefined(firstMatch(cron, wall), 'an expression that never comes is refused');
+    wall = assertDefined(firstMatch(cron, wall), 'an expression that never matches is rejected');
     if (wall - offset - from > 2 * DAY_MS) {
       from = wall - offset - DAY_MS;
       offset = offsetAt(timeZone, from);
@@ -156,7 +156,7 @@ export function nextTime(cron: Cron, timeZone: string, afterMs: number): number 
   }
 }
 
-/** The last time up to `untilMs` at which it was due, where `dueMs` is one. */
+/** The last due time up to `untilMs`, by binary search from the known due time `dueMs`. */
 export function lastTime(cron: Cron, timeZone: string, dueMs: number, untilMs: number): number {
   let [before, after] = [dueMs - 1, untilMs];
   while (after - before > MINUTE_MS) {
@@ -167,7 +167,7 @@ export function lastTime(cron: Cron, timeZone: string, dueMs: number, untilMs: n
   return nextTime(cron, timeZone, before);
 }
 
-/** The first time from `wallMs` on that matches, both as clocks show it; null: none within {@link DAYS_MAX}. */
+/** The first matching wall-clock time from `wallMs` on; null if there is none within {@link DAYS_MAX}. */
 function firstMatch(cron: Cron, wallMs: number): number | null {
   let day = Math.floor(wallMs / DAY_MS);
   let minute = Math.ceil((wallMs - day * DAY_MS) / MINUTE_MS);
@@ -181,7 +181,7 @@ function firstMatch(cron: Cron, wallMs: number): number | null {
   return null;
 }
 
-/** Whether the day, counted from 1970-01-01, is one of the expression's. */
+/** Whether the expression matches `day`, counted from 1970-01-01. */
 function isDay({ days, months, weekdays, isEitherDay }: Cron, day: number): boolean {
   const [month, dayOfMonth] = dateOf(day);
   const isWeekday = weekdays.has((day + 4) % 7);
@@ -200,7 +200,7 @@ function dateOf(day: number): readonly [month: number, dayOfMonth: number] {
   return [month < 10 ? month + 3 : month - 9, dayOfYear - Math.floor((153 * month + 2) / 5) + 1];
 }
 
-/** The first minute after `from` and up to `to` at which clocks are set otherwise; null: none. At most once a day. */
+/** The first minute in (`from`, `to`] at which the UTC offset changes, or null. Assumes at most one change a day. */
 function changeBetween(timeZone: string, from: number, to: number): number | null {
   const offset = offsetAt(timeZone, from);
   if (to <= from || offsetAt(timeZone, to) === offset) return null;
@@ -213,14 +213,14 @@ function changeBetween(timeZone: string, from: number, to: number): number | nul
   return after;
 }
 
-/** Kept, because making one takes a hundred times as long as asking it. */
+/** Cached, because creating a formatter takes a hundred times as long as using it. */
 const clocks = new Map<string, Intl.DateTimeFormat>();
 
-/** How far the clocks of a time zone are ahead of UTC, milliseconds. */
+/** The zone's offset from UTC at `atMs`, in milliseconds. */
 function offsetAt(timeZone: string, atMs: number): number {
   let clock = clocks.get(timeZone);
   if (clock === undefined) {
-    // A manager whose tables lack a new zone must not hold up the schedules of all others.
+    // Fall back to UTC: a zone missing from this manager's database must not block the other schedules.
     const known = isTimeZone(timeZone) ? timeZone : 'UTC';
     clock = new Intl.DateTimeFormat('en-US', { timeZone: known, timeZoneName: 'longOffset' });
     clocks.set(timeZone, clock);

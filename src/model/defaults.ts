@@ -1,4 +1,4 @@
-/** Defaults of every spec, with units. docs/LIMITS.md lists them. */
+/** Defaults and limits of specs. docs/LIMITS.md lists them. */
 import type {
   ClusterSpec,
   ContainerSpec,
@@ -29,17 +29,17 @@ export const defaultUpdateConfig: UpdateConfig = {
   order: 'stop-first',
 };
 
-/** What rebalancing does where a service asks for it and says no more. */
+/** Defaults for a service that enables rebalancing. */
 export const defaultRebalanceConfig: RebalanceConfig = { maxMoves: 1, margin: 2, cooldownMs: 60_000 };
 
-/** What a schedule is where no more than its expression is given. UTC is the same on every machine that asks. */
+/** Defaults of a schedule. The zone is UTC so that it does not depend on the client's machine. */
 export const defaultScheduleConfig: Omit<ScheduleConfig, 'cron'> = {
   timeZone: 'UTC',
   whenRunning: 'forbid',
   suspended: false,
 };
 
-/** What autoscaling does where a service says no more than its bounds and targets: as Kubernetes does. */
+/** Defaults for a service that enables autoscaling; the same as in Kubernetes. */
 export const defaultAutoscaleConfig = { min: 1, shrinkAfterMs: 300_000 } as const;
 
 export const defaultPlacement: Placement = {
@@ -71,7 +71,7 @@ export const defaultTaskSpec: TaskSpec = {
   forceUpdate: 0,
 };
 
-/** A replicated service of one task; the caller gives the name and what differs. */
+/** A replicated service with one task; the caller adds the name. */
 export const defaultServiceSpec: Omit<ServiceSpec, 'name'> = {
   labels: {},
   task: defaultTaskSpec,
@@ -90,14 +90,16 @@ export const defaultClusterSpec: ClusterSpec = {
   subnetSize: 24,
 };
 
-/** UDP port of the traffic between tasks of different nodes. Docker's is 4789; the two may run side by side. */
+/** The VXLAN port. It differs from Docker's 4789 so that both can run on one host. */
 export const DATA_PATH_PORT = 4790;
 
-/** Bounds of the time between heartbeats. */
+/** The range of the heartbeat period. */
 export const HEARTBEAT_MS_MIN = 100;
 export const HEARTBEAT_MS_MAX = 3_600_000;
 
-/** Bounds of a node certificate's life. A removed node is refused for the longest, so longer ones cannot be had. */
+/**
+ * The range of a node certificate's lifetime. A removed node stays blocked for the maximum, so none may last longer.
+ */
 export const CERTIFICATE_LIFETIME_MS_MIN = 3_600_000;
 export const CERTIFICATE_LIFETIME_MS_MAX = 90 * 24 * 3_600_000;
 
@@ -105,17 +107,17 @@ export const CERTIFICATE_LIFETIME_MS_MAX = 90 * 24 * 3_600_000;
 export const HEARTBEATS_MISSED_MAX = 3;
 
 /**
- * A worker that heard of no leader for this many heartbeat periods ends the tasks that ask for it. More than a change of
- * leader takes: a cluster that elects one must not lose them.
+ * Heartbeat periods without a leader after which a worker stops its `whenCutOff: 'stop'` tasks. Longer than an
+ * election, so that a change of leader does not stop them.
  */
 export const PARTITIONED_HEARTBEATS = 6;
 /**
- * Time a leader grants such a worker besides, for clocks that differ and an engine that is slow to kill; one second of it
- * is for watches, whose two ends may have heard of each other at times so far apart.
+ * Extra time that the leader allows a partitioned worker, for clock drift and an engine that is slow to kill. One
+ * second of it covers keepalive connections, whose two ends may last have seen each other that far apart.
  */
 export const FENCE_MARGIN_MS = 4_000;
 
-/** First and last port given to published ports without a number. */
+/** The range from which published ports without a number are allocated. */
 export const DYNAMIC_PORT_FIRST = 30_000;
 export const DYNAMIC_PORT_LAST = 32_767;
 
@@ -123,26 +125,29 @@ export const DYNAMIC_PORT_LAST = 32_767;
 export const NANO_CPUS_MIN = 1_000_000;
 export const MEMORY_BYTES_MIN = 4 * 1024 * 1024;
 
-/** Payload bounds of configs and secrets, bytes. */
+/** Payload size limits of secrets and configs. */
 export const SECRET_BYTES_MAX = 500 * 1024;
 export const CONFIG_BYTES_MAX = 1000 * 1024;
-/** All configs and secrets together, bytes: each manager has them in memory and on disk, and sends them to new ones. */
+/**
+ * The total size of all configs and secrets. Every manager keeps them in memory and on disk, and sends them to new
+ * managers.
+ */
 export const PAYLOADS_BYTES_MAX = 384 * 1024 * 1024;
 
-/** A replacement waits at most this long for the task before it to stop. */
+/** How long a replacement task waits at most for its predecessor to stop. */
 export const STOP_WAIT_MS = 60_000;
 
-/** A task of an update that makes no progress towards RUNNING for this long counts as a failure. */
+/** During an update, a task that makes no progress towards RUNNING for this long counts as failed. */
 export const UPDATE_START_DEADLINE_MS = 600_000;
 
-/** Most restarts counted inside a window; a higher `maxAttempts` with a window acts as this. */
+/** The most restarts tracked within a window; with a window, `maxAttempts` is capped at this. */
 export const WINDOW_RESTARTS_MAX = 1_000;
 
-/** Options of the overlay driver: the size of packets in bytes, and encryption between nodes. */
+/** Options of the overlay driver: the MTU in bytes, and encryption between nodes. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 export const ENCRYPTED_OPTION = 'encrypted';
 
-/** Whether traffic of the network is to be encrypted between nodes. */
+/** Whether the network's traffic between nodes is encrypted. */
 export function isEncrypted({
   encrypted,
   driverOptions,

@@ -1,19 +1,19 @@
 /**
- * What `swarmd doctor` exchanges with daemons, and the leader with nodes.
+ * Messages of `swarmd doctor`: between the CLI and daemons, and between the leader and nodes.
  *
- * A node judges its own host and returns checks. Results between nodes are returned as measured, because only the whole
- * picture shows which end of a pair is at fault.
+ * A node evaluates its own host and returns checks. Probes between nodes are returned raw, because only the results of
+ * all nodes together show which end is at fault.
  */
 
 /** Device and UDP port of the WireGuard tunnel under encrypted networks. */
 export const WIREGUARD_DEVICE = 'swwg';
 export const WIREGUARD_PORT = 51_820;
 /**
- * Where consensus threads reach one another when the cluster's port is the usual one: a port that swarms usually have
- * open between nodes. Any free port is used where it is taken.
+ * The Raft port when the cluster uses its default port; Docker Swarm hosts usually have it open already. If it is
+ * taken, any free port is used.
  */
 export const CONSENSUS_PORT = 7946;
-/** Nodes that one run of `swarmd doctor` examines; every pair of them is probed. */
+/** The most nodes that one run of `swarmd doctor` examines; every pair of them is probed. */
 export const DOCTOR_NODES_MAX = 50;
 
 /** `fault`: something does not work. `warning`: degraded, or about to fail. `skipped`: could not be checked. */
@@ -24,7 +24,7 @@ export interface Check {
   readonly id: string;
   readonly status: CheckStatus;
   readonly message: string;
-  /** What to do about it; empty where nothing is needed. */
+  /** How to fix it; empty if nothing needs fixing. */
   readonly remedy: string;
 }
 
@@ -53,7 +53,7 @@ export interface OverlayProbe {
   readonly replied: boolean;
 }
 
-/** What one daemon finds on its host, and what it reaches from there. */
+/** One daemon's host checks and connectivity probes. */
 export interface NodeExamination {
   readonly hostname: string;
   readonly checks: readonly Check[];
@@ -72,7 +72,7 @@ export interface ExamineRequest {
   readonly peers: readonly string[];
 }
 
-/** Parameters of the call `doctor.vxlan.open`; `doctor.vxlan.send` and `doctor.vxlan.close` take the run alone. */
+/** Parameters of `doctor.vxlan.open`; `doctor.vxlan.send` and `doctor.vxlan.close` take only the run. */
 export interface VxlanRun {
   readonly run: string;
   /** Every participant, in the same order for all of them. */

@@ -2,7 +2,7 @@
 import { containersOf } from './pod.ts';
 import type { TaskSpec } from './spec.ts';
 
-/** Ids of the configs: those of files, and of credential specs. */
+/** IDs of the configs that are mounted as files or used as credential specs. */
 export function configIdsOf(spec: TaskSpec): readonly string[] {
   return containersOf(spec).flatMap(({ configs, privileges }) => {
     const credentials = privileges?.credentialSpec?.config;
@@ -10,7 +10,7 @@ export function configIdsOf(spec: TaskSpec): readonly string[] {
   });
 }
 
-/** Ids of the secrets. */
+/** IDs of the secrets that the task's containers use. */
 export function secretIdsOf(spec: TaskSpec): readonly string[] {
   return containersOf(spec).flatMap(({ secrets }) => secrets.map(({ id }) => id));
 }

@@ -1,8 +1,4 @@
-/**
- * Branded identifiers. The only place that mints them.
- *
- * Invariant: an id is 25 characters of 0-9a-z and never reused.
- */
+/** Branded ID types, and the only place that generates IDs. An ID is 25 characters of 0-9a-z and is never reused. */
 import { randomBase36, type Random } from '../base/random.ts';
 
 declare const brand: unique symbol;
@@ -15,13 +11,13 @@ export type TaskId = Branded<'task'>;
 export type NetworkId = Branded<'network'>;
 export type SecretId = Branded<'secret'>;
 export type ConfigId = Branded<'config'>;
-/** Of a volume bound to a slot: its name. */
+/** The key of a volume's location record; for a per-slot volume, its name. */
 export type VolumeId = Branded<'volume'>;
 
 /** Length of every id, in characters. */
 export const ID_LENGTH = 25;
 
-/** A fresh random id of the kind the caller names: `newId<TaskId>(random)`. */
+/** Generates a random ID: `newId<TaskId>(random)`. */
 export function newId<Id extends string>(random: Random): Id {
   return randomBase36(random, ID_LENGTH) as Id;
 }
@@ -31,7 +27,7 @@ export function isId(text: string): boolean {
   return /^[0-9a-z]{25}$/.test(text);
 }
 
-/** Brands a text read from the outside once its form was checked; null when it is no id. */
+/** Returns `text` as a branded ID, or null if it is malformed. */
 export function parseId<Id extends string>(text: string): Id | null {
   return isId(text) ? (text as Id) : null;
 }

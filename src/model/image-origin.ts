@@ -1,4 +1,4 @@
-/** Where an engine's image came from, and what a registry says about a reference. */
+/** Determines whether an engine's image came from a registry. */
 import { repositoryOf } from './image-reference.ts';
 
 /** The fields of `GET /images/NAME/json` that show an image's origin. */

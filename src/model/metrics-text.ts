@@ -1,11 +1,12 @@
 /**
- * PURE: figures in Prometheus' text format, version 0.0.4.
+ * Formats metrics in the Prometheus text format, version 0.0.4.
+ *
  * @see https://prometheus.io/docs/instrumenting/exposition_formats/
  */
 import { durationBuckets, type DurationCounts } from '../base/duration-stats.ts';
 import { type MetricValues, metricDefinitions, type MetricName, type Sample } from './metrics.ts';
 
-/** The type of such a text, for HTTP. */
+/** The HTTP content type of the format. */
 export const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
 const SPECIAL = /[\\"\n]/g;
@@ -14,11 +15,11 @@ function escaped(value: string): string {
   return value.replace(SPECIAL, (character) => (character === '\n' ? '\\n' : `\\${character}`));
 }
 
-/** All figures that are there, in the order of their definitions. */
-export function metricsText(figures: MetricValues): string {
+/** Formats the metrics that have values, in the order of their definitions. */
+export function metricsText(values: MetricValues): string {
   let text = '';
   for (const [name, { type, help, labels }] of Object.entries(metricDefinitions)) {
-    const value = figures[name as MetricName];
+    const value = values[name as MetricName];
     if (value === undefined || (Array.isArray(value) && value.length === 0)) continue;
     text += `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
     if (typeof value === 'number') text += `${name} ${value}\n`;

@@ -1,10 +1,10 @@
-/** PURE: the containers of a task together: its main one, and those that make it a pod (ADR 22). */
+/** Pods: tasks with init containers or sidecars in addition to their main container (ADR 22). */
 import type { ContainerSpec, Mount, PodContainer, TaskSpec } from './spec.ts';
 
-/** Init containers and sidecars of one task at most. */
+/** The most init containers and sidecars that one task may have. */
 export const POD_CONTAINERS_MAX = 16;
 
-/** The members of a task's spec that hold further containers. */
+/** The fields of a task spec that hold additional containers. */
 export const podLists = ['initContainers', 'sidecars'] as const;
 
 /** Whether the task has more than its main container. */
@@ -17,7 +17,7 @@ export function podContainers({ initContainers = [], sidecars = [] }: TaskSpec):
   return [...initContainers, ...sidecars];
 }
 
-/** The init containers that stay as sidecars. The first of them holds the task's network. */
+/** The init containers that keep running as sidecars. The first one owns the task's network namespace. */
 export function earlySidecars({ initContainers = [] }: TaskSpec): readonly PodContainer[] {
   return initContainers.filter(({ sidecar }) => sidecar === true);
 }
@@ -27,7 +27,7 @@ export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
   return [spec.container, ...podContainers(spec).map(({ container }) => container)];
 }
 
-/** The spec with every container changed. The main one has the name ''. */
+/** Applies `change` to every container of the spec. The main container's name is ''. */
 export function mapContainers(
   spec: TaskSpec,
   change: (container: ContainerSpec, name: string) => ContainerSpec,
@@ -40,25 +40,25 @@ export function mapContainers(
   return changed;
 }
 
-/** The path of a mount that names nothing else, as engines tell it; null for any other mount. */
+/** The target of an anonymous volume, without a trailing slash as engines report it; null for other mounts. */
 export function barePath({ type, source = '', target }: Mount): string | null {
   return type === 'volume' && source === '' ? withoutSlash(target) : null;
 }
 
 const withoutSlash = (path: string): string => path.replace(/\/$/, '');
 
-/** The mount of the main container that a bare path of another container stands for. */
+/** The main container's mount that another container shares through an anonymous volume at the same path. */
 export function sharedMount(own: Mount, main: ContainerSpec): Mount | undefined {
   return main.mounts.find(({ target }) => withoutSlash(target) === barePath(own));
 }
 
 /**
- * Longest time from the first stop signal until all of the task is killed, milliseconds: the others stop after the main one, and
- * early sidecars after them, one by one.
+ * The longest time from the first stop signal until the whole task is killed. The main container stops first, then the
+ * others together, then the early sidecars one by one.
  */
 export function stopTimeMs(spec: TaskSpec): number {
   const graceOf = ({ container }: Pick<PodContainer, 'container'>): number => container.stopGraceMs;
   const together = podContainers(spec).filter(({ sidecar }) => sidecar !== true);
-  const inTurnMs = earlySidecars(spec).reduce((sum, one) => sum + graceOf(one), 0);
-  return graceOf(spec) + Math.max(0, ...together.map(graceOf)) + inTurnMs;
+  const sequentialMs = earlySidecars(spec).reduce((sum, one) => sum + graceOf(one), 0);
+  return graceOf(spec) + Math.max(0, ...together.map(graceOf)) + sequentialMs;
 }

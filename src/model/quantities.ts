@@ -1,4 +1,4 @@
-/** Quantities as people write them: durations, byte sizes, CPU counts. Pure parsers; a refusal says why. */
+/** Parses and formats human-readable durations, byte sizes and CPU counts. */
 import { ok, refuse, type Result } from '../base/result.ts';
 import type { UseTarget } from './spec.ts';
 
@@ -83,7 +83,7 @@ export function parseUtilizationTarget(
   return amount.ok ? ok({ amount: amount.value }) : refuse(`${amount.reason}, or like 70%`);
 }
 
-/** `1m30s`, `500ms`: a duration as flags and compose files write it. */
+/** Formats a duration as in flags and compose files: `1m30s`, `500ms`. */
 export function formatDuration(ms: number): string {
   if (ms === 0) return '0s';
   if (ms < 1000) return `${ms}ms`;

@@ -1,16 +1,16 @@
 /**
- * PURE: what tasks of one service have in common, stored, sent and held once.
+ * Deduplicates the objects that the tasks of a service have in common.
  *
- * Thousands of tasks carry the same spec. In an entry, a checkpoint or a message such a part is written once and the tasks name
- * its number; read back, they hold one object together. Invariant: reading gives what was written.
+ * Thousands of tasks can carry the same spec. A log entry, checkpoint or message holds each such part once, and tasks
+ * refer to it by index. Decoding restores the original tasks, which then share one object in memory.
  */
 import { ok, refuse, type Result } from '../base/result.ts';
 import type { Task } from './objects.ts';
 
-/** The members of a task that its service gives to all of its tasks. */
+/** The fields that all tasks of a service get from it. */
 const sharedMembers = ['spec', 'endpointSpec', 'serviceAnnotations'] as const satisfies (keyof Task)[];
 
-/** A task of which some members are numbers of shared parts. */
+/** A task whose shared fields are indexes into a list of parts. */
 export type SparseTask = { readonly [K in keyof Task]: unknown };
 
 /** Collects parts while tasks are written. */
@@ -18,7 +18,7 @@ export class PartsWriter {
   readonly parts: object[] = [];
   readonly #numbers = new Map<object, number>();
 
-  /** The task with its shared members as numbers. */
+  /** Returns the task with its shared fields replaced by indexes into {@link parts}. */
   write(task: Task): SparseTask {
     const sparse: Record<string, unknown> = { ...task };
     for (const member of sharedMembers) {
@@ -35,7 +35,7 @@ export class PartsWriter {
   }
 }
 
-/** The task with its shared members in place; refused where it names a part that is not there. */
+/** Resolves the indexes of a sparse task. Fails if one is out of range. */
 export function readTask(sparse: SparseTask, parts: readonly unknown[]): Result<Task> {
   const task: Record<string, unknown> = { ...sparse };
   for (const member of sharedMembers) {

@@ -1,8 +1,8 @@
 /**
- * What users ask for: specs of services, nodes, networks, secrets, configs and the cluster.
+ * Specs: the desired state of services, nodes, networks, secrets, configs and the cluster.
  *
- * Invariants: plain JSON data, readonly; absent optional members are left out, never `undefined`-valued in
- * storage; durations are milliseconds (fractions allowed), memory is bytes, CPU is billionths of a core.
+ * - Specs are read-only plain JSON. In storage, an absent optional field is omitted, never `undefined`.
+ * - Durations are in milliseconds (fractions allowed), memory is in bytes, and CPU is in billionths of a core.
  */
 import type { ConfigId, NetworkId, SecretId } from './ids.ts';
 
@@ -14,13 +14,16 @@ export interface Annotations {
   readonly labels: Labels;
 }
 
-/** Part of the specs that clients of Docker's API write and compare with what they read back. */
+/** Lets clients of the Docker API read back exactly what they wrote. */
 export interface DockerEcho {
-  /** JSON text: settings that such a client sent and the rest of the spec does not show. Only that API reads it. */
+  /**
+   * JSON of the settings that such a client sent and that the rest of the spec cannot represent. Only that API reads
+   * it.
+   */
   readonly dockerEcho?: string;
 }
 
-/** How a task runs: a container of an engine, or a process of its own session. */
+/** How a task runs: as a container, or as a host process in its own session. */
 export type RuntimeKind = 'docker' | 'process';
 
 export interface Mount {
@@ -33,7 +36,7 @@ export interface Mount {
   readonly bindPropagation?: 'private' | 'rprivate' | 'shared' | 'rshared' | 'slave' | 'rslave';
   /** Only for type bind. */
   readonly bind?: {
-    /** Make the host path when it is missing. */
+    /** Create the host path if it is missing. */
     readonly createMountpoint?: boolean;
     readonly nonRecursive?: boolean;
     readonly readOnlyNonRecursive?: boolean;
@@ -45,7 +48,7 @@ export interface Mount {
     readonly labels?: Labels;
     readonly driver?: string;
     readonly driverOptions?: Labels;
-    /** Folder inside the volume (engines from 26 on). */
+    /** A directory inside the volume. Needs engine 26 or later. */
     readonly subpath?: string;
   };
   readonly tmpfs?: { readonly sizeBytes?: number; readonly mode?: number };
@@ -57,12 +60,12 @@ export interface HealthCheck {
   readonly intervalMs?: number;
   readonly timeoutMs?: number;
   readonly startPeriodMs?: number;
-  /** Interval while starting (engines from 25 on). */
+  /** The interval during the start period. Needs engine 25 or later. */
   readonly startIntervalMs?: number;
   readonly retries?: number;
 }
 
-/** What a worker itself looks at, besides the engine's health check. */
+/** A check that the worker runs itself, independently of the engine's health check. */
 export type ProbeAction =
   | {
       readonly kind: 'http';
@@ -71,14 +74,14 @@ export type ProbeAction =
       readonly path?: string;
       readonly scheme?: 'http' | 'https';
       readonly headers?: Labels;
-      /** Status codes that mean success, ends included. Default 200..399. */
+      /** The inclusive range of status codes that mean success. Default 200 to 399. */
       readonly statusMin?: number;
       readonly statusMax?: number;
     }
   | { readonly kind: 'tcp'; readonly port: number }
   | { readonly kind: 'exec'; readonly command: readonly string[] };
 
-/** Defaults are Kubernetes': every 10 s, 1 s to answer, 3 failures, 1 success. */
+/** A periodic check. The defaults are those of Kubernetes: 10 s interval, 1 s timeout, 3 failures, 1 success. */
 export interface Probe {
   readonly action: ProbeAction;
   readonly initialDelayMs?: number;
@@ -88,7 +91,10 @@ export interface Probe {
   readonly successThreshold?: number;
 }
 
-/** Startup holds back the other two; readiness gates routes and updates; liveness restarts the task. */
+/**
+ * The startup probe delays the other two; readiness gates routing and updates; a failed liveness probe restarts the
+ * task.
+ */
 export interface Probes {
   readonly startup?: Probe;
   readonly readiness?: Probe;
@@ -116,26 +122,26 @@ export interface Privileges {
 export interface DeviceMapping {
   readonly source: string;
   readonly target: string;
-  /** Of `r`, `w`, `m`. Default `rwm`. */
+  /** A combination of `r`, `w` and `m`. Default `rwm`. */
   readonly permissions: string;
 }
 
 /** A request to an engine's device driver, such as for GPUs. */
 export interface DeviceRequest {
   readonly driver: string;
-  /** -1: all. Ignored where ids are given. */
+  /** -1 for all devices. Ignored if `deviceIds` is set. */
   readonly count: number;
   readonly deviceIds: readonly string[];
-  /** Any of the lists, all of its words. */
+  /** An OR of ANDs: the driver must have all capabilities of at least one list. */
   readonly capabilities: readonly (readonly string[])[];
   readonly options: Labels;
 }
 
-/** A file or folder fetched for a task of the process runtime and unpacked into its working folder. */
+/** A file or directory that is fetched for a process task and unpacked into its working directory. */
 export interface Artifact {
   /** `file:///path` or a path on the node, `http(s)://` address, or `config:NAME`. */
   readonly source: string;
-  /** Path in the task's folder; default: its root. */
+  /** A path in the task's directory; its root by default. */
   readonly target?: string;
   /** Hex digest the file must have. */
   readonly sha256?: string;
@@ -207,7 +213,7 @@ export interface ResourceAmount {
   readonly memoryBytes?: number;
   /** Limits only. */
   readonly pids?: number;
-  /** Limits only: swap besides the memory; -1: unlimited, 0: none. Absent: the engine's default. */
+  /** Limits only: swap in addition to memory; -1 for unlimited, 0 for none. Absent: the engine's default. */
   readonly swapBytes?: number;
   /** Limits only: 0 .. 100. */
   readonly swappiness?: number;
@@ -225,7 +231,7 @@ export interface RestartPolicy {
   readonly delayMs: number;
   /** 0: unlimited. */
   readonly maxAttempts: number;
-  /** Time in which attempts are counted; 0: all time. */
+  /** The window in which attempts are counted; 0 for no window. */
   readonly windowMs: number;
 }
 
@@ -239,9 +245,9 @@ export interface Placement {
   /** Empty: any. */
   readonly platforms: readonly { readonly os: string; readonly architecture: string }[];
   readonly affinities?: readonly AffinityTerm[];
-  /** How nodes that fit are ordered. Absent: the cluster's default, then spread. */
+  /** How eligible nodes are ranked. Absent: the cluster's default, or else `spread`. */
   readonly strategy?: PlacementStrategy;
-  /** Preferred, not required, constraint expressions: the more hold, the better. */
+  /** Soft constraints: nodes that satisfy more of them rank higher. */
   readonly preferredConstraints?: readonly string[];
   /**
    * How long a task waits for the node that has the data of its local volumes: 5 minutes, or without limit.
@@ -251,8 +257,8 @@ export interface Placement {
 }
 
 /**
- * Fewest tasks of the service first; the fullest node that fits; the emptiest one. How full a node is: the share of its
- * processors and memory that is reserved.
+ * How nodes are ranked: `spread` prefers the fewest tasks of the service, `binpack` the fullest node that fits, and
+ * `least-used` the emptiest. Fullness is the reserved share of CPU and memory.
  */
 export type PlacementStrategy = 'spread' | 'binpack' | 'least-used';
 
@@ -260,46 +266,46 @@ export interface NetworkAttachmentConfig {
   readonly target: NetworkId;
   readonly aliases: readonly string[];
   readonly driverOptions?: Labels;
-  /** Addresses asked for by a service of one replica. */
+  /** Static addresses; only for a service with one replica. */
   readonly ipv4Address?: string;
   readonly ipv6Address?: string;
 }
 
 /**
- * Which tasks a service wants near (`affinity`) or not beside (`antiAffinity`) its own.
+ * Places a service's tasks with (`affinity`) or away from (`anti-affinity`) other tasks.
  *
- * A term holds for a place (the node, or all nodes with the same value of `topology`) where a task of `service`, or of a
- * service with the label, is placed.
+ * A term matches a topology domain (one node, or all nodes with the same value of `topology`) that has a task of
+ * `service`, or of a service with `label`.
  */
 export interface AffinityTerm {
   readonly kind: 'affinity' | 'anti-affinity';
-  /** Name of a service, or `label` as `key` or `key=value`; exactly one. */
+  /** A service name. Exactly one of this and `label` (`key` or `key=value`) is set. */
   readonly service?: string;
   readonly label?: string;
   /** A spread key such as `node.labels.zone`; absent: the node. */
   readonly topology?: string;
-  /** False: preferred only. */
+  /** False makes the term a preference. */
   readonly required: boolean;
 }
 
-/** A container of a task besides its main one. A task that has some is a pod. */
+/** An init container or sidecar. A task that has any is a pod. */
 export interface PodContainer {
-  /** Its own among the init containers and sidecars of the task. */
+  /** Unique among the task's init containers and sidecars. */
   readonly name: string;
   readonly container: ContainerSpec;
-  /** Of this container alone. What is reserved, the task reserves for all of them. */
+  /** Limits of this container alone. Reservations are made for the whole task. */
   readonly limits?: ResourceAmount;
-  /** Of an init container: it stays as a sidecar, and what follows it starts once it is up. */
+  /** Init containers only: it keeps running as a sidecar, and the next container starts once it is up. */
   readonly sidecar?: boolean;
 }
 
-/** Everything that makes a task; two tasks of equal TaskSpec are interchangeable. */
+/** Everything that defines a task; two tasks with equal specs are interchangeable. */
 export interface TaskSpec {
   readonly runtime: RuntimeKind;
   readonly container: ContainerSpec;
-  /** Run one after the other before `container`, on the task's networks; each must succeed, or be up where it stays. */
+  /** Run in order before `container`, on the task's networks. Each must succeed, or be up if it is a sidecar. */
   readonly initContainers?: readonly PodContainer[];
-  /** Run beside `container` in its network namespace, for as long as it does; one that ends fails the task. */
+  /** Run alongside `container` in its network namespace. The task fails if one exits. */
   readonly sidecars?: readonly PodContainer[];
   readonly resources: ResourceRequirements;
   readonly restart: RestartPolicy;
@@ -309,8 +315,8 @@ export interface TaskSpec {
   /** Bumped to force an update with an unchanged spec. */
   readonly forceUpdate: number;
   /**
-   * What a worker that lost all managers does with the task: `keep` (default) runs it on; `stop` ends it before the
-   * managers replace it elsewhere, so that it never runs twice.
+   * What a worker that is partitioned from all managers does with the task: `keep` (default) leaves it running; `stop`
+   * stops it before the managers replace it, so that it never runs twice.
    */
   readonly whenCutOff?: 'keep' | 'stop';
   /** Process runtime only: the task gets a socket of its node's API, with full rights. */
@@ -318,11 +324,11 @@ export interface TaskSpec {
 }
 
 export interface UpdateConfig {
-  /** Slots at a time; 0: all at once. */
+  /** Slots updated at a time; 0 for all at once. */
   readonly parallelism: number;
   readonly delayMs: number;
   readonly failureAction: 'pause' | 'continue' | 'rollback';
-  /** Time after RUNNING in which a death counts as a failure of the update. */
+  /** How long after RUNNING a task's exit still counts as a failure of the update. */
   readonly monitorMs: number;
   /** 0 .. 1. */
   readonly maxFailureRatio: number;
@@ -338,9 +344,9 @@ export interface PortConfig {
   /** 0: allocated by the managers from 30000-32767 (ingress), or by the node (host). */
   readonly publishedPort: number;
   readonly publishMode: 'ingress' | 'host';
-  /** The only addresses of a node on which the port answers, such as `127.0.0.1`. Absent: all of them. */
+  /** The node addresses to which the port is bound, such as `127.0.0.1`. Absent: all addresses. */
   readonly hostIps?: readonly string[];
-  /** The task is told the client's address by a PROXY protocol header, through the user-space proxy. */
+  /** Sends the client's address to the task in a PROXY protocol header, through the user-space proxy. */
   readonly proxyProtocol?: 'v1' | 'v2';
 }
 
@@ -357,51 +363,51 @@ export type ServiceMode =
   | { readonly kind: 'replicated-job'; readonly maxConcurrent: number; readonly totalCompletions: number }
   | { readonly kind: 'global-job' };
 
-/** Moves of running tasks to nodes that came back or joined. Replicated services only. */
+/** Moves running tasks to nodes that joined or recovered. Replicated services only. */
 export interface RebalanceConfig {
-  /** Moves under way at once; 1 or more. */
+  /** Concurrent moves; 1 or more. */
   readonly maxMoves: number;
-  /** Tasks of the service by which one place must be above another; 2 or more. */
+  /** The difference in task count between two nodes or spread groups that triggers a move; 2 or more. */
   readonly margin: number;
-  /** Time a node must be unchanged before it is given tasks, and to wait after a move that failed. */
+  /** How long a node must be stable before it gets tasks, and how long to wait after a failed move. */
   readonly cooldownMs: number;
 }
 
-/** When a job runs, again and again. */
+/** The cron schedule of a job. */
 export interface ScheduleConfig {
   /** Minute, hour, day of month, month, day of week; or a word such as `@daily` (cron.ts). */
   readonly cron: string;
-  /** IANA name of the zone whose clocks are meant. */
+  /** An IANA time zone name. */
   readonly timeZone: string;
-  /** What becomes of a run that is due while the one before goes on: it is left out, or ends that one. */
+  /** If a run is due while the previous one is active: `forbid` skips the new run, `replace` stops the old one. */
   readonly whenRunning: 'forbid' | 'replace';
-  /** How late a run may begin, milliseconds; absent: as late as it must. */
+  /** How late a run may start. Absent: no limit. */
   readonly startDeadlineMs?: number;
-  /** Nothing is due while true. */
+  /** No runs start while true. */
   readonly suspended: boolean;
 }
 
-/** What a task is to use on average. Exactly one member is there. */
+/** The target for average usage per task. Exactly one field is set. */
 export interface UseTarget {
-  /** Of what each task reserves; of its limit where it reserves nothing. */
+  /** A percentage of the task's reservation, or of its limit if it reserves nothing. */
   readonly percent?: number;
   /** Billionths of a core, or bytes. */
   readonly amount?: number;
 }
 
-/** How many tasks a service has by what they use; `mode.replicas` is the number that was found last. */
+/** Scales a service by its tasks' resource usage. `mode.replicas` holds the latest result. */
 export interface AutoscaleConfig {
   /** 1 or more: with no task there is nothing to measure. */
   readonly min: number;
   readonly max: number;
-  /** One of the two, or both: then the one that asks for more tasks counts. */
+  /** Set `cpu`, `memory` or both; the target that needs more tasks wins. */
   readonly cpu?: UseTarget;
   readonly memory?: UseTarget;
-  /** Tasks added in a minute at most. Absent: as many as there are, or 4. */
+  /** The most tasks added per minute. Absent: the current count, but at least 4. */
   readonly growMax?: number;
-  /** Tasks taken away in a minute at most. Absent: half of them. */
+  /** The most tasks removed per minute. Absent: half of them. */
   readonly shrinkMax?: number;
-  /** How long fewer tasks must do before any is taken away. */
+  /** The stabilization window: how long fewer tasks must suffice before any is removed. */
   readonly shrinkAfterMs: number;
 }
 
@@ -411,11 +417,11 @@ export interface ServiceSpec extends Annotations, DockerEcho {
   readonly update: UpdateConfig;
   readonly rollback: UpdateConfig;
   readonly endpoint: EndpointSpec;
-  /** Absent: tasks stay where they are. */
+  /** Absent: running tasks are never moved. */
   readonly rebalance?: RebalanceConfig;
-  /** Jobs only. Absent: they run when they are made and at every update. */
+  /** Jobs only. Absent: the job runs when it is created and on every update. */
   readonly schedule?: ScheduleConfig;
-  /** Replicated services only. Absent: users alone change the number of tasks. */
+  /** Replicated services only. Absent: only users change the replica count. */
   readonly autoscale?: AutoscaleConfig;
 }
 
@@ -452,7 +458,7 @@ export interface NetworkSpec extends Annotations, DockerEcho {
 /** Payloads are base64 in the state. */
 export interface SecretSpec extends Annotations {
   readonly data: string;
-  /** `golang`: the payload is a template, filled in for each task. */
+  /** `golang`: the payload is a template that is expanded for each task. */
   readonly templating?: 'golang';
 }
 export interface ConfigSpec extends Annotations {
@@ -468,16 +474,16 @@ export interface ClusterSpec extends DockerEcho {
   /** Time a node may stay DOWN before its tasks are orphaned. */
   readonly orphanAfterMs: number;
   readonly defaultAddressPool: readonly string[];
-  /** Prefix length of the subnets cut from the pool. */
+  /** The prefix length of subnets allocated from the pool. */
   readonly subnetSize: number;
-  /** For services that name none. */
+  /** The default for services that do not set one. */
   readonly placementStrategy?: PlacementStrategy;
-  /** For services that name none. */
+  /** The default for services that do not set one. */
   readonly logDriver?: TaskSpec['logDriver'];
-  /** `user[:group]` of process tasks whose service names none. Absent: the user of the node's daemon. */
+  /** The default `user[:group]` of process tasks. Absent: the user of the node's daemon. */
   readonly defaultProcessUser?: string;
-  /** Life of node certificates; default 90 days. */
+  /** The lifetime of node certificates; 90 days by default. */
   readonly certificateLifeMs?: number;
-  /** Managers keep their keys locked on disk, and need the cluster's unlock key after each start. */
+  /** Managers encrypt their keys on disk and need the cluster's unlock key after each start. */
   readonly autolock?: boolean;
 }

@@ -1,22 +1,22 @@
-/** PURE: whether tasks are what their service asks for now. */
+/** Whether a task is up to date with its service's spec. */
 import { deepEqual } from '../base/deep-equal.ts';
 import type { Service, Task } from './objects.ts';
 import type { EndpointSpec, TaskSpec } from './spec.ts';
 
-/** Whether an update would leave the task as it is, wherever it may run: scaling, say, makes none of them old. */
+/** Whether an update would keep the task, ignoring placement. Scaling, for example, leaves all tasks up to date. */
 export function isUpToDate(service: Pick<Service, 'spec' | 'specVersion'>, task: Task): boolean {
   if (service.specVersion === task.specVersion) return true;
-  const { task: wanted, endpoint } = service.spec;
+  const { task: desired, endpoint } = service.spec;
   return (
-    deepEqual({ ...task.spec, placement: null }, { ...wanted, placement: null }) &&
+    deepEqual({ ...task.spec, placement: null }, { ...desired, placement: null }) &&
     (task.endpointSpec === undefined ||
-      taskEndpoint(task.endpointSpec, task.spec) === taskEndpoint(endpoint, wanted))
+      taskEndpoint(task.endpointSpec, task.spec) === taskEndpoint(endpoint, desired))
   );
 }
 
 /**
- * A text that is the same for two endpoints whose tasks are. The number that a port is published at in ingress mode, and who
- * is sent on to which task, concern the nodes' ingress alone.
+ * A comparison key for the parts of an endpoint that affect tasks. It omits ingress port numbers and session affinity,
+ * which concern only the nodes' ingress.
  */
 export function taskEndpoint({ mode, ports }: EndpointSpec, { runtime }: Pick<TaskSpec, 'runtime'>): string {
   const targets = new Set(
@@ -25,7 +25,7 @@ export function taskEndpoint({ mode, ports }: EndpointSpec, { runtime }: Pick<Ta
       return `${protocol}/${targetPort} ${place}${hostIps === undefined ? '' : ` on ${hostIps.join(' ')}`}`;
     }),
   );
-  // A process is told of the first one as `PORT`.
+  // Order matters for a process, which gets the first port as `PORT`.
   const ordered = runtime === 'process' ? [...targets] : [...targets].sort();
   return [mode, ...ordered].join(', ');
 }

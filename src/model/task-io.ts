@@ -1,12 +1,17 @@
 /**
- * What passes between people and running tasks: output, commands, copies, connections, statistics.
+ * Types for interacting with running tasks: logs, exec, copy, port forwarding and stats.
  *
- * The worker serves it over the connection it holds to the leader: stream `worker.logs` (LogSelection; in:
- * LogWish[], out: WorkerLogs), call `worker.stats` (task ids; TaskStats[]), call `worker.link` (LinkRequest). Asked for a
- * link, it connects to the manager named there, says `manager.link`, and serves on that connection the stream
- * `worker.channel` (ChannelRequest; ChannelFrame both ways), which a change of leader does not touch.
- * Invariants: output is told exactly (`bytes` where text cannot); a position leads on after the batch it came with,
- * with nothing lost and nothing twice.
+ * Over its connection to the leader, a worker serves:
+ * - the stream `worker.logs` (LogSelection; LogSubscription[] in, WorkerLogs out);
+ * - the call `worker.stats` (task IDs in, TaskStats[] out);
+ * - the call `worker.link` (LinkRequest), on which it opens a reverse connection to the given manager and calls
+ *   `manager.link`.
+ *
+ * Over a reverse connection, which survives a change of leader, it serves the stream `worker.channel` (ChannelRequest;
+ * ChannelFrame both ways).
+ *
+ * Invariants: output is byte-exact (`bytes` if it is not valid UTF-8), and resuming from a position neither loses nor
+ * repeats a line.
  */
 import type { Channel } from '../base/channel.ts';
 import type { TaskId } from './ids.ts';
@@ -16,28 +21,28 @@ export type LogStream = 'stdout' | 'stderr';
 /** One line of a task's output, without its newline. */
 export interface LogRecord {
   readonly stream: LogStream;
-  /** Wall-clock milliseconds, with a fraction where the runtime knows it. */
+  /** Unix time in milliseconds, fractional if the runtime is that precise. */
   readonly atMs: number;
-  /** As text; what is no UTF-8 in it shows as U+FFFD. */
+  /** The line as text; invalid UTF-8 becomes U+FFFD. */
   readonly line: string;
-  /** The line's bytes in base64, where `line` does not say them all. */
+  /** The raw bytes in base64, if `line` does not represent them exactly. */
   readonly bytes?: string;
-  /** No newline followed: a long line comes in pieces, and output may end in the middle of one. */
+  /** No newline followed: long lines are split, and output may end in the middle of a line. */
   readonly partial?: true;
 }
 
 /** Lines of one task, in order. */
 export interface LogBatch {
   readonly records: readonly LogRecord[];
-  /** Given back as `after`, reading goes on behind this batch. Opaque. */
+  /** An opaque cursor; pass it as `after` to resume after this batch. */
   readonly position: string;
 }
 
-/** Which lines are wanted. */
+/** Which log lines to return. */
 export interface LogSelection {
-  /** Go on with new lines until the task ends. */
+  /** Keep streaming new lines until the task exits. */
   readonly follow: boolean;
-  /** Last lines only; null: all. */
+  /** Return only the last N lines; null for all. */
   readonly tail: number | null;
   /** Wall-clock milliseconds; null: from the start. */
   readonly sinceMs: number | null;
@@ -47,22 +52,22 @@ export interface LogSelection {
   readonly container?: string;
 }
 
-/** Output of one task, as a runtime is asked for it. */
+/** A request to a runtime for one task's output. */
 export interface LogRequest extends LogSelection {
   readonly taskId: TaskId;
-  /** A position from an earlier batch: then `tail` and `sinceMs` do not count. */
+  /** The position of an earlier batch; overrides `tail` and `sinceMs`. */
   readonly after?: string;
 }
 
-/** A task whose output is wanted on an open `worker.logs` stream. */
+/** Adds a task to an open `worker.logs` stream. */
 export interface LogWish {
   readonly taskId: TaskId;
   readonly after?: string;
-  /** The task began while its service was followed: all its lines are news, whatever the selection's `tail` says. */
+  /** The task started while its service was being followed, so all its lines are sent regardless of `tail`. */
   readonly isNew?: boolean;
 }
 
-/** What a worker sends on `worker.logs`: lines, or that a task is read to its end (with the reason if too early). */
+/** A message on `worker.logs`: lines, or the end of a task's output (with an error if it ended early). */
 export type WorkerLogs =
   | ({ readonly kind: 'lines'; readonly taskId: TaskId } & LogBatch)
   | { readonly kind: 'end'; readonly taskId: TaskId; readonly error: string };
@@ -74,13 +79,13 @@ export interface TerminalSize {
 
 /** What a channel to a task is opened for. */
 export type ChannelPurpose =
-  /** Runs a command beside the task's own, in its surroundings. It ends with the channel unless detached. */
+  /** Runs a command in the task's sandbox. Unless detached, it stops when the channel closes. */
   | {
       readonly kind: 'exec';
       readonly command: readonly string[];
-      /** `NAME=value` entries over the task's own environment. */
+      /** `NAME=value` entries that override the task's environment. */
       readonly env: readonly string[];
-      /** Absent: the task's. */
+      /** Absent: the task's user. */
       readonly user?: string;
       readonly dir?: string;
       readonly tty: boolean;
@@ -89,21 +94,21 @@ export type ChannelPurpose =
       readonly size?: TerminalSize;
       /** Name of an init container or sidecar; absent: the main container. */
       readonly container?: string;
-      /** Only start it. */
+      /** Start the command without waiting for it. */
       readonly detach: boolean;
     }
-  /** Joins the task's own input and output, from now on. */
+  /** Attaches to the task's own input and output, without replaying earlier output. */
   | { readonly kind: 'attach'; readonly stdin: boolean }
-  /** Sends a file or folder as a tar archive whose top entry is its base name. */
+  /** Sends a file or directory as a tar archive whose top entry is its base name. */
   | { readonly kind: 'copy-out'; readonly path: string }
-  /** Unpacks a tar archive into a folder of the task. */
+  /** Unpacks a tar archive into a directory of the task. */
   | { readonly kind: 'copy-in'; readonly path: string }
   /** Connects to a TCP port of the task. */
   | { readonly kind: 'dial'; readonly port: number };
 
 /** One message on a channel. */
 export type ChannelFrame =
-  /** Both ways. From the task: its output, `stderr` where told apart. */
+  /** Sent in both directions. Output has `stream: 'stderr'` if the runtime separates it. */
   | { readonly kind: 'data'; readonly stream?: 'stderr'; readonly bytes: Uint8Array }
   /** To the task. */
   | { readonly kind: 'resize'; readonly size: TerminalSize }
@@ -123,11 +128,11 @@ export interface ChannelRequest {
   readonly purpose: ChannelPurpose;
 }
 
-/** What a task uses now. Absent members: not known for its runtime. */
+/** A task's current resource usage. Absent fields are not available for its runtime. */
 export interface TaskStats {
   readonly taskId: TaskId;
   readonly atMs: number;
-  /** Processor time since its start, billionths of a second. */
+  /** CPU time since the task started, in nanoseconds. */
   readonly cpuNanos: number;
   readonly memoryBytes: number;
   /** 0: no limit. */
@@ -137,11 +142,11 @@ export interface TaskStats {
   readonly disk?: { readonly readBytes: number; readonly writtenBytes: number };
 }
 
-/** A manager wants a connection from a worker, for channels to its tasks. */
+/** A manager's request that a worker open a reverse connection, for channels to its tasks. */
 export interface LinkRequest {
   /** `host:port` of the manager. */
   readonly address: string;
-  /** The manager has none, whatever the worker believes. */
+  /** The manager has no such connection, even if the worker thinks that it has one. */
   readonly isNew: boolean;
 }
 

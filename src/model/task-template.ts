@@ -1,8 +1,8 @@
 /**
- * Templates in specs (`{{.Task.Slot}}` in a variable, a host name, a mount, a secret or config), filled in for each task.
+ * Expands templates such as `{{.Task.Slot}}` in environment variables, host names, mounts, secrets and configs.
  *
- * Invariant: what passes the check when a spec is written can be filled in for every task; only whether a secret or
- * config that a payload names is there shows when the task is made.
+ * Invariant: a template that passes validation expands for every task. The exception is a payload that refers to a
+ * missing secret or config, which is detected only when the task is created.
  */
 import { ok, refuse, type Result } from '../base/result.ts';
 import { parseTemplate } from '../base/template-parse.ts';
@@ -10,7 +10,7 @@ import { runTemplate, type TemplateFunction } from '../base/template.ts';
 import type { Task } from './objects.ts';
 import type { Labels } from './spec.ts';
 
-/** What templates see, by the names that Docker's have. */
+/** The data available to templates, with Docker's field names. */
 export interface TaskTemplateData {
   readonly Service: { readonly ID: string; readonly Name: string; readonly Labels: Labels };
   readonly Node: {
@@ -21,7 +21,7 @@ export interface TaskTemplateData {
   readonly Task: { readonly ID: string; readonly Name: string; readonly Slot: string };
 }
 
-/** What a placeholder may name. */
+/** The valid placeholders. */
 const PLACEHOLDERS = [
   '.Service.ID',
   '.Service.Name',
@@ -40,7 +40,7 @@ const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   join: ([separator = '', ...parts]) => parts.map(String).join(String(separator)),
 };
 
-/** Stands for any task in checks. */
+/** A dummy task for validating templates. */
 const ANY_TASK: TaskTemplateData = {
   Service: { ID: 'id', Name: 'name', Labels: {} },
   Node: { ID: 'id', Hostname: 'host', Platform: { OS: 'linux', Architecture: 'x86_64' } },
@@ -61,7 +61,7 @@ function slotName(task: Task): string {
   return task.slot === 0 ? task.nodeId : String(task.slot);
 }
 
-/** What templates of the task see on a node. */
+/** The template data of a task on a node. */
 export function taskTemplateData(
   task: Task,
   node: {
@@ -80,7 +80,7 @@ export function taskTemplateData(
 
 class TemplateProblem extends Error {}
 
-/** Fills `text` in; a refusal says which placeholder cannot be. */
+/** Expands `text`. An error names the invalid placeholder. */
 export function expandTemplate(
   text: string,
   data: TaskTemplateData,
@@ -97,7 +97,7 @@ export function expandTemplate(
     if (value === data.Service.Labels) {
       return data === ANY_TASK ? '' : fail(`the service has no label '${name}'`);
     }
-    return fail(`'${name}' is no part of a placeholder; those are ${PLACEHOLDERS.join(', ')}`);
+    return fail(`unknown placeholder field '${name}'; valid placeholders are ${PLACEHOLDERS.join(', ')}`);
   };
   try {
     return ok(runTemplate(parsed.value, { data, functions: { ...FUNCTIONS, ...functions }, member, fail }));
@@ -107,13 +107,13 @@ export function expandTemplate(
   }
 }
 
-/** Why the placeholders of `text` could not be filled in for any task, or null. */
+/** Returns what is wrong with a template, or null if it is valid. */
 export function templateProblem(text: string): string | null {
   const result = expandTemplate(text, ANY_TASK);
   return result.ok ? null : result.reason;
 }
 
-/** Why a payload is no template that a task could be given, or null. */
+/** Like {@link templateProblem}, for the payload of a secret or config. */
 export function payloadTemplateProblem(text: string): string | null {
   const unknown = (): string => '';
   const result = expandTemplate(text, ANY_TASK, { secret: unknown, config: unknown, env: unknown });

@@ -76,7 +76,7 @@ export const differences: readonly Difference[] = [
   },
   {
     reason: 'A placeholder that does not exist is refused with those that do.',
-    here: /^400 .*'\.?Bogus' is no .*placeholder; those are/,
+    here: /^400 .*unknown placeholder field '\.?Bogus'; valid placeholders are/,
     cases: ['service create: template bad'],
   },
   {

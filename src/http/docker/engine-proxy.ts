@@ -1,8 +1,9 @@
 /**
- * The door to the node's own container engine: what swarmd does not serve itself is passed through, byte for byte.
+ * A reverse proxy to the node's container engine, for the requests that swarmd does not serve itself.
  *
- * Invariants: a request is never sent twice; what one side ends, the other sees ended; an engine of an older version is
- * asked in its own version.
+ * - A request is never retried.
+ * - When one side closes, so does the other.
+ * - The API version is lowered to the engine's if that is older.
  */
 import { type IncomingMessage, request, type ServerResponse, STATUS_CODES } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
@@ -15,25 +16,25 @@ import { DockerError } from './errors.ts';
 import { VERSION_MAX } from './request.ts';
 import { versionOf, withoutVersion } from './url.ts';
 
-/** Said where something needs an engine and the node has none. */
+/** The error message for a request that needs an engine on a node without one. */
 export const NO_ENGINE =
   'this node has no container engine: swarmd serves services, tasks, nodes, networks, secrets and configs here, but no containers, images or volumes';
 
-/** An answer that is put together from the engine's and the cluster's waits this long for the engine, milliseconds. */
+/** How long to wait for the engine's part of a response that is merged with the cluster's. */
 const MERGE_MS = 5_000;
-/** Largest answer that is read to be put together with others, bytes. */
+/** The largest engine response that is buffered for merging. */
 const MERGE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Headers that speak of one connection only. */
+/** Hop-by-hop headers. */
 const hopHeaders: readonly string[] = ['connection', 'keep-alive', 'proxy-connection', 'upgrade'];
 
-/** Takes the body of a successful response before the client gets it, and returns the body to send. */
+/** Rewrites the body of a successful response before it is sent to the client. */
 export type ResponseHook = (body: string) => Promise<string>;
 
 export class EngineProxy {
   readonly #target: Target;
   readonly #host: string;
-  /** What the engine said of itself in its last answer to a ping. */
+  /** The engine's minor API version, from its last ping response. */
   #version: number | null = null;
 
   constructor(host: string) {
@@ -41,7 +42,7 @@ export class EngineProxy {
     this.#target = parseTarget(host);
   }
 
-  /** Passes a request on and its answer back. `path` has no version prefix. */
+  /** Proxies a request and its response. `path` has no version prefix. */
   async forward(
     from: IncomingMessage,
     body: NodeJS.ReadableStream | Buffer,
@@ -51,7 +52,7 @@ export class EngineProxy {
     hook?: ResponseHook,
   ): Promise<void> {
     const answer = await this.#send(from.method ?? 'GET', await this.#versioned(path, version), {
-      // An engine that is to close the connection may do so before the last, empty write to it: that would fail.
+      // With `Connection: close`, the engine may close before our final empty write, which would then fail.
       headers: [...withoutHops(from.rawHeaders), 'Connection', 'keep-alive'],
       body,
       onClose: (destroy) => to.once('close', destroy),
@@ -64,13 +65,13 @@ export class EngineProxy {
       return;
     }
     to.writeHead(status, answer.statusMessage, withoutHops(answer.rawHeaders));
-    // Logs and events may say nothing for long: the client must know that they began.
+    // Logs and events can be silent for a long time, and the client waits for the headers.
     to.flushHeaders();
-    // Whoever breaks off has nobody to tell.
+    // If either side disconnects, there is nobody to report the error to.
     await pipeline(answer, to).catch(() => {});
   }
 
-  /** Joins the client's connection with one to the engine: attach, exec, build sessions. */
+  /** Proxies an upgraded connection: attach, exec and build sessions. */
   async upgrade(from: IncomingMessage, client: Duplex, head: Buffer): Promise<void> {
     const url = from.url ?? '/';
     let target: string;
@@ -84,7 +85,7 @@ export class EngineProxy {
     }
     engine.write(requestHead(from, target));
     const isChunked = from.headers['transfer-encoding'] !== undefined;
-    // The body has come whole by now; what follows it belongs to the new protocol.
+    // The body is complete by now; what follows it belongs to the new protocol.
     for await (const chunk of from as AsyncIterable<Buffer>) {
       engine.write(isChunked ? `${chunk.length.toString(16)}\r\n` : '');
       engine.write(chunk);
@@ -95,7 +96,7 @@ export class EngineProxy {
     joinStreams(client, engine);
   }
 
-  /** What the engine answers to a plain question, or null when it does not. */
+  /** GETs JSON from the engine. Returns null on any failure other than an abort of `signal`. */
   async json(path: string, version: number, signal: AbortSignal): Promise<unknown> {
     const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_MS)]);
     try {
@@ -114,7 +115,9 @@ export class EngineProxy {
     }
   }
 
-  /** Sends JSON and gives the answer, whatever its status. Rejects with a {@link DockerError} when there is none. */
+  /**
+   * POSTs JSON and returns the response, whatever its status. Throws {@link DockerError} if the engine is unreachable.
+   */
   async post(
     path: string,
     body: object,
@@ -133,21 +136,23 @@ export class EngineProxy {
     };
   }
 
-  /** Removes something; what is gone already, or cannot be removed, is not told. */
+  /** Sends a best-effort DELETE; errors are ignored. */
   async remove(path: string, version: number, signal: AbortSignal): Promise<void> {
     try {
       await readText(await this.#send('DELETE', await this.#versioned(path, version), { signal }));
     } catch {
-      // Nobody waits for it.
+      // Best effort.
     }
   }
 
-  /** A stream of the engine, such as its events. Rejects with a {@link DockerError} when it does not answer. */
+  /** Opens a stream such as the engine's events. Throws {@link DockerError} if the engine is unreachable. */
   async stream(path: string, version: number, signal: AbortSignal): Promise<IncomingMessage> {
     return await this.#send('GET', await this.#versioned(path, version), { signal });
   }
 
-  /** The headers by which clients choose a version and a builder, or null when the engine does not answer. */
+  /**
+   * Returns the ping headers, from which clients choose an API version and builder; null if the engine is unreachable.
+   */
   async ping(signal: AbortSignal): Promise<IncomingMessage['headers'] | null> {
     try {
       const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_MS)]);
@@ -200,7 +205,7 @@ export class EngineProxy {
   #connect(): Promise<Socket> {
     return new Promise((resolve, reject) => {
       const target = 'socketPath' in this.#target ? { path: this.#target.socketPath } : this.#target;
-      // A client that sent all it has may still be told much.
+      // A client that has finished sending may still receive output.
       const socket = createConnection({ ...target, allowHalfOpen: true });
       socket.once('connect', () => {
         socket.off('error', reject);
@@ -241,7 +246,7 @@ function withoutHops(rawHeaders: readonly string[], others: readonly string[] = 
   return kept;
 }
 
-/** The request as it came, but for the path. */
+/** The original request line and headers, with another path. */
 function requestHead(from: IncomingMessage, path: string): string {
   const lines = [`${from.method} ${path} HTTP/1.1`];
   for (let at = 0; at + 1 < from.rawHeaders.length; at += 2) {
@@ -250,7 +255,7 @@ function requestHead(from: IncomingMessage, path: string): string {
   return `${lines.join('\r\n')}\r\n\r\n`;
 }
 
-/** Copies both ways; each half ends by itself, an error ends both. */
+/** Pipes both directions. Each can half-close on its own; an error destroys both. */
 function joinStreams(one: Duplex, other: Duplex): void {
   for (const [from, to] of [
     [one, other],

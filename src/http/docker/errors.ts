@@ -1,7 +1,7 @@
-/** Errors as Docker's API answers them: a status, and `{"message": ...}` with texts that clients match on. */
+/** Errors in the format of the Docker API: a status and `{"message": ...}`, with the texts that clients match on. */
 import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
 
-/** An answer to a request that cannot be served. */
+/** An error response of the Docker API. */
 export class DockerError extends Error {
   override readonly name = 'DockerError';
   readonly status: number;
@@ -12,7 +12,7 @@ export class DockerError extends Error {
   }
 }
 
-/** Docker's managers answer through gRPC, and its name of the error shows in the message. */
+/** Docker's managers respond over gRPC, and the gRPC code appears in the message. */
 type GrpcCode =
   | 'InvalidArgument'
   | 'NotFound'
@@ -24,7 +24,7 @@ type GrpcCode =
   | 'Unavailable'
   | 'Unknown';
 
-/** HTTP status of each, as Docker maps them. */
+/** Docker's mapping of gRPC codes to HTTP statuses. */
 const statusOfGrpc: Readonly<Record<GrpcCode, number>> = {
   InvalidArgument: 400,
   NotFound: 404,
@@ -37,19 +37,19 @@ const statusOfGrpc: Readonly<Record<GrpcCode, number>> = {
   Unknown: 500,
 };
 
-/** An error that Docker's managers would give. */
+/** An error formatted as if it came from a Docker manager. */
 export function managerError(code: GrpcCode, message: string): DockerError {
   return new DockerError(statusOfGrpc[code], `rpc error: code = ${code} desc = ${message}`);
 }
 
-/** Said by a worker. */
+/** Docker's message on a worker. */
 export const NOT_A_MANAGER =
   "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
-/** Said by a node that is in no cluster. */
+/** Docker's message on a node that is not in a cluster. */
 export const NO_SWARM =
   'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.';
 
-/** Said by a manager that was started again and waits for its key. */
+/** Docker's message on a locked manager. */
 export const SWARM_LOCKED =
   'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.';
 
@@ -68,7 +68,7 @@ const grpcOfCode: Partial<Record<ErrorCode, GrpcCode>> = {
   UNAUTHENTICATED: 'PermissionDenied',
 };
 
-/** What a failure of swarmd's own API is in Docker's words. */
+/** Converts an error of swarmd's own API to Docker's status and wording. */
 export function toDockerError(error: unknown): DockerError {
   if (error instanceof DockerError) return error;
   if (!(error instanceof SwarmdError)) {

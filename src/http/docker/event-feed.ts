@@ -1,15 +1,13 @@
 /**
- * The cluster's events for whoever follows them.
- *
- * Data owned: the newest events, as text. Invariant: an event is written once, however many follow; who is told of it
- * is told at once and never waits for another.
+ * Broadcasts cluster events to subscribers and keeps the most recent ones. Each event is serialized once and delivered
+ * synchronously, so no subscriber waits for another.
  */
 import type { ClusterEvent } from '../../model/api.ts';
 
-/** Events kept for those who ask for the past, as many as Docker keeps. */
+/** How many past events are kept for `since`; the same as in Docker. */
 export const EVENTS_KEPT = 256;
 
-/** An event with its text, one line of JSON. */
+/** An event with its serialization, one line of JSON. */
 export interface WrittenEvent {
   readonly event: ClusterEvent;
   readonly line: Buffer;
@@ -34,7 +32,7 @@ export class EventFeed {
     for (const listener of [...this.#listeners]) listener(written);
   }
 
-  /** Tells `listener` of every event from now on. @returns what ends that. */
+  /** Subscribes `listener` to future events. Returns a function that unsubscribes it. */
   follow(listener: Listener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

@@ -1,15 +1,14 @@
 /**
- * The `filters` parameter: `{"key":{"value":true}}` as the docker CLI writes it, and `{"key":["value"]}`.
+ * The `filters` query parameter: `{"key":{"value":true}}` as the docker CLI sends it, or `{"key":["value"]}`.
  *
- * Invariant: values of one key are alternatives (labels must all hold), keys must all hold; a key that the endpoint
- * does not know is refused.
+ * Keys are ANDed. The values of one key are ORed, except for labels, which are ANDed.
  */
 import { DockerError } from './errors.ts';
 
 /** Values by key; a key without values is absent. */
 export type Filters = ReadonlyMap<string, readonly string[]>;
 
-/** Reads the parameter. `known` are the endpoint's keys. */
+/** Parses the parameter, rejecting keys that are not in `known`. */
 export function parseFilters(text: string | undefined, known: readonly string[]): Filters {
   if (text === undefined || text === '') return new Map();
   let value: unknown;
@@ -39,13 +38,13 @@ function valuesOf(member: unknown): readonly string[] {
   return entries.map(([value]) => value);
 }
 
-/** Whether one of the key's values starts the text; true without the filter. */
+/** Whether a value of the filter is a prefix of one of `texts`; true if the filter is not set. */
 export function matchesPrefix(filters: Filters, key: string, ...texts: readonly string[]): boolean {
   const values = filters.get(key);
   return values === undefined || values.some((value) => texts.some((text) => text.startsWith(value)));
 }
 
-/** Whether the text is one of the key's values; true without the filter. */
+/** Whether `text` is a value of the filter; true if the filter is not set. */
 export function matchesOne(filters: Filters, key: string, text: string): boolean {
   const values = filters.get(key);
   return values === undefined || values.includes(text);

@@ -1,25 +1,26 @@
 /**
- * JSON as Docker's own server reads it: a table of fields a struct, and the same tolerance and the same refusals.
+ * Decodes JSON as Docker's server does with Go's `encoding/json`, including its error messages.
  *
- * Invariants: unknown members are ignored and null is as good as absent; member names match without regard to case; the
- * first wrong type ends the request with the message clients know; nothing but declared members comes out.
+ * - Unknown fields are dropped, and null counts as absent.
+ * - Field names match case-insensitively.
+ * - The first type mismatch fails the request.
  */
 import { DockerError } from './errors.ts';
 
-/** Where a value stands: the struct that holds it, and the members that led to it. */
+/** A value's position for error messages: its enclosing struct and its field path. */
 interface Place {
   readonly struct: string;
   readonly path: readonly string[];
 }
 
-/** Reads one kind of value. */
+/** Decodes one Go type. */
 export interface Decoder<T> {
   /** Go's name of the type, for messages. */
   readonly type: string;
   read(value: unknown, at: Place): T;
 }
 
-/** What a decoder gives. */
+/** The result type of a decoder. */
 export type Decoded<D> = D extends Decoder<infer T> ? T : never;
 
 function kindOf(value: unknown): string {
@@ -33,7 +34,7 @@ function mismatch(what: string, type: string, { struct, path }: Place): DockerEr
   return new DockerError(400, `invalid JSON: json: cannot unmarshal ${what} into ${into} of type ${type}`);
 }
 
-/** A text. */
+/** A Go string. */
 export const text: Decoder<string> = {
   type: 'string',
   read(value, at) {
@@ -92,7 +93,7 @@ export const bytes: Decoder<string> = {
   },
 };
 
-/** A list; null items are left out. */
+/** A slice; null items are dropped. */
 export function list<T>(item: Decoder<T>): Decoder<readonly T[]> {
   return {
     type: `[]${item.type}`,
@@ -123,8 +124,8 @@ type Fields = Readonly<Record<string, Decoder<unknown>>>;
 type Members<F extends Fields> = { readonly [K in keyof F]?: Decoded<F[K]> };
 
 /**
- * A struct: the members it has. `embedded` names the struct that Go puts some of them into, which shows in messages
- * only.
+ * A struct with the given fields. `embedded` maps a field to the embedded Go struct that declares it, which affects
+ * only error messages.
  */
 export function struct<F extends Fields>(
   type: string,
@@ -154,12 +155,12 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Reads a parsed value; null is the empty value. */
+/** Decodes parsed JSON; null counts as `{}`. */
 export function decode<T extends object>(decoder: Decoder<T>, value: unknown): T {
   return decoder.read(value ?? {}, { struct: '', path: [] });
 }
 
-/** Parses the body of a request; an empty one is the empty value. */
+/** Decodes a request body; an empty body counts as `{}`. */
 export function decodeBody<T extends object>(decoder: Decoder<T>, body: Buffer): T {
   const source = body.toString('utf8');
   if (source.trim() === '') return decode(decoder, {});
@@ -172,11 +173,11 @@ export function decodeBody<T extends object>(decoder: Decoder<T>, body: Buffer):
   return decode(decoder, value);
 }
 
-/** What Go says of text that is no JSON, as far as clients can tell the two apart. */
+/** Approximates Go's message for a JSON syntax error. */
 function syntaxMessage(source: string, error: Error): string {
   const position = /position (\d+)/.exec(error.message)?.[1];
   const at = position === undefined ? source.length : Number(position);
-  // Node names no position where the text just ends.
+  // Node reports no position for truncated input.
   if (at >= source.trimEnd().length || /end of JSON/.test(error.message)) return 'unexpected EOF';
   return `invalid character ${JSON.stringify(source[at]).replaceAll('"', "'")} looking for beginning of value`;
 }

@@ -1,11 +1,14 @@
-/** JSON lists of any length. */
+/** Streams JSON arrays of any length. */
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 
-/** Characters written at once: making them takes about a millisecond. */
+/** The chunk size; producing a chunk takes about a millisecond. */
 const PIECE_CHARACTERS = 64 * 1024;
 
-/** The list (items that are texts are JSON already) in one piece where it is short, else as a stream between whose pieces other work is done. */
+/**
+ * Serializes a list: as one buffer if it is short, otherwise as a stream that yields to the event loop between chunks.
+ * String items are already JSON.
+ */
 export function jsonList(items: Iterable<object | string>): Buffer | Readable {
   const pieces = write(items);
   const first = pieces.next();
@@ -15,8 +18,8 @@ export function jsonList(items: Iterable<object | string>): Buffer | Readable {
 }
 
 /**
- * A list whose items come a few at a time. Rejects with what the first ones do; a later failure breaks off the stream, so that
- * nobody takes the part for the whole.
+ * Serializes a list that arrives in batches. Rejects if the first batch fails; a later failure destroys the stream, so
+ * that a client cannot mistake a partial list for the whole.
  */
 export async function jsonStream(batches: AsyncIterable<readonly object[]>): Promise<Readable> {
   const pieces = join(batches);

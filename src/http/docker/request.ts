@@ -1,4 +1,4 @@
-/** One request to Docker's API, read and answered without regard to the framework below. */
+/** Requests and responses of the Docker API, independent of the HTTP framework. */
 import type { ApiMethod, ApiParams, ApiResult, InfoView } from '../../model/api.ts';
 import type { Decoder } from './go-json.ts';
 import { decodeBody } from './go-json.ts';
@@ -15,16 +15,16 @@ export interface DockerRequest {
   readonly query: Query;
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly body: Buffer;
-  /** Minor version of the API the client speaks. */
+  /** The client's minor API version. */
   readonly version: number;
   /** Aborts when the client goes away or the server stops. */
   readonly signal: AbortSignal;
 }
 
-/** What the routes ask of the node. */
+/** swarmd's own API, as the Docker routes call it. */
 export interface SwarmCalls {
   call<M extends ApiMethod>(method: M, params: ApiParams<M>, signal: AbortSignal): Promise<ApiResult<M>>;
-  /** The asked daemon itself, manager or worker. */
+  /** The status of this daemon, manager or worker. */
   info(signal: AbortSignal): Promise<InfoView>;
 }
 
@@ -42,12 +42,12 @@ export function param(query: Query, name: string): string | undefined {
 
 const falseTexts: readonly string[] = ['', '0', 'no', 'false', 'none'];
 
-/** A flag as Docker reads it: anything but nothing, 0, no, false and none is true. */
+/** Parses a boolean parameter as Docker does: anything but empty, 0, no, false and none is true. */
 export function flag(query: Query, name: string): boolean {
   return !falseTexts.includes((param(query, name) ?? '').toLowerCase().trim());
 }
 
-/** The version of the object that an update was based on. `kind` names the object in the refusal. */
+/** The object version that an update is based on. `kind` names the object in the error. */
 export function objectVersion(query: Query, kind: string): number {
   const text = param(query, 'version') ?? '';
   if (/^\d{1,20}$/.test(text)) return Number(text);
@@ -57,7 +57,7 @@ export function objectVersion(query: Query, kind: string): number {
   );
 }
 
-/** Reads the JSON body. Another type of body is refused, as Docker does. */
+/** Decodes the JSON body. Other content types are rejected, as in Docker. */
 export function readBody<T extends object>(request: DockerRequest, decoder: Decoder<T>): T {
   const header = request.headers['content-type'];
   const type = typeof header === 'string' ? header : '';

@@ -1,8 +1,8 @@
 /**
- * Docker's API as this node serves it: one table of routes, everything else is the engine's.
+ * The routing table of the Docker API. Requests that it does not match are proxied to the engine unread.
  *
- * Invariants: an error is always `{"message": ...}` with Docker's status; a long list is written piece by piece, so
- * that the node's other work goes on; what the table does not name goes to the engine unread.
+ * Errors are always `{"message": ...}` with Docker's status. Long lists are streamed so that they do not block the
+ * event loop.
  */
 import type { ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
@@ -64,7 +64,7 @@ import { info, pingHeaders, serverHeaders, version } from './routes/system.ts';
 import { inspectTask, listTasks } from './routes/tasks.ts';
 import { pathOf, versionOf } from './url.ts';
 
-/** What the routes need of the node. */
+/** The dependencies of the routes. */
 export interface DockerRoutesOptions {
   readonly swarm: SwarmCalls;
   readonly engine: EngineProxy | null;
@@ -83,7 +83,7 @@ type Handler = (
 type Items = Iterable<object | string> | AsyncIterable<readonly object[]>;
 type Lister = (swarm: SwarmCalls, request: DockerRequest) => Promise<Items>;
 
-/** Routes that answer one JSON document, or nothing. */
+/** Routes that return one JSON document, or nothing. */
 export const answers: readonly (readonly [Method, string, Handler])[] = [
   ['GET', '/swarm', inspectSwarm],
   ['POST', '/swarm/init', initSwarm],
@@ -112,7 +112,7 @@ function payloadRoutes(kind: PayloadKind): readonly (readonly [Method, string, H
   ];
 }
 
-/** Routes that answer a list. */
+/** Routes that return a list. */
 export const lists: readonly (readonly [string, Lister])[] = [
   ['/nodes', listNodes],
   ['/services', listServices],
@@ -121,7 +121,7 @@ export const lists: readonly (readonly [string, Lister])[] = [
   ['/configs', listConfigs],
 ];
 
-/** Adds the routes. The instance must be the routes' own: bodies are read as bytes there. */
+/** Adds the routes. `app` must be their own fastify scope, because this replaces its body parsers. */
 export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptions): void {
   const { swarm } = options;
   readBytes(app);
@@ -150,7 +150,7 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
   addLogRoutes(app, options, read);
 }
 
-/** The parts of the path; an empty one is another path, which nobody serves. */
+/** The path parameters. An empty ID is a 404. */
 function paramsOf(request: FastifyRequest): Readonly<Record<string, string>> {
   const params = request.params as Readonly<Record<string, string>>;
   if (params['id'] === '') throw new DockerError(404, 'page not found');
@@ -182,7 +182,7 @@ function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, rea
   app.get('/info', async (request, reply) => send(reply, await info(swarm, engine, read(request, reply))));
 }
 
-/** For streams: a client waits for the headers, whenever there is something to tell. */
+/** Sends a stream's headers immediately, because clients wait for them even if there is no data yet. */
 function atOnce(reply: FastifyReply): FastifyReply {
   reply.raw.once('pipe', () => reply.raw.flushHeaders());
   return reply;
@@ -278,14 +278,14 @@ async function* logStream(
       if (frames === null && batch.kind === 'notice') missing.push(batch.message);
       else if (frames !== null && frames.length > 0) yield frames;
     }
-    // Clients stop reading here, so it comes last.
+    // Clients stop reading at an error frame, so it comes last.
     if (missing.length > 0) yield errorFrame(`warning: incomplete log stream: ${missing.join('; ')}`);
   } catch (error) {
     if (!signal.aborted) yield errorFrame(errorMessage(error));
   }
 }
 
-/** Adds what the engine serves: everything else. The instance must be the route's own: bodies stay unread there. */
+/** Adds the catch-all route to the engine. `app` must be its own fastify scope, because this disables body parsing. */
 export function addEngineRoute(app: FastifyInstance, { engine, log }: DockerRoutesOptions): void {
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', (_request, _payload, done) => done(null));
@@ -301,7 +301,7 @@ export function addEngineRoute(app: FastifyInstance, { engine, log }: DockerRout
   });
 }
 
-/** `docker inspect` looks for an object kind by kind, and goes on only where it is told that there is none. */
+/** `docker inspect` tries one kind of object after another, and continues only after a 404. */
 function missingObject(method: string, path: string): string | null {
   const match = /^\/(container|image|plugin|volume)s\/(.+?)(?:\/json)?$/.exec(path);
   return method === 'GET' && match !== null && match[2] !== 'json' ? `${match[1]}: ${match[2]}` : null;
@@ -310,7 +310,7 @@ function missingObject(method: string, path: string): string | null {
 const enginePaths =
   /^\/(?:auth|build|commit|containers|distribution|events|exec|grpc|images|networks|plugins|session|system|volumes)(?:\/|$)/;
 
-/** Whether a path is one that the engine serves, as far as it is known here. */
+/** Whether the path is a known path of the engine's API. */
 export function isEnginePath(path: string): boolean {
   return enginePaths.test(path);
 }
@@ -332,7 +332,7 @@ async function passOn(
   return reply;
 }
 
-/** An error after the reply left the framework's hands. */
+/** Sends an error on a hijacked reply. */
 function writeError(response: ServerResponse, { status, message }: DockerError): void {
   if (response.headersSent) {
     response.destroy();
@@ -347,7 +347,7 @@ function readBytes(app: FastifyInstance): void {
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
 }
 
-/** Without a character set: the docker CLI compares the whole text. */
+/** No charset, because the docker CLI compares the whole header value. */
 const JSON_TYPE = 'application/json';
 
 function send(reply: FastifyReply, { status, body }: DockerResponse): FastifyReply {
@@ -365,13 +365,13 @@ const TOO_LARGE = 413;
 
 function sendError(reply: FastifyReply, error: unknown, log: Logger): FastifyReply {
   const status = (error as { readonly statusCode?: unknown } | null)?.statusCode;
-  // The framework's own refusals are the caller's errors.
+  // Fastify's own 4xx errors are client errors.
   const isCallers = typeof status === 'number' && status >= 400 && status < 500;
   const fault = isCallers ? new DockerError(status, errorMessage(error)) : toDockerError(error);
   if (fault.status === 500 && fault.cause !== undefined) {
     log.error('request failed', { error: fault.message, stack: (fault.cause as Error).stack });
   }
-  // What is left of a body that is too large is not read: the connection is of no more use.
+  // The rest of an oversized body is not read, so the connection cannot be reused.
   if (status === TOO_LARGE) void reply.header('Connection', 'close');
   return send(reply, { status: fault.status, body: { message: fault.message } });
 }

@@ -1,6 +1,6 @@
 /**
- * The objects clients send, as Docker's API describes them: one table for their types, for reading them and for what
- * is written back. Members are named as on the wire.
+ * The request objects of the Docker API. Each definition gives both the decoder and the TypeScript type, which
+ * responses use too. Fields are named as on the wire.
  */
 import {
   bool,
@@ -215,7 +215,7 @@ export const nodeSpec = struct(
   annotations,
 );
 
-/** Secrets and configs alike. */
+/** The spec of a secret or a config. */
 export const payloadSpec = struct(
   'swarm.SecretSpec',
   { Name: text, Labels: labels, Data: bytes, Driver: driver, Templating: driver },
@@ -246,7 +246,7 @@ export const networkCreate = struct('network.CreateRequest', {
   Labels: labels,
 });
 
-/** What `/networks/ID/connect` and `disconnect` ask for. */
+/** The body of `/networks/ID/connect` and `/networks/ID/disconnect`. */
 export const networkConnect = struct('network.ConnectOptions', {
   Container: text,
   EndpointConfig: struct('network.EndpointSettings', {
@@ -255,7 +255,7 @@ export const networkConnect = struct('network.ConnectOptions', {
   }),
 });
 
-/** Of a new container, what may name a network of the cluster. */
+/** The fields of a container create request that can name a cluster network. */
 export const containerCreate = struct('container.CreateRequest', {
   HostConfig: struct('container.HostConfig', { NetworkMode: text }),
   NetworkingConfig: struct('network.NetworkingConfig', {

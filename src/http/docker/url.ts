@@ -1,4 +1,4 @@
-/** Paths of the API: `/v1.41/services` and `/services` are the same, but for the version. */
+/** Handles the optional version prefix of API paths, as in `/v1.41/services`. */
 import { DockerError } from './errors.ts';
 import { VERSION_MAX, VERSION_MIN } from './request.ts';
 
@@ -14,7 +14,7 @@ export function pathOf(url: string): string {
   return url.split('?')[0] ?? '';
 }
 
-/** The minor version that a URL names; the newest without one. Refuses versions that are not served. */
+/** The URL's minor API version, or the newest if it has none. Throws for an unsupported version. */
 export function versionOf(url: string): number {
   const text = PREFIX.exec(url)?.[1];
   if (text === undefined) return VERSION_MAX;

@@ -1,7 +1,7 @@
-/** What clients of older versions of the API cannot mean: their requests are read without it, as Docker does. */
+/** Drops the fields of a request that are newer than the client's API version, as Docker does. */
 import type { DockerContainerSpec, DockerMount, DockerServiceSpec, DockerTaskSpec } from './schema.ts';
 
-/** Members of the container spec by the minor version that brought them. */
+/** Container spec fields, by the minor version that introduced them. */
 const containerMembers: readonly (readonly [since: number, names: readonly (keyof DockerContainerSpec)[]])[] =
   [
     [40, ['Sysctls']],
@@ -13,7 +13,7 @@ const CONFIG_RUNTIME = 40;
 const JOBS_AND_PIDS = 41;
 const SECURITY_PROFILES = 44;
 
-/** The spec as a client that speaks `version` means it. */
+/** Returns the spec without the fields that `version` lacks. */
 export function forVersion(spec: DockerServiceSpec, version: number): DockerServiceSpec {
   if (version >= 46) return spec;
   const task = spec.TaskTemplate;

@@ -1,11 +1,12 @@
 /**
- * How a manager that returned with another address tells the others.
+ * Announces a manager's new address to the other managers after it restarts.
  *
- * Data owned: the timer. The others cannot send to it before they know where it is, so it calls each of them until
- * its own copies of the state and of the list of the consensus group have the new address: the leader writes it into
- * the state (and from there into the group), and one that is not the leader notes it for its own messages and passes
- * it on. So a leader can be elected even when several managers moved at once, as long as one that did not is up.
- * Invariant: a manager announces its own address only; whose it is, its certificate says.
+ * They cannot send to it until they know the address, so it calls each of them until its own copies of the state and of
+ * the Raft membership have it. The leader commits the address to the state, and the membership follows. A follower uses
+ * it for its own messages and forwards it to the leader. So a leader can be elected even if several managers moved at
+ * once, as long as one that did not move is up.
+ *
+ * Invariant: a manager can announce only its own address; its certificate identifies it.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -17,14 +18,14 @@ import type { RpcConnection } from '../../rpc/types.ts';
 import { type ApiContext, commitLatest } from '../api/commit.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Method by which a manager tells its address. */
+/** The RPC method with which a manager announces its address. */
 export const ANNOUNCE_METHOD = 'manager.announce';
-/** The same, passed to the leader by the manager that was told. */
+/** The RPC method with which a follower forwards an announcement to the leader. */
 export const ANNOUNCE_FORWARDED_METHOD = 'manager.announce.forwarded';
-/** Between two looks at whether the state has the own address, milliseconds; the second once it has. */
+/** The interval between checks of the recorded address: while it is outdated, and once it is current. */
 const LOOK_MS = 500;
 const LOOK_AGAIN_MS = 10_000;
-/** Time for one manager to answer, milliseconds. */
+/** The timeout of one announcement. */
 const ANSWER_MS = 3_000;
 
 export interface AnnouncerDependencies {
@@ -32,25 +33,25 @@ export interface AnnouncerDependencies {
   readonly log: Logger;
   readonly self: RaftMember;
   readonly view: StateView;
-  /** Where the members are, as far as this one knows. */
+  /** The members with the addresses that this manager currently uses. */
   members(): readonly RaftMember[];
-  /** Where the consensus group says they are. */
+  /** The members with the addresses in the Raft membership. */
   listed(): readonly RaftMember[];
-  /** Whether this member hears a leader. */
+  /** Whether this member knows a leader. */
   hasLeader(): boolean;
-  /** A member may be elsewhere than this one knew. */
+  /** Records another possible address of a member. */
   note(raftId: number, address: string): void;
-  /** Takes the announcement here, as another manager would. */
+  /** Handles the announcement locally, as another manager would. */
   here(signal: AbortSignal): Promise<unknown>;
   connect(member: RaftMember, signal: AbortSignal): Promise<RpcConnection>;
 }
 
-/** What a manager answers: where it reaches the others. */
+/** The response to an announcement: the addresses at which the responder reaches the members. */
 interface AnnounceAnswer {
   readonly members: readonly { readonly id: number; readonly address: string }[];
 }
 
-/** Announces the address of this manager for as long as the state has another one. */
+/** Announces this manager's address until the state has it. */
 export class Announcer {
   readonly #dependencies: AnnouncerDependencies;
   readonly #abort = new AbortController();
@@ -78,19 +79,22 @@ export class Announcer {
     });
   }
 
-  /** Whether state and group have the address; else tells it. Never rejects: who could not be told is told again. */
+  /**
+   * Returns whether the state and the membership have the address, and announces it if not. Never rejects; the next
+   * check retries.
+   */
   async #look(): Promise<boolean> {
     const { view, self, log, members, listed, hasLeader, note, here } = this.#dependencies;
     const recorded = view.get('node', self.nodeId)?.manager;
     if (recorded?.raftId === self.id) {
-      // The group follows the state; until it does, a member that restarts knows the old address again.
+      // The membership lags behind the state; until it catches up, a member that restarts reverts to the old address.
       const inGroup = listed().find(({ id }) => id === self.id)?.address ?? self.address;
       if (recorded.address === self.address && inGroup === self.address) return true;
       if (!this.#told)
-        log.info('telling the managers the new address', { from: recorded.address, to: self.address });
+        log.info('announcing the new address to the managers', { from: recorded.address, to: self.address });
       this.#told = true;
     } else if (hasLeader()) {
-      // A new member: its copy of the state is too old to know of it. Only who hears no leader may have moved.
+      // A new member, whose state does not include it yet. Only a member without a leader can have moved.
       return false;
     }
     const others = members().filter((member) => member.id !== self.id);
@@ -98,7 +102,7 @@ export class Announcer {
       this.#quietly(self.address, here),
       ...others.map((member) => this.#tell(member)),
     ]);
-    // One that moved at the same time is where somebody says it is who heard of it.
+    // An unreachable member may have moved too, so try the addresses that the others report for it.
     for (const [i, member] of others.entries()) {
       if (answers[i] !== null) continue;
       for (const answer of answers) {
@@ -118,17 +122,17 @@ export class Announcer {
     });
   }
 
-  /** What `run` gives, or null when it fails or takes too long. */
+  /** Returns the result of `run`, or null if it fails or times out. */
   async #quietly<T>(to: string, run: (signal: AbortSignal) => Promise<T>): Promise<T | null> {
     const { clock, log } = this.#dependencies;
     const attempt = new AbortController();
     const end = (): void => attempt.abort(this.#abort.signal.reason);
-    const timer = clock.setTimer(ANSWER_MS, () => attempt.abort(new SwarmdError('TIMEOUT', 'no answer')));
+    const timer = clock.setTimer(ANSWER_MS, () => attempt.abort(new SwarmdError('TIMEOUT', 'no response')));
     this.#abort.signal.addEventListener('abort', end, { once: true });
     try {
       return await run(attempt.signal);
     } catch (error) {
-      log.debug('a manager was not told the new address', { to, error: errorMessage(error) });
+      log.debug('failed to announce the new address to a manager', { to, error: errorMessage(error) });
       return null;
     } finally {
       timer.cancel();
@@ -137,32 +141,32 @@ export class Announcer {
   }
 }
 
-/** What taking an announcement needs. */
+/** The dependencies of {@link takeAnnouncement}. */
 export interface AnnouncementContext extends ApiContext {
   raftStatus(): RaftStatus;
   reach(): readonly RaftMember[];
   noteAddress(raftId: number, address: string): void;
-  /** Passes it to the leader, unless that is this manager or there is none. */
+  /** Forwards the announcement to the leader, unless this manager is the leader or there is none. */
   tellLeader(announcement: Announcement, signal: AbortSignal): Promise<void>;
 }
 
-/** Where a manager is. */
+/** A manager's address. */
 export interface Announcement {
   readonly nodeId: string;
   readonly address: string;
 }
 
-/** Reads an announcement. INVALID_ARGUMENT for what is no address. */
+/** Parses an announcement. Throws INVALID_ARGUMENT if the node or address is invalid. */
 export function parseAnnouncement(nodeId: unknown, params: unknown): Announcement {
   const address = announcementSchema.safeParse(params).data?.address;
   if (typeof nodeId !== 'string' || address === undefined || !parseAddress(address).ok)
-    throw new SwarmdError('INVALID_ARGUMENT', 'the announcement names no node or no host:port');
+    throw new SwarmdError('INVALID_ARGUMENT', 'invalid announcement: a node and a host:port are required');
   return { nodeId, address };
 }
 
 /**
- * Takes the announcement of a manager: noted here, and written into the state by the leader. FAILED_PRECONDITION for
- * a node that is no member of the group.
+ * Handles an announcement: uses the address locally and has the leader commit it. Throws FAILED_PRECONDITION if the
+ * node is not a Raft member.
  */
 export async function takeAnnouncement(
   context: AnnouncementContext,
@@ -175,7 +179,7 @@ export async function takeAnnouncement(
   if (member === undefined) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `node ${nodeId} is not a member of the group of managers; let it leave and join again`,
+      `node ${nodeId} is not a member of the Raft cluster; have it leave and join again`,
     );
   }
   if (member.address !== address) context.noteAddress(member.id, address);
@@ -184,7 +188,7 @@ export async function takeAnnouncement(
   return { members: context.reach().map(({ id, address: where }) => ({ id, address: where })) };
 }
 
-/** Writes where a manager is into the state; the upkeep of the group takes it from there. */
+/** Commits a manager's address to the state; the Raft membership is then reconciled with it. */
 async function record(
   context: AnnouncementContext,
   { nodeId, address }: Announcement,

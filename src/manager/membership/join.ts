@@ -1,4 +1,4 @@
-/** How the leader admits a new node: token in, certificate out. */
+/** Admits new nodes by exchanging a join token for a certificate, and renews certificates. */
 import { createHash } from 'node:crypto';
 import { SwarmdError } from '../../base/errors.ts';
 import { BASE_FEATURE_LEVEL } from '../../base/feature-level.ts';
@@ -40,10 +40,12 @@ export function parseJoinRequest(params: unknown): JoinRequest {
 }
 
 /**
- * Admits a node; runs on the leader. Throws UNAUTHENTICATED for a token of the wrong secret or root,
- * INVALID_ARGUMENT for a malformed request, FAILED_PRECONDITION for a manager below the cluster's feature level.
- * Made again, it answers with the node that it made the first time.
- * @param observedAddress the joiner's address as the manager it called saw it.
+ * Admits a node; runs on the leader. A retry returns the node that the first attempt created.
+ *
+ * Throws UNAUTHENTICATED for a token with the wrong secret or root, INVALID_ARGUMENT for a malformed request, and
+ * FAILED_PRECONDITION for a manager below the cluster's feature level.
+ *
+ * @param observedAddress the joining node's address, as seen by the manager that it called.
  */
 export async function admitNode(
   context: ApiContext,
@@ -108,7 +110,7 @@ export async function admitNode(
   };
 }
 
-/** Adds the node, or finds the one that the same request made before: its key pair is what a joiner is known by. */
+/** Adds the node, or finds the one that an earlier attempt added. The idempotency key is the hash of the CSR. */
 async function addNode(
   context: ApiContext,
   node: ClusterNode,
@@ -127,9 +129,7 @@ async function addNode(
   }
 }
 
-/**
- * Signs a new certificate for a member; any manager can. Throws PERMISSION_DENIED for a node that is none any more.
- */
+/** Signs a new certificate for a node; runs on any manager. Throws PERMISSION_DENIED if the node was removed. */
 export async function renewCertificate(
   context: Pick<ApiContext, 'view' | 'nowMs'>,
   nodeId: string,

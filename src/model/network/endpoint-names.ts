@@ -1,4 +1,4 @@
-/** PURE: the DNS names of a task that cannot be derived from its service, slot and id. */
+/** The DNS names of a task that cannot be derived from its service, slot and ID. */
 import type { ClusterNode, Task } from '../objects.ts';
 import { expandTemplate, taskTemplateData } from '../task-template.ts';
 import type { EndpointRecord } from '../session/messages.ts';

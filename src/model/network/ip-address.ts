@@ -10,7 +10,7 @@ export interface IpAddress {
   readonly value: bigint;
 }
 
-/** A block of addresses: the first one, and how many leading bits are fixed. */
+/** A CIDR block. */
 export interface IpPrefix {
   readonly version: 4 | 6;
   /** Address as written; its host bits may be set. */
@@ -92,7 +92,7 @@ export function prefixContains(prefix: IpPrefix, address: IpAddress): boolean {
   return prefix.value >> hostBits === address.value >> hostBits;
 }
 
-/** The text of an address: dotted, or IPv6 as RFC 5952 writes it. */
+/** Formats an address: dotted decimal, or IPv6 as in RFC 5952. */
 export function formatIpAddress({ version, value }: IpAddress): string {
   if (version === 4) return [24n, 16n, 8n, 0n].map((shift) => String((value >> shift) & 255n)).join('.');
   const groups = Array.from({ length: 8 }, (_, index) =>

@@ -1,8 +1,8 @@
-/** PURE: who else is on a network. */
+/** Computes a node's peers on a network. */
 import type { AttachedContainer } from '../objects.ts';
 import type { AssignedNetwork, ContainerRecord, NetworkRecord, PeerRecord } from '../session/messages.ts';
 
-/** Those of a node's attached containers that have an address on the network. */
+/** The standalone containers that have an address on network `id`. */
 export function containersOn(id: string, containers: readonly AttachedContainer[] = []): ContainerRecord[] {
   return containers.flatMap(({ networkId, asked: _asked, ...record }) =>
     networkId === id && record.address !== '' ? [record] : [],
@@ -19,7 +19,7 @@ function withoutReplaced(nodes: readonly PeerRecord[], ownNode: string): PeerRec
   return nodes.filter(({ address, down }) => down !== true || (address !== ownAddress && !live.has(address)));
 }
 
-/** The network with those of `nodes` that are on it, but for `ownNode`, by id. */
+/** Adds to the network its peers: the `nodes` attached to it except `ownNode`, sorted by ID. */
 export function withPeers(
   network: NetworkRecord,
   nodes: Iterable<PeerRecord>,

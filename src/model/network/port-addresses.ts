@@ -1,4 +1,4 @@
-/** Published ports that answer on some addresses of a node only, such as `127.0.0.1:8080:80`. See docs/FIREWALL.md. */
+/** Published ports that are bound to specific addresses of a node, such as `127.0.0.1:8080:80`. */
 import { formatIpAddress, parseIpAddress } from './ip-address.ts';
 import type { PortMapping } from '../objects.ts';
 import type { PortConfig } from '../spec.ts';
@@ -35,7 +35,7 @@ export function allPorts({ ports, boundPorts }: ServiceRecord): readonly PortCon
   return boundPorts === undefined ? ports : [...ports, ...boundPorts];
 }
 
-/** The port on its node, among a task's `mappings`, that leads to the target of `port`. Those bound to an address do not count. */
+/** The task's host port mapping for the target of `port`, ignoring mappings bound to a specific address. */
 export function mappingOf(
   { boundPorts = [] }: ServiceRecord,
   { protocol, targetPort }: PortConfig,

@@ -1,6 +1,6 @@
 /**
- * Networks that every node has of its own. One object of the cluster stands for each, so that services can name it; it
- * belongs to no stack and is made when a service first asks.
+ * The networks `host` and `none`, which exist on every node. Each is represented by one cluster object so that services
+ * can refer to it. The object belongs to no stack and is created on first use.
  */
 import type { NetworkDriver, NetworkSpec } from '../spec.ts';
 
@@ -9,7 +9,7 @@ const drivers: ReadonlyMap<string, NetworkDriver> = new Map([
   ['none', 'null'],
 ]);
 
-/** The network of that name, or null when nodes have none of their own. */
+/** The spec of the predefined network `name`, or null if there is none. */
 export function predefinedNetwork(name: string): NetworkSpec | null {
   const driver = drivers.get(name);
   if (driver === undefined) return null;
@@ -17,7 +17,7 @@ export function predefinedNetwork(name: string): NetworkSpec | null {
   return { name, labels: {}, driver, driverOptions: {}, ...flags };
 }
 
-/** Whether `found` is the cluster's object for the nodes' own network `spec`. */
+/** Whether `found` is the cluster object of the predefined network `spec`. */
 export function isPredefinedNetwork(found: NetworkSpec, spec: NetworkSpec): boolean {
   return predefinedNetwork(spec.name) !== null && found.driver === spec.driver;
 }

@@ -1,4 +1,4 @@
-/** PURE: the settings of a stub resolver, as resolv.conf(5) holds them. */
+/** Parses, formats and edits resolv.conf(5). */
 import { isIP } from 'node:net';
 
 /** The engine's embedded resolver, which applications such as nginx are configured with. */
@@ -30,7 +30,7 @@ export function parseEngineDns(text: string): ResolverConfig {
   try {
     settings = JSON.parse(text.trim()) as Readonly<Record<string, unknown>> | null;
   } catch {
-    // The engine does not start with such a file, and says why.
+    // The engine itself refuses to start with such a file and reports why.
   }
   const list = (key: string): string[] => [settings?.[key]].flat().filter((one) => typeof one === 'string');
   return {

@@ -1,16 +1,17 @@
 /**
- * Placement constraints: parsing expressions such as `node.labels.zone!=a`, and matching them against a node.
+ * Parses placement constraints such as `node.labels.zone!=a` and matches them against nodes.
  *
  * | expression | holds when |
  * |---|---|
- * | `key==value`, `key!=value` | the value is that one; is another one |
- * | `key in (a, b)`, `key notin (a, b)` | it is one of them; none of them |
- * | `key=~pattern`, `key!~pattern` | the regular expression matches somewhere in it; nowhere (pattern.ts) |
- * | `label exists` | the node has the label, whatever its value |
- * | `label>number`, `label<number` | the label's value is a number above; below |
+ * | `key==value`, `key!=value` | the value is equal; is not equal |
+ * | `key in (a, b)`, `key notin (a, b)` | the value is in the list; is not in the list |
+ * | `key=~pattern`, `key!~pattern` | the regular expression matches; does not match (pattern.ts) |
+ * | `label exists` | the node has the label, with any value |
+ * | `label>number`, `label<number` | the label's numeric value is greater; is less |
  *
- * Invariants: a key that no node can have is refused when the spec is written, with the valid ones named; label
- * keys are compared exactly, all else without case; a missing label is the empty text; matching takes bounded time.
+ * - An unknown key is rejected when the spec is written, and the error lists the valid keys.
+ * - Label keys are case-sensitive; everything else is not.
+ * - A missing label counts as the empty string.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../network/ip-address.ts';
@@ -18,28 +19,28 @@ import type { ClusterNode } from '../objects.ts';
 import { compilePattern } from './pattern.ts';
 import { normalArchitecture } from './platform.ts';
 
-/** Operators between a key and one value, longest first where one starts another. */
+/** Operators between a key and a single value. One that is a prefix of another must come after it. */
 const signs = ['==', '!=', '=~', '!~', '>', '<'] as const;
 /** Every operator of the grammar. */
 export const constraintOperators = [...signs, 'in', 'notin', 'exists'] as const;
-/** How key and value are compared. */
+/** How a constraint compares its key and value. */
 export type ConstraintOperator = (typeof constraintOperators)[number];
 
-/** What constraints look at on a node. */
+/** The fields of a node that constraints can test. */
 export type ConstraintNode = Pick<ClusterNode, 'id' | 'spec' | 'description' | 'status'>;
 
 /** One parsed constraint. */
 export interface Constraint {
-  /** As written. */
+  /** The expression as the user wrote it. */
   readonly text: string;
-  /** It asks for what is one node's own: id, host name or address. */
+  /** Whether the key identifies a node: its ID, host name or IP address. */
   readonly isOfIdentity: boolean;
-  /** Ids or host names in lower case, where it holds for no other node; else null. */
+  /** The lowercase IDs or host names of the only nodes that can match; null if the constraint does not pin. */
   readonly pinnedTo: readonly string[] | null;
   readonly holds: (node: ConstraintNode) => boolean;
 }
 
-/** Why a constraint was refused. `message` names the constraint and what to write instead. */
+/** Why a constraint is invalid. `message` quotes the constraint and says how to fix it. */
 export interface ConstraintRefusal {
   readonly kind:
     | 'no-operator'
@@ -47,7 +48,7 @@ export interface ConstraintRefusal {
     | 'bad-label-key'
     | 'empty-value'
     | 'bad-value'
-    /** The operator says nothing about such a key. */
+    /** The operator does not apply to this key. */
     | 'bad-operator';
   readonly constraint: string;
   readonly message: string;
@@ -98,11 +99,11 @@ export function isLabelKey(key: string): boolean {
 interface Expression {
   readonly key: string;
   readonly operator: ConstraintOperator;
-  /** One, but for `in`, `notin` (any number) and `exists` (none). */
+  /** Exactly one, except for `in` and `notin` (any number) and `exists` (none). */
   readonly values: readonly string[];
 }
 
-/** Takes the text apart; white space around key and values is dropped. Null without an operator. */
+/** Splits an expression, trimming the key and values. Returns null if it has no operator. */
 function readExpression(text: string): Expression | null {
   const words = /^\s*([^\s=!<>~]+)\s+(?:(exists)|(in|notin)\s*\((.*)\))\s*$/i.exec(text);
   if (words !== null) {
@@ -121,28 +122,28 @@ function readExpression(text: string): Expression | null {
   return { key: text.slice(0, at).trim(), operator, values: [text.slice(at + operator.length).trim()] };
 }
 
-/** What a constraint looks at: the text of a node under a key, and how such texts are compared. */
+/** How to read a key's value from a node, and how to compare it. */
 interface Subject {
   /** Null: the node does not have the label. */
   readonly read: (node: ConstraintNode) => string | null;
   readonly isLabel: boolean;
-  /** Prepares the comparison with a value; a text says why there can be none. */
+  /** Returns a predicate for equality with `value`, or an error message if `value` is invalid. */
   readonly equals: (value: string) => ((text: string) => boolean) | string;
 }
 
 function equalsText(value: string): (text: string) => boolean {
-  const wanted = value.toLowerCase();
-  return (text) => text.toLowerCase() === wanted;
+  const expected = value.toLowerCase();
+  return (text) => text.toLowerCase() === expected;
 }
 
 function equalsArchitecture(value: string): (text: string) => boolean {
-  const wanted = normalArchitecture(value);
-  return (text) => normalArchitecture(text) === wanted;
+  const expected = normalArchitecture(value);
+  return (text) => normalArchitecture(text) === expected;
 }
 
 function equalsRole(value: string): ((text: string) => boolean) | string {
   const isRole = ['manager', 'worker'].includes(value.toLowerCase());
-  return isRole ? equalsText(value) : `a node's role is manager or worker, never '${value}'`;
+  return isRole ? equalsText(value) : `invalid role '${value}': must be manager or worker`;
 }
 
 function isInBlock(value: string): ((text: string) => boolean) | string {
@@ -199,10 +200,10 @@ export function parseConstraint(text: string): Result<Constraint, ConstraintRefu
     return refusal('no-operator', text, `expected one operator of ${constraintOperators.join(', ')}`);
   const { key, operator, values } = expression;
   if (values.includes(''))
-    return refusal('empty-value', text, 'the value is empty; write what to compare with');
+    return refusal('empty-value', text, 'the value is empty; add a value to compare with');
   const label = labelOfKey(key);
   if (label !== null && !isLabelKey(label.label)) {
-    const why = `'${label.label}' is no label key (letters, digits, '.', '-', '_', '/')`;
+    const why = `invalid label key '${label.label}': use letters, digits, '.', '-', '_' and '/'`;
     return refusal('bad-label-key', text, why);
   }
   const subject = subjectOf(key);
@@ -237,8 +238,8 @@ function prepareTest(
         if (typeof check === 'string') return { kind: 'bad-value', why: check };
         checks.push(check);
       }
-      const isWanted = operator === '==' || operator === 'in';
-      return (text) => checks.some((check) => check(text ?? '')) === isWanted;
+      const expected = operator === '==' || operator === 'in';
+      return (text) => checks.some((check) => check(text ?? '')) === expected;
     }
     case '=~':
     case '!~': {
@@ -248,7 +249,7 @@ function prepareTest(
     }
     case 'exists':
       if (!subject.isLabel)
-        return { kind: 'bad-operator', why: 'every node has it; only a label can be missing' };
+        return { kind: 'bad-operator', why: 'exists applies only to labels' };
       return (text) => text !== null;
     case '>':
     case '<':
@@ -258,16 +259,16 @@ function prepareTest(
 
 function prepareOrder(subject: Subject, operator: '>' | '<', value: string): Test | TestProblem {
   if (!subject.isLabel)
-    return { kind: 'bad-operator', why: `it is no number; only labels compare with ${operator}` };
+    return { kind: 'bad-operator', why: `${operator} applies only to labels` };
   const limit = Number(value);
-  if (!Number.isFinite(limit)) return { kind: 'bad-value', why: `'${value}' is no number` };
+  if (!Number.isFinite(limit)) return { kind: 'bad-value', why: `invalid number '${value}'` };
   return (text) => {
     const number = text === null || text.trim() === '' ? Number.NaN : Number(text);
     return operator === '>' ? number > limit : number < limit;
   };
 }
 
-/** Parses all constraints of a spec; the first bad one refuses them all. */
+/** Parses all constraints of a spec; fails on the first invalid one. */
 export function parseConstraints(texts: readonly string[]): Result<readonly Constraint[], ConstraintRefusal> {
   const known = parsed.get(texts);
   if (known !== undefined) return known;
@@ -276,7 +277,7 @@ export function parseConstraints(texts: readonly string[]): Result<readonly Cons
   return result;
 }
 
-/** What lists were parsed to. Specs are replaced, never mutated, and planners ask again at every turn. */
+/** Memoized by array identity: specs are immutable, and the planners parse them on every iteration. */
 const parsed = new WeakMap<readonly string[], ReturnType<typeof parseAll>>();
 
 function parseAll(texts: readonly string[]): Result<readonly Constraint[], ConstraintRefusal> {
@@ -295,10 +296,10 @@ export function constraintsHold(constraints: readonly Constraint[], node: Constr
   return true;
 }
 
-/** Where spread keys may look, as shown to users. */
+/** The keys that a spread preference may use, as shown to users. */
 export const spreadKeys = ['node.labels.<label>', 'engine.labels.<label>'] as const;
 
-/** Why a key cannot be spread over; null when it can. */
+/** Returns what is wrong with a spread key, or null if it is valid. */
 export function spreadKeyProblem(key: string): string | null {
   const label = labelOfKey(key);
   if (label !== null && isLabelKey(label.label)) return null;
@@ -306,7 +307,7 @@ export function spreadKeyProblem(key: string): string | null {
   return `'${key}' cannot be spread over${known}; use ${spreadKeys.join(' or ')}`;
 }
 
-/** The value of a spread key on a node; a missing label is '', a branch of its own. */
+/** The value of a spread key on a node. Nodes without the label form their own group, ''. */
 export function spreadValue(key: string, node: ConstraintNode): string {
   const label = labelOfKey(key);
   return label === null ? '' : (labelValue(label, node) ?? '');

@@ -1,19 +1,18 @@
 /**
- * Settings that older engines pass over in silence, with the version that honours them.
- *
- * The scheduler leaves nodes with older engines out, and a worker refuses such a task: nothing is dropped unseen.
+ * Settings that older engines silently ignore, with the first version that supports each. The scheduler filters out
+ * nodes with older engines, and a worker rejects such a task, so no setting is dropped unnoticed.
  */
 import { containersOf } from '../pod.ts';
 import type { ContainerSpec, Mount, TaskSpec } from '../spec.ts';
 
 export interface EngineRequirement {
-  /** What is asked for, in words. */
+  /** The setting, as named in messages. */
   readonly what: string;
   /** First major version of the engine that honours it. */
   readonly major: number;
 }
 
-/** What the task asks of its engine beyond what all supported ones (20.10 and later) honour. */
+/** The task's requirements beyond what every supported engine (20.10 and later) provides. */
 export function engineRequirements(spec: TaskSpec): readonly EngineRequirement[] {
   return spec.runtime === 'docker' ? containersOf(spec).flatMap(containerNeeds) : [];
 }
@@ -21,14 +20,14 @@ export function engineRequirements(spec: TaskSpec): readonly EngineRequirement[]
 function containerNeeds(container: ContainerSpec): EngineRequirement[] {
   const needs = container.mounts.flatMap(mountNeeds);
   if (container.healthCheck?.startIntervalMs !== undefined) {
-    needs.push({ what: 'an interval of health checks while starting', major: 25 });
+    needs.push({ what: 'a health check start interval', major: 25 });
   }
   return needs;
 }
 
 /**
- * Whether a bind mount can be given in the engine's short form, `source:target:options`, which makes a missing folder
- * on every engine.
+ * Whether a bind mount fits the engine's short form, `source:target:options`, which creates a missing directory on
+ * every engine version.
  */
 export function hasShortForm({ type, source = '', target, bind = {}, consistency }: Mount): boolean {
   const { createMountpoint, ...others } = bind;
@@ -39,17 +38,17 @@ export function hasShortForm({ type, source = '', target, bind = {}, consistency
 function mountNeeds(mount: Mount): EngineRequirement[] {
   const { type, bind, volume } = mount;
   const needs: EngineRequirement[] = [];
-  if (type === 'image') needs.push({ what: 'an image as a mount', major: 28 });
-  if (volume?.subpath !== undefined) needs.push({ what: 'a folder inside a volume', major: 26 });
+  if (type === 'image') needs.push({ what: 'an image mount', major: 28 });
+  if (volume?.subpath !== undefined) needs.push({ what: 'a volume subpath', major: 26 });
   if (bind?.createMountpoint === true && !hasShortForm(mount))
-    needs.push({ what: 'a bind mount that makes its folder', major: 23 });
+    needs.push({ what: 'a bind mount that creates its directory', major: 23 });
   if (bind?.readOnlyNonRecursive === true || bind?.readOnlyForceRecursive === true) {
     needs.push({ what: 'recursion of a read-only bind mount', major: 25 });
   }
   return needs;
 }
 
-/** The first need that an engine of this version does not meet. An engine that names none is taken to meet all. */
+/** The first requirement that this engine version does not meet. An unknown version is assumed to meet all. */
 export function unmetRequirement(
   needs: readonly EngineRequirement[],
   engineVersion: string,

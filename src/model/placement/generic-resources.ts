@@ -1,11 +1,11 @@
-/** PURE: generic resources a node offers, as operators write them: `ssd=3` for a number, `gpu=UUID1` for each name. */
+/** Parses the generic resources that a node offers: `ssd=3` for a count, `gpu=UUID1` for each named resource. */
 import { ok, refuse, type Result } from '../../base/result.ts';
 import type { NodeDescription } from '../objects.ts';
 
-/** Resources by kind: how many, and which where they have names. */
+/** Counts by kind, and the names of named resources. */
 export type GenericResources = Pick<NodeDescription['resources'], 'generic' | 'genericNames'>;
 
-/** Reads `kind=value` texts; several in one text are separated by commas. */
+/** Parses `kind=value` entries; one string may hold several, separated by commas. */
 export function parseGenericResources(texts: readonly string[]): Result<GenericResources> {
   const values = new Map<string, string[]>();
   for (const text of texts.flatMap((one) => one.split(','))) {

@@ -1,8 +1,8 @@
 /**
- * PURE: the named volumes of a task whose data is on one node (docs/VOLUMES.md).
+ * The named volumes of a task whose data is stored on one node.
  *
- * A name that contains the slot (`data-{{.Task.Slot}}`) stands for one volume in the cluster. Any other name stands for one
- * volume on each node, so its location is recorded for each slot of each service.
+ * A name that contains the slot (`data-{{.Task.Slot}}`) identifies one volume in the cluster. Any other name identifies
+ * one volume per node, so its location is recorded for each slot of each service.
  */
 import { parseConstraints } from './constraint.ts';
 import type { VolumeId } from '../ids.ts';
@@ -14,7 +14,7 @@ import { expandTemplate, taskTemplateData } from '../task-template.ts';
 /** How long a task waits for the node that has its data, unless its affinity is `required`. */
 export const VOLUME_WAIT_MS = 5 * 60_000;
 
-/** Local volumes, and other volumes, that a node reports at most. */
+/** The most local volumes, and the most other volumes, that a node reports. */
 export const REPORTED_VOLUMES_MAX = 256;
 
 export interface LocalVolume {
@@ -35,7 +35,7 @@ export function isLocalStorage({ driver = '', driverOptions = {} }: NonNullable<
   return (driver === '' || driver === 'local') && !NOT_LOCAL.test(driverOptions['type'] ?? '');
 }
 
-/** A name that depends on the task or the node asks for another volume wherever the task goes. */
+/** A name that depends on the task or node is a new volume wherever the task goes, so it has no affinity. */
 function isLocalMount({ type, source = '', volume = {} }: Mount): boolean {
   if (type !== 'volume' || source === '' || !isLocalStorage(volume)) return false;
   return !/\.Node\.|\.Task\.(ID|Name)/.test(source);
@@ -86,7 +86,7 @@ export function sharesLocalVolume(task: Task, old: Task): boolean {
   return localVolumeSources(task.spec).some((source) => sources.includes(source));
 }
 
-/** The volumes that tasks of the service may leave behind although nobody chose that. */
+/** The volumes whose data a rescheduled task could leave behind without the user having opted into that. */
 function unprotectedVolumes({ mode, task }: ServiceSpec): readonly string[] {
   if (mode.kind === 'global' || mode.kind === 'global-job') return NONE;
   if (task.placement.volumeAffinity !== undefined) return NONE;

@@ -1,9 +1,7 @@
-/**
- * Platform names, compared the way users expect: kernels, images and Docker name the same machine differently.
- */
+/** Compares platform names, which kernels, images and Docker spell differently. */
 import type { Platform } from '../objects.ts';
 
-/** Names of one architecture, all mapped to the name images use. */
+/** Maps architecture aliases to the name that images use. */
 const architectureAliases: Readonly<Record<string, string>> = {
   x86_64: 'amd64',
   'x86-64': 'amd64',
@@ -16,17 +14,17 @@ const architectureAliases: Readonly<Record<string, string>> = {
   i686: '386',
 };
 
-/** The image name of an architecture (`x86_64` -> `amd64`); unknown names pass in lower case. */
+/** Normalizes an architecture (`x86_64` to `amd64`); unknown names are only lowercased. */
 export function normalArchitecture(name: string): string {
   const lower = name.trim().toLowerCase();
   return Object.hasOwn(architectureAliases, lower) ? (architectureAliases[lower] as string) : lower;
 }
 
-/** Whether an image built for `wanted` runs on `node`. An empty part of `wanted` means any. */
-export function platformMatches(wanted: Platform, node: Platform): boolean {
-  const osFits = wanted.os === '' || wanted.os.toLowerCase() === node.os.toLowerCase();
+/** Whether an image of platform `image` runs on `node`. An empty field matches anything. */
+export function platformMatches(image: Platform, node: Platform): boolean {
+  const osFits = image.os === '' || image.os.toLowerCase() === node.os.toLowerCase();
   const archFits =
-    wanted.architecture === '' ||
-    normalArchitecture(wanted.architecture) === normalArchitecture(node.architecture);
+    image.architecture === '' ||
+    normalArchitecture(image.architecture) === normalArchitecture(node.architecture);
   return osFits && archFits;
 }

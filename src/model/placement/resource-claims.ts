@@ -1,8 +1,8 @@
 /**
- * What a node has left, and what a task takes of it.
+ * Accounting of reserved resources on a node.
  *
- * Invariant: a claim is taken and given back with the same numbers, so amounts return exactly; amounts may be
- * negative only where a node shrank below what already runs on it.
+ * A claim is taken and released with the same numbers, so totals return exactly. An amount is negative only if the node
+ * shrank below what already runs on it.
  */
 import type { ClusterNode, Task } from '../objects.ts';
 
@@ -13,7 +13,7 @@ export interface AvailableResources {
   readonly generic: Map<string, number>;
 }
 
-/** What one task takes of its node. */
+/** The resources that one task reserves. */
 export interface ResourceClaim {
   readonly nanoCpus: number;
   readonly memoryBytes: number;
@@ -40,7 +40,7 @@ export function resourceClaim(task: Task): ResourceClaim {
   };
 }
 
-/** Whether the claim asks for anything. */
+/** Whether the claim reserves nothing. */
 export function isEmptyClaim(claim: ResourceClaim): boolean {
   return claim.nanoCpus === 0 && claim.memoryBytes === 0 && claim.generic.length === 0;
 }
@@ -52,7 +52,7 @@ export function claimFits(available: AvailableResources, claim: ResourceClaim): 
   return claim.generic.every(([kind, count]) => count <= (available.generic.get(kind) ?? 0));
 }
 
-/** Takes the claim out of what is left; `by` -1 gives it back. */
+/** Subtracts the claim from `available`; `by` = -1 releases it. */
 export function takeClaim(available: AvailableResources, claim: ResourceClaim, by: 1 | -1 = 1): void {
   if (claim === NO_CLAIM) return;
   available.nanoCpus -= by * claim.nanoCpus;

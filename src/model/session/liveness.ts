@@ -1,34 +1,37 @@
 /**
- * PURE: until when one end of a session knows that the other is there.
+ * Computes how long one end of a session considers the other alive.
  *
- * Heartbeats show it. Between them a watch may (rpc/keepalive-connection.ts), and while it stands they may be further apart. Both ends
- * count by the same rule: the leader until it takes a node for lost, the node until it takes itself for cut off.
- * Invariant: a watch vouches for the other end until the next heartbeat is due and no longer, since the machine of a
- * daemon that hangs answers all the same.
+ * Heartbeats prove liveness. While a keepalive connection is open (rpc/keepalive-connection.ts), they may be further
+ * apart. Both ends apply the same rule: the leader to declare a node down, the node to declare itself partitioned.
+ *
+ * Invariant: a keepalive connection counts only until the next heartbeat is due, because the kernel of a hung daemon
+ * still answers TCP keepalives.
  */
 
-/** Times are monotonic milliseconds of the end that counts. */
+/** Times are in milliseconds on the local monotonic clock. */
 export interface Liveness {
-  /** When the other end was last heard of. */
+  /** When the peer was last seen. */
   readonly heardMs: number;
-  /** How much longer than a period it may take until it is heard of again, for its watch stands. */
+  /** Extra time beyond one heartbeat period that the peer gets while its keepalive connection is open. */
   readonly restMs: number;
 }
 
-/** Until when the other end counts as heard of. */
+/** The time until which the peer counts as seen. */
 export function aliveUntil({ heardMs, restMs }: Liveness): number {
   return heardMs + restMs;
 }
 
-/** What is known once the watch is lost. `seenMs`: when the other end's machine last answered. */
-export function withoutKeepalive(contact: Liveness, seenMs: number): Liveness {
-  return { heardMs: Math.max(contact.heardMs, Math.min(seenMs, aliveUntil(contact))), restMs: 0 };
+/** The liveness after the keepalive connection is lost. `seenMs` is when the peer's kernel last responded. */
+export function withoutKeepalive(liveness: Liveness, seenMs: number): Liveness {
+  return { heardMs: Math.max(liveness.heardMs, Math.min(seenMs, aliveUntil(liveness))), restMs: 0 };
 }
 
-/** Heartbeats that a node may send over its watch between two whole ones. */
+/** The most keepalive bytes that a node may send in place of heartbeats between two full ones. */
 export const KEEPALIVE_BYTES_MAX = 64;
 
-/** How long a connection with heartbeats every `everyMs` may be silent, when so many of them go over the watch. */
+/**
+ * How long the RPC connection may be idle if `shortBeats` of the heartbeats, sent every `everyMs`, are keepalive bytes.
+ */
 export function silenceOf(everyMs: number, shortBeats: number, heartbeatMs: number): number {
   return (1 + shortBeats) * everyMs + (shortBeats === 0 ? -heartbeatMs : heartbeatMs);
 }

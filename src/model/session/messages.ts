@@ -1,10 +1,12 @@
 /**
- * Messages between a worker and the managers' dispatcher, over one RPC connection.
+ * Messages between a worker and the dispatcher, over one RPC connection.
  *
- * Methods: stream `dispatcher.session` (SessionRequest in, SessionMessage out), calls `dispatcher.heartbeat`,
- * `dispatcher.status`, `dispatcher.restart`, `dispatcher.alive`; towards the worker those of task-io.ts.
- * Invariants: assignment sequences count up by one within a session, the first is `complete`; a worker refuses
- * an incremental that does not follow the last one it took and opens a new session.
+ * The worker opens the stream `dispatcher.session` (SessionRequest in, SessionMessage out) and calls
+ * `dispatcher.heartbeat`, `dispatcher.status`, `dispatcher.restart` and `dispatcher.alive`. Calls to the worker are in
+ * ../task-io.ts.
+ *
+ * Invariant: within a session, assignment sequence numbers increase by one and the first set is `complete`. On a gap,
+ * the worker opens a new session.
  */
 import type { EndpointSpec, Labels, NetworkDriver, NodeSpec, PortConfig } from '../spec.ts';
 import type { NetworkId, NodeId, ServiceId, TaskId, SecretId, ConfigId } from '../ids.ts';
@@ -21,13 +23,13 @@ import { taskStateRank } from '../task-state.ts';
 
 export interface SessionRequest {
   readonly description: NodeDescription;
-  /** Address other nodes reach this one at (no port). Empty: the address the manager sees. */
+  /** The address at which other nodes reach this one, without port; '' for the address that the manager sees. */
   readonly address: string;
-  /** host:port of the node's own RPC server; '' while it says none. */
+  /** host:port of the node's own RPC server; '' if not known yet. */
   readonly rpcAddress: string;
-  /** The session to replace, '' at first. */
+  /** The session that this one replaces; '' for the first. */
   readonly previousSession: string;
-  /** The worker knows items of the kind `peer`. Earlier versions do not, and get networks with their peers in them. */
+  /** The worker supports `peer` items. Older workers get each network with its peers inline. */
   readonly takesPeers?: boolean;
 }
 
@@ -37,14 +39,14 @@ export interface ManagerPeer {
   readonly address: string;
 }
 
-/** A container that is not a task, on one network. */
+/** A standalone container on one network. */
 export type ContainerRecord = Omit<AttachedContainer, 'networkId' | 'asked'>;
 
 /** A network as one node sees it. */
 export interface AssignedNetwork {
   readonly id: NetworkId;
   readonly name: string;
-  /** Absent: swarmd's own overlay. Others are the engine's; subnet, VXLAN identifier and gateways may be empty there. */
+  /** Absent for swarmd's overlay. The engine implements other drivers; subnet, VNI and gateways may then be empty. */
   readonly driver?: Exclude<NetworkDriver, 'overlay'>;
   /** Options of the driver. */
   readonly options?: Labels;
@@ -59,27 +61,27 @@ export interface AssignedNetwork {
   /** The IPv6 side of a dual-stack network. */
   readonly subnet6?: string;
   readonly gateway6?: string;
-  /** Containers of this node that are no tasks and are to be on the network, with their addresses. */
+  /** This node's standalone containers that should be on the network, with their addresses. */
   readonly containers?: readonly ContainerRecord[];
-  /** The other nodes on the network: node address and their gateways. */
+  /** The other nodes on the network, with their node addresses and gateways. */
   readonly peers: readonly {
     readonly nodeId: NodeId;
     readonly address: string;
     readonly gateway: string;
     readonly gateway6?: string;
-    /** On encrypted networks: public key of its WireGuard. */
+    /** The node's WireGuard public key, on encrypted networks. */
     readonly wireguardKey?: string;
-    /** The managers hear nothing of the node: its tasks are replaced. */
+    /** The managers consider the node down and are replacing its tasks. */
     readonly down?: true;
-    /** Its containers on the network that are not tasks. */
+    /** The node's standalone containers on the network. */
     readonly containers?: readonly ContainerRecord[];
   }[];
 }
 
-/** A network as it is sent: the node puts its peers together from {@link PeerRecord}s, unless they come with it. */
+/** A network on the wire. Unless its peers are inline, the node builds them from {@link PeerRecord}s. */
 export type NetworkRecord = Omit<AssignedNetwork, 'peers'> & Partial<Pick<AssignedNetwork, 'peers'>>;
 
-/** A node that is on networks, as all others see it. */
+/** A node with network attachments, as sent to the other nodes. */
 export interface PeerRecord
   extends Omit<AssignedNetwork['peers'][number], 'gateway' | 'gateway6' | 'containers'> {
   readonly attachments: readonly NetworkAttachment[];
@@ -93,18 +95,18 @@ export interface ServiceRecord {
   /** Stack name, '' for none. */
   readonly stack: string;
   readonly mode: EndpointSpec['mode'];
-  /** Ports that answer on every address. `allPorts` adds {@link boundPorts}. */
+  /** Ports published on all addresses. `allPorts` adds {@link boundPorts}. */
   readonly ports: readonly PortConfig[];
   /** Ports with `hostIps`. They are separate so that older workers, which would ignore that field, leave them closed. */
   readonly boundPorts?: readonly PortConfig[];
   readonly virtualIps: readonly NetworkAttachment[];
   /** Absent: none. */
   readonly sessionAffinity?: EndpointSpec['sessionAffinity'];
-  /** Images of its tasks, and of those that a rollback would start. Nodes keep them. */
+  /** The images of its tasks and of its rollback spec. Nodes do not prune them. */
   readonly images?: readonly string[];
 }
 
-/** A running, healthy task that wants traffic. It exists exactly as long as the task may be reached. */
+/** A running, healthy task that should receive traffic. The record exists exactly as long as that is true. */
 export interface EndpointRecord {
   readonly taskId: TaskId;
   readonly serviceId: ServiceId;
@@ -113,7 +115,7 @@ export interface EndpointRecord {
   /** Address of the node the task runs on. */
   readonly nodeAddress: string;
   readonly networks: Task['networks'];
-  /** Ports on the node's address; where present for a target port they are the way in. */
+  /** Ports on the node's address. If a target port has one, traffic must use it. */
   readonly ports: readonly PortMapping[];
   /** DNS names of this task alone: its host name and short container id. */
   readonly names?: readonly string[];
@@ -123,7 +125,7 @@ export interface EndpointRecord {
 export interface AssignedFile {
   readonly name: string;
   readonly data: string;
-  /** The payload is a template, to be filled in for each task. */
+  /** The payload is a template that is expanded for each task. */
   readonly templating?: 'golang';
 }
 
@@ -143,7 +145,7 @@ export type AssignmentItem =
       readonly id: ConfigId;
       readonly value: AssignedFile;
     }
-  /** What the images of a service are pulled with. */
+  /** Registry credentials for a service's images. */
   | {
       readonly kind: 'credential';
       readonly id: ServiceId;
@@ -160,9 +162,9 @@ export type SessionMessage =
       readonly managers: readonly ManagerPeer[];
     }
   | { readonly kind: 'managers'; readonly managers: readonly ManagerPeer[] }
-  /** What the node is to be, after `welcome` and whenever that changes. `raftId` 0: no manager. */
+  /** The node's desired role, sent after `welcome` and on every change. `raftId` is 0 for a worker. */
   | { readonly kind: 'role'; readonly role: 'manager' | 'worker'; readonly raftId: number }
-  /** The roots to trust, and the one the node's certificate should come from; PEM. */
+  /** The trusted roots, and the root that should sign the node's certificate, as PEM. */
   | { readonly kind: 'trust'; readonly rootsPem: string; readonly signingRootPem: string }
   | {
       readonly kind: 'assignments';
@@ -171,35 +173,35 @@ export type SessionMessage =
       /** More messages of the same sequence follow; apply none before the last. */
       readonly more: boolean;
       readonly put: readonly AssignmentItem[];
-      /** Only on the way: what the tasks in `put` name by number instead (shared-parts.ts). */
+      /** Only on the wire: the objects that the tasks in `put` refer to by index (shared-parts.ts). */
       readonly parts?: readonly object[];
       readonly remove: readonly { readonly kind: AssignmentKind; readonly id: string }[];
-      /** Present: to be confirmed by a heartbeat as soon as this node's routes follow the set. */
+      /** If present, the node acknowledges it in a heartbeat as soon as its routes reflect this set. */
       readonly withdrawal?: number;
-      /** Tasks of this node that are to end and that no node sends new connections to any more. */
+      /** This node's stopping tasks to which no node routes new connections any more. */
       readonly unrouted?: readonly TaskId[];
     };
 
 export interface HeartbeatRequest {
   readonly sessionId: string;
-  /** The newest `withdrawal` that this node's routes follow. */
+  /** The latest `withdrawal` that this node's routes reflect. */
   readonly withdrawal?: number;
 }
 
 export interface HeartbeatResponse {
   /** Time between heartbeats. */
   readonly heartbeatMs: number;
-  /** When to send the next one; later than that only while the node has a watch. */
+  /** When to send the next heartbeat; longer than `heartbeatMs` only while a keepalive connection is open. */
   readonly nextMs: number;
-  /** So many of the next ones may be questions over the watch: they are answered within a period. */
+  /** How many of the next heartbeats may be keepalive bytes, which the leader answers within one period. */
   readonly shortBeats?: number;
-  /** Present: the node is to open a watch (rpc/keepalive-connection.ts) to this manager, with this token. */
+  /** If present, the token with which the node should open a keepalive connection (rpc/keepalive-connection.ts). */
   readonly watch?: string;
 }
 
 /**
- * Whether new connections may be under way to a task that is to end: its worker waits for `unrouted` before it stops it.
- * The managers' view of `state` may be behind the worker's, so every state that can become RUNNING counts for them.
+ * Whether a stopping task may still receive new connections, so that its worker must wait for `unrouted` first. The
+ * managers' `state` may lag behind the worker's, so they include every state that can become RUNNING.
  */
 export function awaitsUnrouting(task: Task): boolean {
   const ends = taskStateRank[task.desiredState] > taskStateRank.complete;
@@ -211,16 +213,16 @@ export interface StatusReport {
   readonly updates: readonly { readonly taskId: TaskId; readonly status: TaskStatus }[];
 }
 
-/** What a new node sends to join (call `node.join`, no client certificate, pinned root). */
+/** The parameters of `node.join`, which a new node calls with a pinned root and without a client certificate. */
 export interface JoinRequest {
   readonly token: string;
   readonly csrPem: string;
-  /** Address other nodes reach the new node at; '' : as seen by the manager. */
+  /** The address at which other nodes reach the new node; '' for the address that the manager sees. */
   readonly address: string;
   /** Port of the node's own RPC server. */
   readonly port: number;
   readonly hostname: string;
-  /** Whether tasks may be given to it from the start; absent: they may. */
+  /** The node's initial availability; `active` by default. */
   readonly availability?: NodeSpec['availability'];
   /** The highest cluster feature level that its swarmd supports. Absent: the base level. */
   readonly featureLevel?: number;

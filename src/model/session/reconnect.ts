@@ -1,7 +1,8 @@
 /**
- * PURE: the timeouts with which a node finds a leader, and the upper bound on its reconnect that follows from them.
+ * The timeouts with which a node finds a leader, and the resulting upper bound on its reconnect time.
  *
- * Workers take their timeouts from here and leaders their grace periods, so the two cannot diverge. ADR 34 has the proof.
+ * Workers take their timeouts from here and leaders their grace periods, so the two cannot diverge. ADR 34 has the
+ * proof.
  */
 
 /** Time for TCP, TLS and the upgrade of one connection to a manager. */
@@ -75,7 +76,7 @@ export function reconnectBoundMs({
   return firstFailureMs + passMs + CONNECT_TIMEOUT_MS;
 }
 
-/** The part of a session request that is for a manager that does not lead. 0.1.0 ignores it. */
+/** The part of a session request that is meant for a follower. 0.1.0 ignores it. */
 export interface RelayRequest {
   /** Address of a leader that the node cannot reach. A manager that follows this leader relays the session to it. */
   readonly relayTo?: string;

@@ -1,8 +1,4 @@
-/**
- * Rules of the settings that only a container engine has: privileges, devices, namespaces, details of mounts.
- *
- * Invariant: each check only adds problems that name the field and what to write; none changes the spec.
- */
+/** Validation rules for settings that only containers have: privileges, devices, namespaces and mount options. */
 import type { Problems } from './schema.ts';
 import { imageReferenceProblem } from '../image-reference.ts';
 import type {
@@ -24,7 +20,7 @@ const ENGINE_ONLY = [
   'pid',
 ] as const satisfies (keyof ContainerSpec)[];
 
-/** Adds what is wrong with a container's engine settings. */
+/** Checks a container's engine settings. */
 export function checkEngineSettings(
   spec: ContainerSpec,
   runtime: 'docker' | 'process',
@@ -51,10 +47,10 @@ export function checkEngineSettings(
 function checkPrivileges(spec: Privileges, path: string, problems: Problems): void {
   const { seccomp, credentialSpec } = spec;
   if (seccomp !== undefined && (seccomp.mode === 'custom') !== (seccomp.profile !== undefined)) {
-    problems.push(`${path}.seccomp: mode custom goes with a profile, and no other mode does`);
+    problems.push(`${path}.seccomp: mode custom requires a profile, and other modes do not allow one`);
   }
   if (seccomp?.profile !== undefined && !isJsonObject(seccomp.profile)) {
-    problems.push(`${path}.seccomp.profile: is no JSON object; give the text of the profile, not its path`);
+    problems.push(`${path}.seccomp.profile: must be a JSON object; give the content of the profile, not its path`);
   }
   if (credentialSpec !== undefined && Object.keys(credentialSpec).length !== 1) {
     problems.push(`${path}.credentialSpec: give exactly one of config, file and registry`);
@@ -75,7 +71,7 @@ function checkDevice({ source, target, permissions }: DeviceMapping, path: strin
     if (!value.startsWith('/')) problems.push(`${path}.${name}: '${value}' must be an absolute path`);
   }
   if (!/^(?!.*(.).*\1)[rwm]+$/.test(permissions)) {
-    problems.push(`${path}.permissions: '${permissions}' must be of the letters r, w and m`);
+    problems.push(`${path}.permissions: '${permissions}' must be a combination of r, w and m`);
   }
 }
 
@@ -85,12 +81,12 @@ function checkDeviceRequest(request: DeviceRequest, path: string, problems: Prob
   }
   if (request.driver === '' && request.capabilities.length === 0) {
     problems.push(
-      `${path}.capabilities: without a driver they must say what kind of device, such as [[gpu]]`,
+      `${path}.capabilities: required without a driver, for example [[gpu]]`,
     );
   }
 }
 
-/** Adds what is wrong with the parts of a mount that go with one type only. */
+/** Checks the mount options that are specific to one mount type. */
 export function checkMountDetails(mount: Mount, path: string, problems: Problems): void {
   const { type, source = '', bind, volume } = mount;
   if (type !== 'bind' && bind !== undefined) problems.push(`${path}.bind: only for type bind`);
@@ -104,13 +100,13 @@ export function checkMountDetails(mount: Mount, path: string, problems: Problems
   }
   const subpath = volume?.subpath;
   if (subpath === undefined) return;
-  if (source === '') problems.push(`${path}.volume.subpath: an anonymous volume has no folders yet; name it`);
+  if (source === '') problems.push(`${path}.volume.subpath: requires a named volume`);
   if (subpath === '' || subpath.startsWith('/') || subpath.split('/').includes('..')) {
     problems.push(`${path}.volume.subpath: '${subpath}' must be a relative path inside the volume`);
   }
 }
 
-/** Adds what is wrong with swap, which is only limited. */
+/** Checks the swap settings, which are valid only as limits. */
 export function checkSwap(
   limits: ResourceAmount,
   reservations: ResourceAmount,
@@ -123,6 +119,6 @@ export function checkSwap(
     }
   }
   if ((limits.swapBytes ?? -1) !== -1 && (limits.memoryBytes ?? 0) === 0) {
-    problems.push(`${path}.limits.swapBytes: goes with a limit of memory; give memoryBytes, too`);
+    problems.push(`${path}.limits.swapBytes: requires a memory limit; set memoryBytes too`);
   }
 }

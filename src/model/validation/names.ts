@@ -1,4 +1,4 @@
-/** Names users give to objects, and the texts that explain what is wrong with one. */
+/** Validation rules for object names and labels. */
 import type { Problems } from './schema.ts';
 import type { Labels } from '../spec.ts';
 
@@ -27,7 +27,7 @@ export function checkFileObjectName(name: string, path: string, problems: Proble
   if (name === '') problems.push(`${path}: must be given`);
   else if (name.length > FILE_OBJECT_NAME_LENGTH_MAX || !FILE_OBJECT_NAME.test(name)) {
     problems.push(
-      `${path}: '${name}' is no valid name; use up to ${FILE_OBJECT_NAME_LENGTH_MAX} letters, digits, '-', '_' and '.', with a letter or digit at both ends`,
+      `${path}: invalid name '${name}': use up to ${FILE_OBJECT_NAME_LENGTH_MAX} letters, digits, '-', '_' and '.', with a letter or digit at both ends`,
     );
   }
 }
@@ -35,11 +35,11 @@ export function checkFileObjectName(name: string, path: string, problems: Proble
 /** Checks that no label has an empty key. */
 export function checkLabels(labels: Labels, path: string, problems: Problems): void {
   if (Object.hasOwn(labels, '')) problems.push(`${path}: a label needs a key`);
-  // What is sent and stored must not set the prototype of an object: it would come back under another name.
+  // The codec renames this key to prevent prototype pollution, so it would not survive a round trip.
   if (Object.hasOwn(labels, '__proto__')) problems.push(`${path}: a label cannot be called __proto__`);
 }
 
-/** How a node's warnings name a published port, so that others find those that concern a service. */
+/** Names a published port in a node's warnings. */
 export function publishedPortName(protocol: string, port: number, service: string): string {
   return `port ${protocol}/${port} of service ${service}`;
 }

@@ -1,8 +1,4 @@
-/**
- * Node, network, secret and config specs from outside: read, filled with defaults, and checked.
- *
- * Invariant: a refusal names each field that is wrong and what to do; payloads never appear in one.
- */
+/** Schemas and validation rules for node, network, cluster, secret and config specs. Errors never quote a payload. */
 import * as z from 'zod';
 import { Buffer } from 'node:buffer';
 import type { Result } from '../../base/result.ts';
@@ -57,12 +53,12 @@ function checkNodeSpec(spec: NodeSpec, problems: Problems): void {
   checkLabels(spec.labels, 'labels', problems);
 }
 
-/** Reads a value from outside as a node spec. */
+/** Parses and validates untrusted input as a node spec. */
 export function parseNodeSpec(value: unknown): Result<NodeSpec> {
   return parseAndValidate(nodeSpecSchema, checkNodeSpec, value);
 }
 
-/** Checks the rules of a node spec that already has its shape. */
+/** Validates a well-typed node spec. */
 export function validateNodeSpec(spec: NodeSpec): Result<NodeSpec> {
   return validate(checkNodeSpec, spec);
 }
@@ -84,11 +80,11 @@ export const networkSpecSchema = object<NetworkSpec>({
   dockerEcho: text.optional(),
 });
 
-/** Why `text` is no subnet for a network, or null. */
+/** Returns what is wrong with a network's subnet, or null if it is valid. */
 function subnetProblem(subnet: string): string | null {
   const prefix = parseIpPrefix(subnet);
   if (prefix === null || prefix.version !== 4)
-    return `'${subnet}' is no IPv4 subnet; write one such as 10.0.1.0/24`;
+    return `invalid IPv4 subnet '${subnet}': use CIDR notation, such as 10.0.1.0/24`;
   if (prefix.length < SUBNET_PREFIX_MIN || prefix.length > SUBNET_PREFIX_MAX) {
     return `/${prefix.length} is out of range; use /${SUBNET_PREFIX_MIN} to /${SUBNET_PREFIX_MAX}`;
   }
@@ -98,14 +94,14 @@ function subnetProblem(subnet: string): string | null {
     : `'${subnet}' is an address inside a subnet; write the subnet's first address`;
 }
 
-/** Checks the gateway and range of addresses against the subnet they belong to. */
+/** Checks that the gateway and the IP range are inside the subnet, and checks the IPv6 subnet. */
 function checkAddressing(spec: NetworkSpec, problems: Problems): void {
   const { subnet = '', gateway, ipRange } = spec;
   const block = parseIpPrefix(subnet);
   if (gateway !== undefined) {
     const address = parseIpAddress(gateway);
     if (block === null || address === null || !prefixContains(block, address)) {
-      problems.push(`gateway: '${gateway}' is no address in the subnet '${subnet}'`);
+      problems.push(`gateway: '${gateway}' is not an address in the subnet '${subnet}'`);
     }
   }
   if (ipRange !== undefined) {
@@ -113,14 +109,14 @@ function checkAddressing(spec: NetworkSpec, problems: Problems): void {
     const isPart =
       block !== null && range !== null && range.length >= block.length && prefixContains(block, range);
     if (!isPart || prefixStart(range) !== range.value) {
-      problems.push(`ipRange: '${ipRange}' is no part of the subnet '${subnet}'`);
+      problems.push(`ipRange: '${ipRange}' is not a range within the subnet '${subnet}'`);
     }
   }
   if (spec.subnet6 === undefined) return;
   const subnet6 = parseIpPrefix(spec.subnet6);
   if (spec.ipv6 !== true) problems.push('subnet6: needs ipv6');
   if (subnet6 === null || subnet6.version !== 6 || prefixStart(subnet6) !== subnet6.value) {
-    problems.push(`subnet6: '${spec.subnet6}' is no IPv6 subnet; write one such as fd00:1::/64`);
+    problems.push(`subnet6: invalid IPv6 subnet '${spec.subnet6}': use CIDR notation, such as fd00:1::/64`);
   }
 }
 
@@ -129,10 +125,10 @@ function checkOverlayOptions(options: NetworkSpec['driverOptions'], problems: Pr
     if (name === MTU_OPTION) {
       const isSize = /^\d{3,5}$/.test(value) && Number(value) >= 576 && Number(value) <= 65_535;
       if (!isSize)
-        problems.push(`driverOptions: ${name} is a number of bytes from 576 to 65535, not '${value}'`);
+        problems.push(`driverOptions: ${name} must be a number of bytes from 576 to 65535, not '${value}'`);
     } else if (name !== ENCRYPTED_OPTION) {
       problems.push(
-        `driverOptions: '${name}' is no option of driver overlay; there are ${ENCRYPTED_OPTION} and ${MTU_OPTION}`,
+        `driverOptions: unknown option '${name}' for driver overlay; valid options are ${ENCRYPTED_OPTION} and ${MTU_OPTION}`,
       );
     }
   }
@@ -143,7 +139,7 @@ function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
   checkLabels(spec.labels, 'labels', problems);
   const own = predefinedNetwork(spec.name);
   if (own !== null && own.driver !== spec.driver) {
-    problems.push(`name: '${spec.name}' is the nodes' own network; choose another name`);
+    problems.push(`name: '${spec.name}' is a predefined network; choose another name`);
   }
   if (spec.subnet !== undefined) {
     const problem = subnetProblem(spec.subnet);
@@ -167,12 +163,12 @@ function checkNetworkSpec(spec: NetworkSpec, problems: Problems): void {
   if (spec.internal) problems.push('internal: the ingress network cannot be internal');
 }
 
-/** Reads a value from outside as a network spec. */
+/** Parses and validates untrusted input as a network spec. */
 export function parseNetworkSpec(value: unknown): Result<NetworkSpec> {
   return parseAndValidate(networkSpecSchema, checkNetworkSpec, value);
 }
 
-/** Checks the rules of a network spec that already has its shape. */
+/** Validates a well-typed network spec. */
 export function validateNetworkSpec(spec: NetworkSpec): Result<NetworkSpec> {
   return validate(checkNetworkSpec, spec);
 }
@@ -208,13 +204,13 @@ function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
   for (const pool of spec.defaultAddressPool) {
     const prefix = parseIpPrefix(pool);
     if (prefix === null || prefix.version !== 4)
-      problems.push(`defaultAddressPool: '${pool}' is no IPv4 subnet; write one such as 10.0.0.0/8`);
+      problems.push(`defaultAddressPool: invalid IPv4 subnet '${pool}': use CIDR notation, such as 10.0.0.0/8`);
     else if (prefix.length > spec.subnetSize)
       problems.push(`defaultAddressPool: '${pool}' is smaller than one /${spec.subnetSize} subnet`);
   }
 }
 
-/** Reads a value from outside as a cluster spec. */
+/** Parses and validates untrusted input as a cluster spec. */
 export function parseClusterSpec(value: unknown): Result<ClusterSpec> {
   return parseAndValidate(clusterSpecSchema, checkClusterSpec, value);
 }
@@ -233,7 +229,7 @@ const payloadFields = {
 export const secretSpecSchema = object<SecretSpec>(payloadFields);
 export const configSpecSchema = object<ConfigSpec>(payloadFields);
 
-/** Decoded length of base64 text in bytes, or null when it is none. */
+/** The decoded size in bytes, or null if `data` is not valid base64. */
 function base64Bytes(data: string): number | null {
   if (data.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(data)) return null;
   const padding = data.endsWith('==') ? 2 : data.endsWith('=') ? 1 : 0;
@@ -244,14 +240,14 @@ function checkPayload(spec: SecretSpec | ConfigSpec, bytesMax: number, problems:
   checkFileObjectName(spec.name, 'name', problems);
   checkLabels(spec.labels, 'labels', problems);
   const bytes = base64Bytes(spec.data);
-  if (bytes === null) problems.push('data: is no base64 text');
+  if (bytes === null) problems.push('data: invalid base64');
   else if (bytes === 0 || bytes >= bytesMax) {
     problems.push(`data: has ${bytes} bytes; must have more than 0 and fewer than ${bytesMax}`);
   } else if (spec.templating !== undefined) {
     const problem = payloadTemplateProblem(Buffer.from(spec.data, 'base64').toString('utf8'));
     // The problem may quote the payload.
     if (problem !== null)
-      problems.push('data: cannot be filled in as a template; check what is between {{ and }}');
+      problems.push('data: invalid template; check the text between {{ and }}');
   }
 }
 
@@ -263,22 +259,22 @@ function checkConfigSpec(spec: ConfigSpec, problems: Problems): void {
   checkPayload(spec, CONFIG_BYTES_MAX, problems);
 }
 
-/** Reads a value from outside as a secret spec. */
+/** Parses and validates untrusted input as a secret spec. */
 export function parseSecretSpec(value: unknown): Result<SecretSpec> {
   return parseAndValidate(secretSpecSchema, checkSecretSpec, value);
 }
 
-/** Checks the rules of a secret spec that already has its shape. */
+/** Validates a well-typed secret spec. */
 export function validateSecretSpec(spec: SecretSpec): Result<SecretSpec> {
   return validate(checkSecretSpec, spec);
 }
 
-/** Reads a value from outside as a config spec. */
+/** Parses and validates untrusted input as a config spec. */
 export function parseConfigSpec(value: unknown): Result<ConfigSpec> {
   return parseAndValidate(configSpecSchema, checkConfigSpec, value);
 }
 
-/** Checks the rules of a config spec that already has its shape. */
+/** Validates a well-typed config spec. */
 export function validateConfigSpec(spec: ConfigSpec): Result<ConfigSpec> {
   return validate(checkConfigSpec, spec);
 }

@@ -1,18 +1,18 @@
-/** Rules of probes across their fields. */
+/** Validation rules for probes. */
 import type { Problems } from './schema.ts';
 import type { Probe, Probes } from '../spec.ts';
 
-/** Time between two runs of a probe, milliseconds: less would keep the node busy with asking. */
+/** The shortest probe interval; a shorter one would overload the node. */
 export const PROBE_INTERVAL_MIN_MS = 100;
 
-/** Adds what is wrong with the probes. */
+/** Checks a container's probes. */
 export function checkProbes(probes: Probes, path: string, problems: Problems): void {
   for (const kind of ['startup', 'readiness', 'liveness'] as const) {
     const probe = probes[kind];
     if (probe === undefined) continue;
     checkProbe(probe, `${path}.${kind}`, problems);
     if (kind !== 'readiness' && (probe.successThreshold ?? 1) !== 1) {
-      problems.push(`${path}.${kind}.successThreshold: must be 1; only readiness can ask for more`);
+      problems.push(`${path}.${kind}.successThreshold: must be 1; only a readiness probe allows more`);
     }
   }
 }

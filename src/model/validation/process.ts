@@ -1,21 +1,21 @@
-/** PURE: what a process of the node can never have, refused when its service is made. */
+/** Rejects settings that the process runtime does not support. */
 import type { Problems } from './schema.ts';
 import type { ContainerSpec, TaskSpec } from '../spec.ts';
 
 const USE_DOCKER = 'use runtime docker for that';
 
-/** Adds what a task of the process runtime cannot have. */
+/** Checks that a task uses only settings that the process runtime supports. */
 export function checkProcessSpec(spec: TaskSpec, path: string, problems: Problems): void {
   const { container, logDriver } = spec;
   const at = `${path}.container`;
   if ((container.command ?? []).length + (container.args ?? []).length === 0)
     problems.push(`${at}.command: the process runtime needs a command to run`);
-  for (const [field, isAsked, why] of impossible(container)) {
-    if (isAsked) problems.push(`${at}.${field}: a process task ${why}; ${USE_DOCKER}`);
+  for (const [field, isSet, why] of unsupportedSettings(container)) {
+    if (isSet) problems.push(`${at}.${field}: a process task ${why}; ${USE_DOCKER}`);
   }
   for (const [index, { type, bindPropagation }] of container.mounts.entries()) {
     if (type === 'volume' || type === 'image') {
-      problems.push(`${at}.mounts[${index}]: a process task has no ${type}s; bind a folder of its node`);
+      problems.push(`${at}.mounts[${index}]: a process task has no ${type}s; bind a directory of its node`);
     }
     if (bindPropagation !== undefined && !bindPropagation.endsWith('private'))
       problems.push(`${at}.mounts[${index}].bindPropagation: mounts of a process task are private`);
@@ -29,10 +29,10 @@ export function checkProcessSpec(spec: TaskSpec, path: string, problems: Problem
   }
   checkLogDriver(logDriver, `${path}.logDriver`, problems);
   if (spec.resources.limits?.swappiness !== undefined)
-    problems.push(`${path}.resources.limits.swappiness: is not set for single processes; ${USE_DOCKER}`);
+    problems.push(`${path}.resources.limits.swappiness: not supported for process tasks; ${USE_DOCKER}`);
 }
 
-function impossible(spec: ContainerSpec): readonly [field: string, isAsked: boolean, why: string][] {
+function unsupportedSettings(spec: ContainerSpec): readonly [field: string, isSet: boolean, why: string][] {
   const { privileges = {} } = spec;
   return [
     ['tty', spec.tty === true, 'cannot have a terminal, because it outlives the daemon'],
@@ -66,6 +66,6 @@ function checkLogDriver(driver: TaskSpec['logDriver'], path: string, problems: P
     const isKnown =
       (name === 'max-size' && /^\d{1,9}[kmg]?b?$/i.test(value)) ||
       (name === 'max-file' && /^[1-9]\d{0,3}$/.test(value));
-    if (!isKnown) problems.push(`${path}.options: "${name}=${value}" is none of max-size=10m, max-file=3`);
+    if (!isKnown) problems.push(`${path}.options: invalid option "${name}=${value}": use max-size=10m or max-file=3`);
   }
 }

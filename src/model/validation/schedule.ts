@@ -1,13 +1,13 @@
-/** Rules of schedules. */
+/** Validation rules for job schedules. */
 import { nearestName } from '../../base/nearest-name.ts';
 import { isTimeZone, parseCron } from '../cron.ts';
 import type { Problems } from './schema.ts';
 import type { ScheduleConfig } from '../spec.ts';
 
-/** Shortest time that a run may be late, milliseconds: the next leader must be able to begin it. */
+/** The shortest start deadline: long enough for a new leader to start a run that came due during the election. */
 export const START_DEADLINE_MIN_MS = 10_000;
 
-/** Adds what is wrong with the schedule. */
+/** Checks the cron expression, start deadline and time zone. */
 export function checkSchedule(schedule: ScheduleConfig, path: string, problems: Problems): void {
   const { cron, timeZone, startDeadlineMs = START_DEADLINE_MIN_MS } = schedule;
   const read = parseCron(cron);
@@ -21,10 +21,10 @@ export function checkSchedule(schedule: ScheduleConfig, path: string, problems: 
   if (isTimeZone(timeZone)) return;
   const near = nearZone(timeZone);
   const help = near === null ? 'write a name such as Europe/Paris, or UTC' : `did you mean ${near}?`;
-  problems.push(`${path}.timeZone: there is no time zone "${timeZone}"; ${help}`);
+  problems.push(`${path}.timeZone: unknown time zone "${timeZone}"; ${help}`);
 }
 
-/** The zone that was probably meant; a city stands for its zone. */
+/** Suggests the zone closest to a misspelled zone or city name. */
 function nearZone(name: string): string | null {
   const zones = Intl.supportedValuesOf('timeZone');
   const cityOf = (zone: string): string => zone.slice(zone.lastIndexOf('/') + 1);

@@ -1,8 +1,6 @@
 /**
- * The shape of a service spec: every field with its type, range and default, for values that come from outside.
- *
- * Invariant: the readers check one field at a time; what fields mean together is in service.ts and
- * task.ts.
+ * The schema of a service spec: the type, range and default of every field. Rules that span fields are in service.ts
+ * and task.ts.
  */
 import * as z from 'zod';
 import {
@@ -51,14 +49,14 @@ import type {
   UseTarget,
 } from '../spec.ts';
 
-/** Most tasks one service may ask for: a typo must not fill the cluster. */
+/** The most replicas of one service, so that a typo cannot fill the cluster. */
 export const REPLICAS_MAX = 100_000;
 
-/** Largest share of a reservation that a task may be meant to use, percent. */
+/** The highest autoscaling target, as a percentage of the reservation. */
 export const TARGET_PERCENT_MAX = 1_000;
-/** Shortest time for which fewer tasks must do before any is taken away, milliseconds: a few looks. */
+/** The shortest scale-down stabilization window: a few samples. */
 export const SHRINK_AFTER_MS_MIN = 30_000;
-/** The longest, milliseconds: the looks of this time are kept in memory. */
+/** The longest scale-down stabilization window, whose samples are kept in memory. */
 export const SHRINK_AFTER_MS_MAX = 3_600_000;
 
 const PORT_MAX = 65_535;
@@ -104,7 +102,7 @@ const healthCheck = object<HealthCheck>({
 
 function fileReference<Id extends SecretId | ConfigId>(): z.ZodType<FileReference<Id>> {
   return object<FileReference<Id>>({
-    // Empty: found by its name when the spec is stored.
+    // If empty, it is resolved from the name when the spec is stored.
     id: text.default('') as z.ZodType<string> as z.ZodType<FileReference<Id>['id']>,
     name: nonEmptyText,
     file: object<FileReference<Id>['file']>({
@@ -263,13 +261,13 @@ const affinity = object<AffinityTerm>({
   required: z.boolean().default(true),
 });
 
-/** Reads a log driver. */
+/** The schema of a log driver. */
 export const logDriver = object<NonNullable<TaskSpec['logDriver']>>({
   name: text,
   options: labels.default({}),
 });
 
-/** Reads a placement strategy. */
+/** The schema of a placement strategy. */
 export const placementStrategy: z.ZodType<PlacementStrategy> = z.enum(['spread', 'binpack', 'least-used']);
 
 const placement = object<Placement>({
@@ -300,7 +298,7 @@ const attachment = object<NetworkAttachmentConfig>({
 
 const podContainer = object<PodContainer>({
   name: text,
-  container: container,
+  container,
   limits: resourceAmount.optional(),
   sidecar: z.boolean().optional(),
 });
@@ -386,11 +384,11 @@ const mode = variants<ServiceMode>({
   'global-job': {},
 });
 
-/** Reads a service spec, filling defaults. */
-export const serviceSpecSchema: z.ZodType<ServiceSpec> = object<ServiceSpec>({
+/** The schema of a service spec, with defaults. */
+export const serviceSpecSchema = object<ServiceSpec>({
   name: text,
   labels: labels.default(defaultServiceSpec.labels),
-  task: task,
+  task,
   mode: mode.default(defaultServiceSpec.mode),
   update: updateConfig.default(defaultServiceSpec.update),
   rollback: updateConfig.default(defaultServiceSpec.rollback),

@@ -1,8 +1,4 @@
-/**
- * Service specs from outside: read, filled with defaults, and checked.
- *
- * Invariant: a spec that passes can be stored and planned; a refusal names each field that is wrong and what to do.
- */
+/** Parses and validates service specs. A valid spec can be stored and planned; an error names each invalid field. */
 import type { Result } from '../../base/result.ts';
 import { defaultUpdateConfig } from '../defaults.ts';
 import { parse, resultOf, type Problems } from './schema.ts';
@@ -14,13 +10,13 @@ import { checkAutoscale } from './autoscale.ts';
 import { checkSchedule } from './schedule.ts';
 import { checkTaskSpec } from './task.ts';
 
-/** Reads a value from outside as a service spec. Network targets and file ids may still be names. */
+/** Parses and validates untrusted input as a service spec. Network targets and file IDs may still be names. */
 export function parseServiceSpec(value: unknown): Result<ServiceSpec> {
   const spec = parse(serviceSpecSchema, value);
   return spec.ok ? validateServiceSpec(spec.value) : spec;
 }
 
-/** Checks the rules that hold across the fields of a service spec. */
+/** Checks the rules that span fields of a service spec. */
 export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   const problems: Problems = [];
   checkDnsName(spec.name, 'name', problems);
@@ -38,7 +34,7 @@ function checkMode(spec: ServiceSpec, problems: Problems): void {
   const isJob = kind === 'replicated-job' || kind === 'global-job';
   for (const name of ['update', 'rollback'] as const) {
     if (isJob && !isDefaultConfig(spec[name])) {
-      problems.push(`${name}: a job is not updated in steps; leave it out`);
+      problems.push(`${name}: jobs have no rolling updates; omit it`);
     }
   }
   if (spec.rollback.failureAction === 'rollback') {
@@ -46,43 +42,43 @@ function checkMode(spec: ServiceSpec, problems: Problems): void {
   }
   if (kind !== 'replicated' && spec.rebalance !== undefined) {
     problems.push(
-      'rebalance: only a replicated service has tasks that may move; use it with mode replicated',
+      'rebalance: only a replicated service can be rebalanced; use it with mode replicated',
     );
   }
   if (spec.schedule !== undefined) {
     if (isJob) checkSchedule(spec.schedule, 'schedule', problems);
-    else problems.push('schedule: only a job runs at times; use it with mode replicated-job or global-job');
+    else problems.push('schedule: only a job can have a schedule; use it with mode replicated-job or global-job');
   }
   if (spec.autoscale !== undefined) checkAutoscale(spec, spec.autoscale, problems);
   if (kind === 'global' || kind === 'global-job') checkGlobalPlacement(spec.task.placement, problems);
   const { strategy = 'spread' } = spec.task.placement;
   if (spec.rebalance !== undefined && strategy !== 'spread') {
     problems.push(
-      `rebalance: it spreads tasks evenly, which strategy ${strategy} does not want; leave one out`,
+      `rebalance: it spreads tasks evenly, which conflicts with strategy ${strategy}; omit one of them`,
     );
   }
 }
 
-/** An address belongs to one task at a time. */
+/** A static address can belong to only one task at a time. */
 function checkOwnAddresses({ mode, update, task, autoscale }: ServiceSpec, problems: Problems): void {
   const index = task.networks.findIndex((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined);
   if (index < 0) return;
   if (mode.kind !== 'replicated' || Math.max(mode.replicas, autoscale?.max ?? 1) > 1) {
-    problems.push(`task.networks[${index}]: only a service of one replica can ask for an address of its own`);
+    problems.push(`task.networks[${index}]: a static address requires a service with one replica`);
   }
   if (update.order === 'start-first') {
     problems.push(
-      `update.order: start-first runs two tasks at a time, but task.networks[${index}] asks for one address; use stop-first`,
+      `update.order: start-first runs two tasks at a time, but task.networks[${index}] has a static address; use stop-first`,
     );
   }
 }
 
-/** Tasks of a global service have their node from the start: nothing chooses among nodes. */
+/** The tasks of a global service are created for their node, so settings that rank nodes do not apply. */
 function checkGlobalPlacement({ maxReplicasPerNode, ...placement }: Placement, problems: Problems): void {
   const at = 'task.placement';
   if (maxReplicasPerNode !== 0) {
     problems.push(
-      `${at}.maxReplicasPerNode: a global service has one task a node; use it with mode replicated`,
+      `${at}.maxReplicasPerNode: a global service has one task per node; use it with mode replicated`,
     );
   }
   const { strategy, preferredConstraints = [], affinities = [] } = placement;
@@ -133,7 +129,7 @@ function checkEndpoint(spec: EndpointSpec, path: string, problems: Problems): vo
       );
     }
     if (port.proxyProtocol !== undefined && (port.protocol !== 'tcp' || port.publishMode !== 'ingress')) {
-      problems.push(`${at}.proxyProtocol: only TCP ports published in ingress mode have a proxy before them`);
+      problems.push(`${at}.proxyProtocol: only TCP ports published in ingress mode support it`);
     }
     if (port.publishedPort === 0) continue;
     const key = `${port.protocol}/${port.publishedPort}`;

@@ -1,4 +1,4 @@
-/** Checks requests for a task's output, channels and statistics where they come in. */
+/** Schemas of requests for a task's logs, channels and stats. */
 import * as z from 'zod';
 import type { Result } from '../../base/result.ts';
 import { integer, list, nonEmptyText, number, object, parse, record, text, variants } from './schema.ts';
@@ -31,7 +31,7 @@ const serviceLogsParams = object<ServiceLogsParams>({
   after: record(text).optional(),
 });
 const logWishes = list(
-  object<LogWish>({ taskId: taskId, after: text.optional(), isNew: z.boolean().optional() }),
+  object<LogWish>({ taskId, after: text.optional(), isNew: z.boolean().optional() }),
 );
 
 const size = object<TerminalSize>({
@@ -58,44 +58,44 @@ const purpose = variants<ChannelPurpose>({
 });
 const taskIds = list(taskId);
 
-const channelRequest = object<ChannelRequest>({ taskId: taskId, purpose: purpose });
-const channelParams = object<TaskChannelParams>({ ref: nonEmptyText, purpose: purpose });
+const channelRequest = object<ChannelRequest>({ taskId, purpose });
+const channelParams = object<TaskChannelParams>({ ref: nonEmptyText, purpose });
 const linkRequest = object<LinkRequest>({ address: nonEmptyText, isNew: z.boolean() });
 
 /** The request schemas of `service.logs` and `task.channel`, for the OpenAPI document. */
 export const taskIoSchemas = { serviceLogs: serviceLogsParams, channel: channelParams };
 
-/** Reads what an API client asks of a service's output. */
+/** Parses the parameters of `service.logs`. */
 export function readServiceLogsParams(value: unknown): Result<ServiceLogsParams> {
   return parse(serviceLogsParams, value);
 }
 
-/** Reads what an API client opens a channel for. */
+/** Parses the first message of a `task.channel` connection. */
 export function readChannelParams(value: unknown): Result<TaskChannelParams> {
   return parse(channelParams, value);
 }
 
-/** Reads the request of a `worker.logs` stream. */
+/** Parses the request of a `worker.logs` stream. */
 export function readLogSelection(value: unknown): Result<LogSelection> {
   return parse(logSelection, value);
 }
 
-/** Reads a message on a `worker.logs` stream. */
+/** Parses a message on a `worker.logs` stream. */
 export function readLogWishes(value: unknown): Result<readonly LogWish[]> {
   return parse(logWishes, value);
 }
 
-/** Reads the request of a `worker.channel` stream. */
+/** Parses the request of a `worker.channel` stream. */
 export function readChannelRequest(value: unknown): Result<ChannelRequest> {
   return parse(channelRequest, value);
 }
 
-/** Reads the parameter of a `worker.link` call. */
+/** Parses the parameter of a `worker.link` call. */
 export function readLinkRequest(value: unknown): Result<LinkRequest> {
   return parse(linkRequest, value);
 }
 
-/** Reads the parameter of a `worker.stats` call. */
+/** Parses the parameter of a `worker.stats` call. */
 export function readTaskIds(value: unknown): Result<readonly TaskId[]> {
   return parse(taskIds, value);
 }

@@ -1,7 +1,6 @@
 /**
- * Rules of a task spec across its fields: runtime, image, environment, files, mounts, resources, placement.
- *
- * Invariant: each check only adds problems that name the field and what to write; none changes the spec.
+ * Validation rules that span fields of a task spec: runtime, image, environment, files, mounts, resources and
+ * placement.
  */
 import { parseConstraint, spreadKeyProblem } from '../placement/constraint.ts';
 import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../defaults.ts';
@@ -25,7 +24,7 @@ import { checkProcessSpec } from './process.ts';
 import { isTemplate, templateProblem } from '../task-template.ts';
 import { checkEngineSettings, checkMountDetails, checkSwap } from './engine-settings.ts';
 
-/** Adds what is wrong with the task spec. `path` names it in the problems. */
+/** Appends the problems of a task spec, each prefixed with `path`. */
 export function checkTaskSpec(spec: TaskSpec, path: string, problems: Problems): void {
   checkRuntime(spec, path, problems);
   checkContainer(spec.container, `${path}.container`, problems);
@@ -53,8 +52,8 @@ function checkAmounts(
     problems.push(`${path}.limits.generic: generic resources are reserved, not limited`);
 }
 
-/** What a pod has once, on its main container. */
-const OF_MAIN = ['hostname', 'hosts', 'dns', 'probes'] as const;
+/** Settings that apply to the whole pod and belong on its main container. */
+const MAIN_CONTAINER_ONLY = ['hostname', 'hosts', 'dns', 'probes'] as const;
 
 function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
   const names = new Set<string>();
@@ -71,7 +70,7 @@ function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
       checkContainer(container, `${at}.container`, problems);
       checkEngineSettings(container, 'docker', `${at}.container`, problems);
       checkAmounts(limits, {}, at, problems);
-      for (const field of OF_MAIN.filter((one) => container[one] !== undefined))
+      for (const field of MAIN_CONTAINER_ONLY.filter((one) => container[one] !== undefined))
         problems.push(
           `${at}.container.${field}: this belongs to the whole task; set it on the main container`,
         );
@@ -81,7 +80,7 @@ function checkPod(spec: TaskSpec, path: string, problems: Problems): void {
         problems.push(`${at}.container.mounts: the tmpfs at ${target} cannot be shared; make it a volume`);
       if (list === 'initContainers' && !sidecar && container.healthCheck !== undefined)
         problems.push(
-          `${at}.container.healthCheck: an init container is judged by its exit code; leave it out, or make it a sidecar`,
+          `${at}.container.healthCheck: an init container succeeds or fails by its exit code; omit it, or make it a sidecar`,
         );
       if (list === 'sidecars' && sidecar)
         problems.push(
@@ -100,7 +99,7 @@ function checkRuntime(spec: TaskSpec, path: string, problems: Problems): void {
     checkProcessSpec(spec, path, problems);
     if (image !== '') {
       problems.push(
-        `${path}.container.image: the process runtime takes no image; leave it out or use runtime docker`,
+        `${path}.container.image: the process runtime takes no image; omit it or use runtime docker`,
       );
     }
     return;
@@ -113,7 +112,7 @@ function checkRuntime(spec: TaskSpec, path: string, problems: Problems): void {
   }
   const problem = imageReferenceProblem(image);
   if (problem !== null)
-    problems.push(`${path}.container.image: '${image}' is no image reference: ${problem}`);
+    problems.push(`${path}.container.image: invalid image reference '${image}': ${problem}`);
 }
 
 function checkContainer(spec: ContainerSpec, path: string, problems: Problems): void {
@@ -130,7 +129,7 @@ function checkContainer(spec: ContainerSpec, path: string, problems: Problems): 
   }
   if (spec.stopSignal !== undefined && !/^(?:[0-9]{1,2}|(?:SIG)?[A-Z][A-Z0-9+-]*)?$/i.test(spec.stopSignal)) {
     problems.push(
-      `${path}.stopSignal: '${spec.stopSignal}' is no signal; write a name such as SIGTERM or a number`,
+      `${path}.stopSignal: invalid signal '${spec.stopSignal}': use a name such as SIGTERM or a number`,
     );
   }
   if (spec.healthCheck !== undefined) checkHealthCheck(spec.healthCheck, `${path}.healthCheck`, problems);
@@ -172,12 +171,12 @@ function checkAddresses(spec: ContainerSpec, path: string, problems: Problems): 
   for (const [index, line] of (spec.hosts ?? []).entries()) {
     const [address = '', ...names] = line.trim().split(/\s+/);
     if (names.length === 0 || (address !== 'host-gateway' && parseIpAddress(address) === null)) {
-      problems.push(`${path}.hosts[${index}]: '${line}' is no hosts entry; write an address and a name`);
+      problems.push(`${path}.hosts[${index}]: invalid hosts entry '${line}': use an address and a name`);
     }
   }
   for (const [index, address] of (spec.dns?.nameservers ?? []).entries()) {
     if (parseIpAddress(address) === null) {
-      problems.push(`${path}.dns.nameservers[${index}]: '${address}' is no IP address`);
+      problems.push(`${path}.dns.nameservers[${index}]: invalid IP address '${address}'`);
     }
   }
 }
@@ -206,13 +205,13 @@ function checkMount(mount: Mount, path: string, problems: Problems): void {
   checkTemplate(source, `${path}.source`, problems);
   if (target !== '' && !isAbsolute(target))
     problems.push(`${path}.target: '${target}' must be an absolute path`);
-  if (target === '/') problems.push(`${path}.target: the root folder cannot be mounted over`);
+  if (target === '/') problems.push(`${path}.target: the root directory cannot be mounted over`);
   if (type === 'bind' && !isAbsolute(source)) {
     problems.push(`${path}.source: a bind mount needs an absolute path on the node, not '${source}'`);
   }
   if (type === 'volume' && source !== '' && !isTemplate(source) && !VOLUME_NAME.test(source)) {
     problems.push(
-      `${path}.source: '${source}' is no volume name (two or more letters, digits, '_', '.', '-'); for a path use type bind`,
+      `${path}.source: invalid volume name '${source}' (two or more letters, digits, '_', '.', '-'); for a path use type bind`,
     );
   }
   if (type === 'tmpfs' && source !== '') problems.push(`${path}.source: a tmpfs mount has no source`);
@@ -291,7 +290,7 @@ function checkNetworks(spec: TaskSpec, path: string, problems: Problems): void {
       ['ipv6Address', ipv6Address, 6],
     ] as const) {
       if (text === undefined || parseIpAddress(text)?.version === version) continue;
-      problems.push(`${path}[${index}].${name}: '${text}' is no IPv${version} address`);
+      problems.push(`${path}[${index}].${name}: invalid IPv${version} address '${text}'`);
     }
     for (const alias of aliases) {
       if (!alias.includes('.')) checkDnsName(alias, `${path}[${index}].aliases`, problems);

@@ -33,7 +33,7 @@ for (const [args, message] of [
   [[...CREATE, '--workdir', 'rel', 'i'], "--workdir: 'rel' must be an absolute path"],
   [[...CREATE, '--constraint', 'foo==1', 'i'], "--constraint: constraint 'foo==1': unknown key 'foo'"],
   [[...CREATE, '--readiness-probe', 'http:99999/', 'i'], '--readiness-probe: expected a whole number'],
-  [['service', 'update', '-d', '--dns-add', 'x', 'old'], "--dns-add: 'x' is no IP address"],
+  [['service', 'update', '-d', '--dns-add', 'x', 'old'], "--dns-add: invalid IP address 'x'"],
 ] as const) {
   it(`swarmd ${args.join(' ')}`, async () => {
     const cli = await checkedCli();

@@ -369,7 +369,7 @@ describe('errors name file, line and key', () => {
     ],
     ['services as a list', 'services: [web]', /^compose\.yml:1: services must be a mapping, but is a list$/],
     ['no image', 'services:\n  web: {build: .}', /^compose\.yml:2: services\.web has no `image`/],
-    ['a bad image', 'services: {web: {image: "Nginx:1"}}', /must be lower case/],
+    ['a bad image', 'services: {web: {image: "Nginx:1"}}', /must be lowercase/],
     [
       'an unknown base',
       'services: {web: {image: x, extends: {service: wbe}}}',

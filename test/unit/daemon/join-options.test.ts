@@ -73,7 +73,7 @@ describe('entering a cluster through the API', () => {
     refuses(() => initRequest(own, { ...init, listen: 'a:b:c' }), /is not host:port/);
     refuses(() => initRequest(own, { ...init, availability: 'gone' }), /invalid availability "gone"/);
     const spec = { ...defaultClusterSpec, defaultAddressPool: ['x'] };
-    refuses(() => initRequest(own, { ...init, spec }), /is no IPv4 subnet/);
+    refuses(() => initRequest(own, { ...init, spec }), /invalid IPv4 subnet/);
     refuses(() => joinRequest(own, { ...nothing, token: 'T', remotes: ['x:99999'] }), /is not host:port/);
   });
 });

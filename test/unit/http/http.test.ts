@@ -415,7 +415,7 @@ describe('HTTP API: the socket file', () => {
     };
     await assert.rejects(HttpServer.listen(options), {
       code: 'LOCKED',
-      message: /another daemon answers on .*--socket/,
+      message: /another daemon is listening on .*--socket/,
     });
     assert.deepEqual(await connectApi(socketPath).call('node.list', {}, soon()), [], 'it still serves');
   });

@@ -199,7 +199,7 @@ test('in UTC every minute that matches is a time, and no other', () => {
 
 test('what is no expression is refused by the field that is wrong, with what it takes', () => {
   const cases: readonly [string, RegExp][] = [
-    ['60 3 * * *', /^the minute "60" is not valid: it takes 0-59,/],
+    ['60 3 * * *', /^invalid minute "60": use 0-59,/],
     ['0 24 * * *', /^the hour "24" .* 0-23,/],
     ['0 0 0 * *', /^the day of month "0" .* 1-31,/],
     ['0 0 * FOO *', /^the month "FOO" .* 1-12 \(JAN-DEC\),/],
@@ -211,9 +211,9 @@ test('what is no expression is refused by the field that is wrong, with what it 
     ['* * * * * *', /has 6 fields.*minute, hour, day of month, month, day of week.*none for seconds/],
     ['0 3 * *', /has 4 fields/],
     ['', /has 0 fields/],
-    ['@reboot', /"@reboot" is none of @hourly, @daily/],
-    ['0 0 30 2 *', /never comes/],
-    ['0 0 31 4,6,9,11 *', /never comes/],
+    ['@reboot', /invalid schedule "@reboot": must be five fields or one of @hourly, @daily/],
+    ['0 0 30 2 *', /never matches/],
+    ['0 0 31 4,6,9,11 *', /never matches/],
   ];
   for (const [text, reason] of cases) {
     const read = parseCron(text);

@@ -47,7 +47,7 @@ describe('the text', () => {
     });
     assert.equal(
       text,
-      `# HELP swarm_manager_leader 1 where this manager leads.
+      `# HELP swarm_manager_leader 1 if this manager is the leader.
 # TYPE swarm_manager_leader gauge
 swarm_manager_leader 1
 # HELP swarm_manager_nodes Nodes of the cluster, by state.

@@ -55,27 +55,27 @@ test('a number of tasks is found within bounds, by targets that can be reached',
     [withAutoscale({ max: 0 }), /autoscale\.max: expected a whole number from 1/],
     [withAutoscale({ min: 0 }), /autoscale\.min: expected a whole number from 1/],
     [withAutoscale({ shrinkAfterMs: 1 }), /autoscale\.shrinkAfterMs/],
-    [withAutoscale({}, 1), /mode\.replicas: 1 is not within the 2 to 5 tasks/],
-    [withAutoscale({}, 6), /mode\.replicas: 6 is not within .* choose one of these, or change the bounds/],
+    [withAutoscale({}, 1), /mode\.replicas: 1 is outside the autoscaling range of 2 to 5/],
+    [withAutoscale({}, 6), /mode\.replicas: 6 is outside .* choose a count in that range, or change the range/],
     [withAutoscale({}, 0), /to stop the service, turn autoscaling off as well/],
-    [withAutoscale({ cpu: undefined }), /autoscale: nothing says when to scale; add a target/],
+    [withAutoscale({ cpu: undefined }), /autoscale: no target is set; add one/],
     [withAutoscale({ cpu: {} }), /autoscale\.cpu: give either percent or amount/],
     [withAutoscale({ cpu: { percent: 1, amount: 1 } }), /autoscale\.cpu: give either percent or amount/],
     [withAutoscale({ cpu: { percent: 0 } }), /autoscale\.cpu\.percent: expected a whole number from 1/],
     [
       withAutoscale({ cpu: { percent: 70 } }),
-      /70% of nothing: the tasks neither reserve CPU nor have a limit/,
+      /70% needs a CPU reservation or limit/,
     ],
-    [withAutoscale({ memory: { percent: 70 } }), /autoscale\.memory: 70% of nothing/],
+    [withAutoscale({ memory: { percent: 70 } }), /autoscale\.memory: 70% needs a memory reservation/],
     [
       withAutoscale({ cpu: { percent: 90 } }, 3, { limits: { nanoCpus: 1e9 } }),
-      /autoscale\.cpu: a task could never use more, .* aim at 85% of the limit or less/,
+      /autoscale\.cpu: the target is too close to the CPU limit .* use 85% of the limit or less/,
     ],
     [{ ...withAutoscale({}), mode: { kind: 'global' } }, /autoscale: only a replicated service/],
     [{ ...withSchedule({}), autoscale: { max: 2 } }, /autoscale: only a replicated service/],
     [
       { ...withTask({ networks: [{ target: 'n', ipv4Address: '10.0.0.9' }] }), autoscale: { max: 2 } },
-      /only a service of one replica can ask for an address/,
+      /a static address requires a service with one replica/,
     ],
   ];
   for (const [value, reason] of refusals) assert.match(reasonOf(value), reason);
@@ -100,12 +100,12 @@ test('every refusal names the field and what to do', () => {
     [{ ...withTask({}), name: 'x'.repeat(64) }, /64 characters; use 63 or fewer/],
     [
       { ...withTask({}), schedule: { cron: '@daily' } },
-      /schedule: only a job runs at times; use it with mode/,
+      /schedule: only a job can have a schedule; use it with mode/,
     ],
-    [withSchedule({ cron: '0 24 * * *' }), /schedule\.cron: the hour "24" is not valid/],
+    [withSchedule({ cron: '0 24 * * *' }), /schedule\.cron: invalid hour "24"/],
     [withSchedule({ timeZone: 'Europe/Pariss' }), /schedule\.timeZone: .* did you mean Europe\/Paris\?/],
     [withSchedule({ timeZone: 'new york' }), /did you mean America\/New_York\?/],
-    [withSchedule({ timeZone: '+02:00' }), /there is no time zone "\+02:00"; write a name such as/],
+    [withSchedule({ timeZone: '+02:00' }), /unknown time zone "\+02:00"; write a name such as/],
     [withSchedule({ startDeadlineMs: 500 }), /schedule\.startDeadlineMs: must be 10 s or more/],
     [{ ...withTask({}), mode: { kind: 'replicate' } }, /mode\.kind: expected replicated, global/],
     [
@@ -116,7 +116,7 @@ test('every refusal names the field and what to do', () => {
     [{ ...withTask({}), mode: { kind: 'global', replicas: 2 } }, /mode\.replicas: unknown field/],
     [
       { ...withTask({}), mode: { kind: 'global-job' }, update: { parallelism: 2 } },
-      /update: a job is not updated/,
+      /update: jobs have no rolling updates/,
     ],
     [
       { ...withTask({}), update: { maxFailureRatio: 1.1 } },
@@ -127,20 +127,20 @@ test('every refusal names the field and what to do', () => {
     [{ ...withTask({}), rollback: { failureAction: 'rollback' } }, /rollback is never rolled back/],
     [{ ...withTask({}), update: { delayMs: Number.NaN } }, /update\.delayMs/],
     [withContainer({ image: '' }), /image: an image must be given/],
-    [withContainer({ image: 'Nginx' }), /'Nginx' is no image reference: .*lower case/],
+    [withContainer({ image: 'Nginx' }), /invalid image reference 'Nginx': .*lowercase/],
     [withTask({ runtime: 'process' }), /process runtime needs a command.*process runtime takes no image/],
     [withTask({ runtime: 'podman' }), /task\.runtime: expected docker, process/],
     [withContainer({ env: ['=x'] }), /env\[0\]: '=x' has no name/],
-    [withContainer({ env: ['A={{.Nod.ID}}'] }), /env\[0\]: 'Nod' is no part of a placeholder; those are/],
+    [withContainer({ env: ['A={{.Nod.ID}}'] }), /env\[0\]: unknown placeholder field 'Nod'; valid placeholders are/],
     [withContainer({ env: ['A=\0'] }), /NUL/],
     [withContainer({ hostname: '{{.Task.Slot' }), /hostname: a \{\{ is not closed/],
     [
       withContainer({ privileges: { seccomp: { mode: 'custom' } } }),
-      /seccomp: mode custom goes with a profile/,
+      /seccomp: mode custom requires a profile/,
     ],
     [
       withContainer({ privileges: { seccomp: { mode: 'custom', profile: './a.json' } } }),
-      /profile: is no JSON object/,
+      /profile: must be a JSON object/,
     ],
     [
       withContainer({ privileges: { credentialSpec: { file: 'a', registry: 'b' } } }),
@@ -152,10 +152,10 @@ test('every refusal names the field and what to do', () => {
     ],
     [
       withContainer({ devices: [{ source: '/dev/x', target: '/dev/x', permissions: 'rr' }] }),
-      /permissions: 'rr' must be of the letters/,
+      /permissions: 'rr' must be a combination of/,
     ],
     [withContainer({ deviceRequests: [{ count: 1, deviceIds: ['0'], driver: 'x' }] }), /not both/],
-    [withContainer({ deviceRequests: [{ count: 1 }] }), /capabilities: without a driver/],
+    [withContainer({ deviceRequests: [{ count: 1 }] }), /capabilities: required without a driver/],
     [withContainer({ oomScoreAdj: 1_001 }), /oomScoreAdj/],
     [withContainer({ mounts: [{ type: 'image', target: '/x' }] }), /image mount needs the name of an image/],
     [
@@ -170,7 +170,7 @@ test('every refusal names the field and what to do', () => {
     ],
     [
       withContainer({ mounts: [{ type: 'volume', target: '/x', volume: { subpath: 'x' } }] }),
-      /no folders yet/,
+      /requires a named volume/,
     ],
     [
       withContainer({ secrets: [{ name: 'a', file: { name: 'f', uid: 'me' } }] }),
@@ -180,11 +180,11 @@ test('every refusal names the field and what to do', () => {
     [withTask({ resources: { reservations: { swappiness: 5 } } }), /swap is limited, not reserved/],
     [
       withTask({ networks: [{ target: 'n', ipv4Address: 'fd00::1' }] }),
-      /ipv4Address: 'fd00::1' is no IPv4 address/,
+      /ipv4Address: invalid IPv4 address 'fd00::1'/,
     ],
     [
       { ...withTask({ networks: [{ target: 'n', ipv4Address: '10.0.0.9' }] }), mode: { kind: 'global' } },
-      /only a service of one replica can ask for an address/,
+      /a static address requires a service with one replica/,
     ],
     [
       {
@@ -203,14 +203,14 @@ test('every refusal names the field and what to do', () => {
     [withContainer({ healthCheck: { test: ['CMD'] } }), /CMD needs a command/],
     [withContainer({ healthCheck: { intervalMs: 0.5 } }), /intervalMs: 0\.5 is below 1 ms/],
     [withContainer({ hosts: ['db 10.0.0.1'] }), /hosts\[0\]/],
-    [withContainer({ dns: { nameservers: ['one.one'] } }), /nameservers\[0\]: 'one\.one' is no IP address/],
+    [withContainer({ dns: { nameservers: ['one.one'] } }), /nameservers\[0\]: invalid IP address 'one\.one'/],
     [
       withContainer({ mounts: [{ type: 'bind', source: 'x', target: '/x' }] }),
       /bind mount needs an absolute path/,
     ],
     [withContainer({ mounts: [{ type: 'volume', source: '/x', target: '/x' }] }), /for a path use type bind/],
     [withContainer({ mounts: [{ type: 'volume', target: 'x' }] }), /target: 'x' must be an absolute path/],
-    [withContainer({ mounts: [{ type: 'volume', target: '/' }] }), /root folder/],
+    [withContainer({ mounts: [{ type: 'volume', target: '/' }] }), /root directory/],
     [withContainer({ mounts: [{ type: 'tmpfs', source: 'a', target: '/x' }] }), /tmpfs mount has no source/],
     [
       withContainer({ mounts: [{ type: 'tmpfs', target: '/x', volume: {} }] }),

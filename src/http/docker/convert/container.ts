@@ -1,4 +1,4 @@
-/** What runs in a task's container. */
+/** Converts container specs to and from Docker's format. */
 import type { ConfigId, SecretId } from '../../../model/ids.ts';
 import type { ContainerSpec, FileReference, HealthCheck } from '../../../model/spec.ts';
 import { defaultContainerSpec } from '../../../model/defaults.ts';
@@ -80,7 +80,7 @@ function healthCheckToDocker(check: HealthCheck): DockerHealthConfig {
   });
 }
 
-/** @param stored the spec before an update: what Docker has no words for stays as it is there. */
+/** @param stored the spec before an update; it supplies the settings that Docker's API cannot express. */
 export function containerFromDocker(
   spec: DockerContainerSpec,
   stored: ContainerSpec | undefined,
@@ -133,7 +133,7 @@ export function containerFromDocker(
 }
 
 function isolationFromDocker(isolation: string | undefined): ContainerSpec['isolation'] {
-  // Docker takes any text for the default.
+  // Docker treats any other value as the default.
   return isolation === 'process' || isolation === 'hyperv' ? isolation : undefined;
 }
 
@@ -160,7 +160,7 @@ function secretFromDocker(reference: DockerSecretReference): FileReference<Secre
   return { id: SecretID as SecretId, name: SecretName, file: fileFromDocker(reference.File, 'secret') };
 }
 
-/** A config that is there for the credential spec of Windows, not as a file. */
+/** Whether a config reference is for a Windows credential spec rather than a file. */
 function isCredentialSpec(
   spec: DockerContainerSpec,
   { ConfigID, File, Runtime }: DockerConfigReference,

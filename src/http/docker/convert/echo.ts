@@ -1,8 +1,8 @@
 /**
- * Settings that a client sent and that swarmd's specs cannot tell from absent ones, such as `"Window": 0`. Tools like
- * Ansible compare what they read with what they sent, so these are stored with the spec and returned.
+ * Echoes settings that a client sent but that swarmd's specs cannot distinguish from absent ones, such as `"Window":
+ * 0`. Tools like Ansible compare what they read with what they sent, so these are stored with the spec and returned.
  *
- * Invariant: an echo only fills in members that an answer lacks. It never hides a value of the spec, and never reaches a task.
+ * Invariant: an echo only fills in fields that a response lacks. It never overrides the spec and never reaches a task.
  */
 import type { DockerEcho } from '../../../model/spec.ts';
 import type { SwarmCalls } from '../request.ts';
@@ -16,7 +16,7 @@ function isMembers(value: unknown): value is Members {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Whether the value is Go's zero value, or a structure of such. */
+/** Whether the value is Go's zero value, or a struct of zero values. */
 function isZero(value: unknown): boolean {
   if (Array.isArray(value)) return value.length === 0;
   return isMembers(value)
@@ -24,7 +24,7 @@ function isZero(value: unknown): boolean {
     : value === 0 || value === false || value === '';
 }
 
-/** The zero values of `sent` that `answer` lacks, in the same structure; undefined if there are none. */
+/** The zero values of `sent` that `response` lacks, in the same structure; undefined if there are none. */
 export function omittedZeros(sent: unknown, answer: unknown): unknown {
   if (answer === undefined) return isZero(sent) ? sent : undefined;
   if (Array.isArray(sent) && Array.isArray(answer) && sent.length === answer.length) {
@@ -38,10 +38,10 @@ export function omittedZeros(sent: unknown, answer: unknown): unknown {
   return members.length === 0 ? undefined : Object.fromEntries(members);
 }
 
-/** `answer` with those members of `echo` that it lacks. */
+/** Fills in the fields of `echo` that `response` lacks. */
 export function filledIn<T>(answer: T, echo: unknown): T {
   if (answer === undefined) return echo as T;
-  // A list of another length was changed through swarmd's own API since.
+  // If the lengths differ, the list has since been changed through swarmd's own API.
   if (Array.isArray(answer) && Array.isArray(echo) && answer.length === echo.length)
     return answer.map((item: unknown, index) => filledIn(item, echo[index])) as T;
   if (!isMembers(answer) || !isMembers(echo)) return answer;
@@ -49,7 +49,7 @@ export function filledIn<T>(answer: T, echo: unknown): T {
   return { ...answer, ...Object.fromEntries(members) };
 }
 
-/** What is stored with the spec. A client of swarmd's own API may have written anything there. */
+/** Parses a spec's echo leniently, because a client of swarmd's own API may have stored anything there. */
 export function echoOf({ dockerEcho = '{}' }: DockerEcho): Members {
   try {
     const echo: unknown = JSON.parse(dockerEcho);
@@ -59,7 +59,7 @@ export function echoOf({ dockerEcho = '{}' }: DockerEcho): Members {
   }
 }
 
-/** The spec with `echo` in place of its former one. While a manager of 0.1.0 may be in the cluster, it gets none. */
+/** Replaces the spec's echo. Stores none while the cluster may have a 0.1.0 manager. */
 export async function withEcho<T extends DockerEcho>(
   spec: T,
   echo: object,

@@ -1,4 +1,4 @@
-/** Mounts. */
+/** Converts mounts to and from Docker's format. */
 import type { Mount } from '../../../model/spec.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerMount } from '../schema.ts';
@@ -89,7 +89,7 @@ export function mountFromDocker(mount: DockerMount): Mount {
   });
 }
 
-/** What swarmd would have to drop in silence. */
+/** Rejects options that swarmd would otherwise silently ignore. */
 function refuseUnknownOptions(mount: DockerMount): void {
   if (some(mount.TmpfsOptions?.Options) !== undefined) {
     throw new DockerError(400, 'TmpfsOptions.Options are not supported by swarmd; use SizeBytes and Mode');

@@ -1,4 +1,4 @@
-/** What clients read of services, tasks, nodes, networks, secrets and configs. */
+/** Converts services, nodes, networks, secrets and configs to Docker's response format. */
 import type { NodeView, ServiceView } from '../../../model/api.ts';
 import type { Config, Meta, Network, Secret, Service, UpdateStatus } from '../../../model/objects.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
@@ -7,7 +7,7 @@ import { endpointToDocker, isJobMode, portToDocker, serviceSpecToDocker } from '
 import { genericToDocker } from './task-spec.ts';
 import { filled, timestamp } from './values.ts';
 
-/** Members every object has. */
+/** The fields common to all objects. */
 function head(id: string, meta: Meta): object {
   return {
     ID: id,
@@ -19,7 +19,7 @@ function head(id: string, meta: Meta): object {
 
 export interface ServiceOptions {
   readonly insertDefaults?: boolean;
-  /** Counts of tasks, for lists that ask for them. */
+  /** Include task counts. */
   readonly status?: boolean;
 }
 
@@ -32,7 +32,7 @@ export function serviceToDocker(service: ServiceView, options: ServiceOptions = 
   };
 }
 
-/** Texts of service specs, which rarely change between two lists. */
+/** Caches the JSON of service specs, which rarely change between two list requests. */
 const specTexts = new WeakMap<ServiceSpec, string>();
 
 function specText(spec: ServiceSpec): string {
@@ -43,7 +43,7 @@ function specText(spec: ServiceSpec): string {
   return text;
 }
 
-/** The service as JSON text, for long lists. */
+/** Serializes a service using the cached JSON of its specs; for long lists. */
 export function serviceText(service: ServiceView, options: ServiceOptions): string {
   const { spec, previousSpec } = service;
   const previous = previousSpec === undefined ? '' : `,"PreviousSpec":${specText(previousSpec)}`;
@@ -51,7 +51,7 @@ export function serviceText(service: ServiceView, options: ServiceOptions): stri
   return `${facts.slice(0, -1)},"Spec":${specText(spec)}${previous}}`;
 }
 
-/** What is to say of a service besides its specs. */
+/** The fields of a service other than its specs. */
 function serviceFacts(service: ServiceView, options: ServiceOptions): object {
   const { spec, updateStatus, taskCounts } = service;
   return {
@@ -78,7 +78,7 @@ function serviceFacts(service: ServiceView, options: ServiceOptions): object {
   };
 }
 
-/** When a job ran last. One with a schedule may not have yet. */
+/** When a job last ran; absent for a scheduled job that has not run yet. */
 function lastExecution({ scheduleStatus, meta }: Service): object {
   if (scheduleStatus === undefined) return { LastExecution: timestamp(meta.updatedAt) };
   const { lastRun } = scheduleStatus;
@@ -109,7 +109,7 @@ function updateStatusToDocker(status: UpdateStatus): object {
   };
 }
 
-/** A network as tasks tell of theirs. */
+/** A network as embedded in a task's `NetworksAttachments`. */
 export function attachedNetwork(network: Network): object {
   const { spec } = network;
   return {
@@ -129,7 +129,7 @@ export function attachedNetwork(network: Network): object {
   };
 }
 
-/** Of a swarm-scoped network, as `GET /networks` tells it. */
+/** A swarm-scoped network as returned by `GET /networks`. */
 export function networkToDocker(network: Network): object {
   const { spec } = network;
   return {
@@ -169,13 +169,13 @@ function ipamConfigs({ spec, subnet: allocated }: Network): readonly object[] {
   return [...four, filledIn({ Subnet: spec.subnet6 }, echoOf(spec)['IPv6Config'])];
 }
 
-/** The first address of an IPv4 subnet: the gateway where none is given. */
+/** The first host address of an IPv4 subnet, which is the default gateway. */
 function firstAddress(subnet: string): string {
   const [address = ''] = subnet.split('/');
   return address.replace(/\d+$/, (last) => String(Number(last) + 1));
 }
 
-/** The root certificate of the cluster, for the members that tell whom nodes trust. */
+/** The cluster's root certificate, as in Docker's `TLSInfo`. */
 export interface TrustInfo {
   readonly TrustRoot: string;
   readonly CertIssuerSubject: string;
@@ -197,7 +197,7 @@ export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
         ...(generic === undefined ? {} : { GenericResources: generic }),
       },
       Engine: {
-        // A node without an engine still runs something with a version.
+        // A node without an engine reports swarmd's version.
         EngineVersion:
           description.engineVersion === '' ? description.swarmdVersion : description.engineVersion,
         ...(filled(description.engineLabels) === undefined ? {} : { Labels: description.engineLabels }),
@@ -224,7 +224,7 @@ export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
   };
 }
 
-/** A secret or config. The payload of a secret is never told. */
+/** Converts a secret or config. A secret's payload is never included. */
 export function payloadToDocker(object: Secret | Config): object {
   const { spec } = object;
   return {

@@ -1,4 +1,4 @@
-/** Security settings of containers. */
+/** Converts container security settings to and from Docker's format. */
 import type { Privileges } from '../../../model/spec.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerPrivileges } from '../schema.ts';

@@ -1,8 +1,6 @@
 /**
- * What Docker's managers refuse in a service spec, in their order and words: clients match on the text.
- *
- * Invariant: these checks only come first. What they let pass is still checked by swarmd's own rules, which are
- * stricter; docs/DOCKER-COMPATIBILITY.md lists where.
+ * Docker's validation of service specs, with its order and wording, because clients match on the text. A spec that
+ * passes is still checked by swarmd's own, stricter rules.
  */
 import { parseConstraint } from '../../../model/placement/constraint.ts';
 import { MEMORY_BYTES_MIN, NANO_CPUS_MIN } from '../../../model/defaults.ts';
@@ -18,7 +16,7 @@ import type {
 } from '../../../model/spec.ts';
 import { managerError } from '../errors.ts';
 
-/** A problem in the manager's words, or null. */
+/** Returns Docker's error message, or null. */
 type Check = (spec: ServiceSpec) => string | null;
 
 const DNS_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9_-]*[A-Za-z0-9])?$/;
@@ -35,7 +33,7 @@ const checks: readonly Check[] = [
   ({ task }) => filesProblem('config', task.container.configs),
 ];
 
-/** Throws the first thing that Docker's managers would refuse. */
+/** Throws the first error that Docker would report for the spec. */
 export function checkService(spec: ServiceSpec, hasUpdateConfig: boolean): void {
   for (const constraint of spec.task.placement.constraints) {
     const parsed = parseConstraint(constraint);
@@ -68,7 +66,7 @@ function resourcesProblem(amount: ResourceAmount = {}): string | null {
     : null;
 }
 
-/** A number as Go's `%g` writes it: exponents have two digits. */
+/** Formats a number like Go's `%g`, with a two-digit exponent. */
 function goNumber(value: number): string {
   const text = Math.abs(value) < 1e-4 ? value.toExponential() : String(value);
   return text.replace(/e([+-])(\d)$/, 'e$10$2');

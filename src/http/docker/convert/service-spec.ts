@@ -1,4 +1,4 @@
-/** Service specs, both ways. */
+/** Converts service specs to and from Docker's format. */
 import { defaultUpdateConfig } from '../../../model/defaults.ts';
 import type {
   EndpointSpec,
@@ -17,9 +17,10 @@ type DockerMode = NonNullable<DockerServiceSpec['Mode']>;
 type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
 
 /**
- * The spec in Docker's words.
- * @param insertDefaults also the settings of updates that are the defaults and that no client sent. Without it a job has
- *   none, as it must when it is sent back.
+ * Converts a spec to Docker's format.
+ *
+ * @param insertDefaults include update and rollback settings even if they are the defaults and no client sent them.
+ * Without it a job has none, which is required when a client sends the spec back.
  */
 export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): DockerServiceSpec {
   const echo = echoOf(spec);
@@ -36,7 +37,7 @@ export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): 
   return filledIn(answer, echo);
 }
 
-/** What the client sent and would not read back from `spec`, which was made from it. */
+/** The settings in `sent` that would be lost in its conversion to `spec`. */
 export function serviceEcho(sent: DockerServiceSpec, spec: ServiceSpec): object {
   return {
     ...(sent.UpdateConfig === undefined ? {} : { UpdateConfig: {} }),
@@ -45,7 +46,7 @@ export function serviceEcho(sent: DockerServiceSpec, spec: ServiceSpec): object 
   };
 }
 
-/** @param stored the spec before an update: what Docker has no words for stays as it is there. */
+/** @param stored the spec before an update; it supplies the settings that Docker's API cannot express. */
 export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceSpec): ServiceSpec {
   const task = taskSpecFromDocker(spec.TaskTemplate ?? {}, spec.Networks, stored?.task);
   const mode = modeFromDocker(spec.Mode ?? {}, stored);
@@ -68,7 +69,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
   });
 }
 
-/** Whether tasks of the mode are to end. */
+/** Whether the mode's tasks run to completion. */
 export function isJobMode({ kind }: ServiceMode): boolean {
   return kind === 'replicated-job' || kind === 'global-job';
 }
@@ -108,7 +109,7 @@ function modeFromDocker(
   };
 }
 
-/** The number of tasks that a service found for itself. */
+/** The current replica count of an autoscaled service. */
 function foundNumber(stored: ServiceSpec | undefined): number | undefined {
   return stored?.autoscale !== undefined && stored.mode.kind === 'replicated'
     ? stored.mode.replicas
@@ -179,7 +180,7 @@ function endpointFromDocker(
 }
 
 function portFromDocker(port: DockerPort, stored: EndpointSpec | undefined): PortConfig {
-  // Docker takes any text for the default.
+  // Docker treats any other value as the default.
   const protocol = port.Protocol === 'udp' || port.Protocol === 'sctp' ? port.Protocol : 'tcp';
   const { TargetPort: targetPort = 0, PublishedPort: publishedPort = 0 } = port;
   const before = stored?.ports.find(

@@ -1,7 +1,8 @@
 /**
- * Tasks as JSON text: lists of them are long, and an object for each, only to be written, costs several times as much.
+ * Serializes tasks by string concatenation: task lists are long, and building an object for each is several times
+ * slower.
  *
- * Invariant: what is between quotes here as it is cannot need an escape: ids, states, times.
+ * Invariant: values interpolated between quotes (IDs, states, timestamps) never need escaping.
  */
 import type { Network, Task, TaskStatus } from '../../../model/objects.ts';
 import { warningsOf } from '../../../model/status-texts.ts';
@@ -10,10 +11,10 @@ import { portToDocker } from './service-spec.ts';
 import { genericToDocker, taskSpecToDocker } from './task-spec.ts';
 import { timestamp } from './values.ts';
 
-/** The JSON text of a network by its id, as tasks tell of theirs. */
+/** Returns the JSON of a network, as embedded in a task. */
 export type NetworkText = (id: string) => string;
 
-/** Writes each network once, however many tasks are attached to it. */
+/** Serializes each network once, however many tasks are attached to it. */
 export function networkTexts(networks: readonly Network[]): NetworkText {
   const byId = new Map<string, Network>(networks.map((network) => [network.id, network]));
   const texts = new Map<string, string>();
@@ -27,7 +28,7 @@ export function networkTexts(networks: readonly Network[]): NetworkText {
   };
 }
 
-/** Texts of task specs: the tasks of a service share theirs, and it is most of what there is to say of them. */
+/** Caches the JSON of task specs, which the tasks of a service share and which is most of their size. */
 const specTexts = new WeakMap<Task['spec'], string>();
 
 function specText(spec: Task['spec']): string {
@@ -48,7 +49,7 @@ export function taskText(task: Task, network: NetworkText): string {
   text += `,"Status":${statusText(task)},"DesiredState":"${desiredState}"`;
   if (networks.length > 0) text += `,"NetworksAttachments":${attachmentsText(task, network)}`;
   if (genericResources !== undefined) text += genericText(genericResources);
-  // Only tasks of jobs are wanted complete; those of a first run carry no number.
+  // Only job tasks have the desired state `complete`; those of the first run have no iteration number.
   if (jobIteration !== undefined || desiredState === 'complete')
     text += `,"JobIteration":{"Index":${jobIteration ?? 0}}`;
   return `${text}}`;
@@ -80,7 +81,7 @@ function statusText({ status, endpointPorts }: Task): string {
   return `${text},"PortStatus":${portStatusText(status, endpointPorts)}}`;
 }
 
-/** Ports on the task's own node; what the ingress network publishes is the service's. */
+/** Only host-mode ports; ingress ports belong to the service. */
 function portStatusText({ ports = [] }: TaskStatus, published: Task['endpointPorts']): string {
   if (ports.length === 0) return '{}';
   const own = ports.flatMap(({ protocol, targetPort, hostPort }) => {

@@ -1,4 +1,4 @@
-/** What makes a task: resources, restarts, placement, networks, log driver. */
+/** Converts task specs to and from Docker's format: resources, restart policy, placement, networks and log driver. */
 import { defaultRestartPolicy } from '../../../model/defaults.ts';
 import type { NetworkId } from '../../../model/ids.ts';
 import type {
@@ -46,7 +46,7 @@ export function taskSpecToDocker(spec: TaskSpec): DockerTaskSpec {
   });
 }
 
-/** @param stored the spec before an update: what Docker has no words for stays as it is there. */
+/** @param stored the spec before an update; it supplies the settings that Docker's API cannot express. */
 export function taskSpecFromDocker(
   spec: DockerTaskSpec,
   networks: readonly DockerNetworkAttachment[] | undefined,
@@ -130,7 +130,7 @@ function resourcesFromDocker(
         nanoCpus: given(limits.NanoCPUs),
         memoryBytes: given(limits.MemoryBytes),
         pids: given(limits.Pids),
-        // Clients of older versions do not know of these.
+        // Older clients do not send these fields.
         swapBytes: swap.SwapBytes ?? stored?.limits?.swapBytes,
         swappiness: swap.MemorySwappiness ?? stored?.limits?.swappiness,
         generic: undefined,
@@ -204,7 +204,7 @@ function placementToDocker(placement: Placement): DockerPlacement {
 function placementFromDocker(placement: DockerPlacement = {}, stored: Placement | undefined): Placement {
   return compact<Placement>({
     constraints: placement.Constraints ?? [],
-    // Docker ignores a preference that is no spread.
+    // Docker ignores preferences other than spread.
     preferences: (placement.Preferences ?? []).flatMap(({ Spread }) =>
       Spread === undefined ? [] : [{ spread: Spread.SpreadDescriptor ?? '' }],
     ),

@@ -1,11 +1,11 @@
-/** The cluster's root certificate, as clients show and compare it. */
+/** Converts the cluster's root certificate to Docker's `TLSInfo`. */
 import { X509Certificate } from 'node:crypto';
 import type { ClusterView } from '../../../model/api.ts';
 import type { TrustInfo } from './objects.ts';
 
 let last: { readonly pem: string; readonly trust: TrustInfo } | null = null;
 
-/** What nodes of the cluster trust. */
+/** The cluster's `TLSInfo`; the last result is cached. */
 export function trustOf({ rootCertificatePem: pem }: Pick<ClusterView, 'rootCertificatePem'>): TrustInfo {
   if (last?.pem !== pem) last = { pem, trust: read(pem) };
   return last.trust;
@@ -20,10 +20,10 @@ function read(pem: string): TrustInfo {
   };
 }
 
-/** DER tag of the version, the only member before the serial number that may be missing. */
+/** The DER tag of the version, the only optional field before the serial number. */
 const VERSION_TAG = 0xa0;
 
-/** The issuer's name in DER: after version, serial number and signature algorithm of the signed part. */
+/** The issuer name as DER. In TBSCertificate it follows the version, serial number and signature algorithm. */
 function issuerOf(certificate: Buffer): Buffer {
   const signed = element(certificate, element(certificate, 0).start);
   let at = signed.start;

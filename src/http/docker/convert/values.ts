@@ -1,4 +1,4 @@
-/** Small values on the way between swarmd's specs and Docker's JSON. */
+/** Helpers for converting between swarmd's specs and Docker's JSON. */
 import { isDeepStrictEqual } from 'node:util';
 
 /** An object without the members that are undefined. */
@@ -6,17 +6,17 @@ export function compact<T extends object>(members: { readonly [K in keyof T]: T[
   return Object.fromEntries(Object.entries(members).filter(([, value]) => value !== undefined)) as T;
 }
 
-/** The list, or undefined when there is nothing in it: Docker leaves out what is empty. */
+/** Returns undefined for an empty list, like Go's `omitempty`. */
 export function some<T>(items: readonly T[] | undefined): readonly T[] | undefined {
   return items === undefined || items.length === 0 ? undefined : items;
 }
 
-/** The object, or undefined when it has no members. */
+/** Returns undefined for an empty object. */
 export function filled<T extends object>(value: T | undefined): T | undefined {
   return value === undefined || Object.keys(value).length === 0 ? undefined : value;
 }
 
-/** The value, or undefined when it is Go's empty value. */
+/** Returns undefined for Go's zero value. */
 export function given<T extends string | number | boolean>(value: T | undefined): T | undefined {
   return value === '' || value === 0 || value === false ? undefined : value;
 }
@@ -34,11 +34,13 @@ export function milliseconds(ns: number | undefined): number | undefined {
 }
 
 const DAY_MS = 86_400_000;
-/** Long lists tell times of few days: their dates by number of the day. */
+/** Caches formatted dates by day number; the timestamps of a long list span few days. */
 const dates = new Map<number, string>();
 const DATES_MAX = 1_000;
 
-/** Wall-clock milliseconds as Docker writes times. Long lists hold tens of thousands: `Date` alone takes ten times as long. */
+/**
+ * Formats Unix milliseconds as RFC 3339. Ten times faster than `Date`, which matters for lists with tens of thousands.
+ */
 export function timestamp(ms: number): string {
   const day = Math.floor(ms / DAY_MS);
   const date = dates.get(day) ?? rememberDate(day);
@@ -59,8 +61,8 @@ const two = (value: number): string => (value < 10 ? `0${value}` : `${value}`);
 const three = (value: number): string => (value < 100 ? `0${two(value)}` : `${value}`);
 
 /**
- * The stored value where Docker's words for it are those of the new one: what swarmd alone can say survives, and
- * nothing changes that the client did not change.
+ * Returns `stored` if it has the same Docker representation as `next`. This preserves settings that only swarmd has,
+ * and changes nothing that the client did not change.
  */
 export function settled<T>(stored: T | undefined, next: T, write: (value: T) => unknown): T {
   return stored !== undefined && isDeepStrictEqual(write(stored), write(next)) ? stored : next;

@@ -1,8 +1,7 @@
 /**
- * Creates containers whose networks include one of the cluster. From API 1.44 on, clients such as Compose name all
- * networks in that request; the container is then created on the first and connected to the others.
- *
- * Invariant: a container that could not be connected is removed again.
+ * Creates containers on several networks, at least one of them a cluster network. From API 1.44 on, clients such as
+ * Compose list all networks in the create request; the container is created on the first and connected to the others.
+ * If connecting fails, the container is removed.
  */
 import { SwarmdError } from '../../../base/errors.ts';
 import { type CreateBody, createAttached, removeContainer } from './attached-run.ts';
@@ -16,7 +15,7 @@ function withBody(request: DockerRequest, body: object): DockerRequest {
   return { ...request, body: Buffer.from(JSON.stringify(body)) };
 }
 
-/** Null: all networks are the engine's. `url` is the request's path and query, without the version. */
+/** Returns null if all networks belong to the engine. `url` is the request's path and query, without the version. */
 export async function createOnClusterNetworks(
   swarm: SwarmCalls,
   engine: EngineProxy,
@@ -28,7 +27,7 @@ export async function createOnClusterNetworks(
   const mode = asked.HostConfig?.NetworkMode ?? '';
   const ref = await startNetworkRef(swarm, engine, request, mode);
   const names = Object.keys(asked.NetworkingConfig?.EndpointsConfig ?? {});
-  // A single entry describes the first network, whatever it calls it.
+  // A single entry describes the first network, whatever its key.
   const others = names.length > 1 ? names.filter((name) => name !== mode) : [];
   const refs = await Promise.all(others.map((name) => startNetworkRef(swarm, engine, request, name)));
   if (ref === null && refs.every((one) => one === null)) return null;

@@ -1,9 +1,9 @@
 /**
- * New containers on attachable networks of the cluster: `docker run --network NETWORK`.
+ * Creates containers on attachable cluster networks: `docker run --network NETWORK`.
  *
- * The engine knows none of these networks, and the managers give addresses to containers that exist. So the container is
- * made without its network, and put on it before anybody hears that it is there.
- * Invariant: what could not join is removed again.
+ * The engine does not know these networks, and the managers allocate addresses only to existing containers. So the
+ * container is created without its network and connected before the client gets the response. If connecting fails, the
+ * container is removed.
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -25,11 +25,11 @@ import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerResponse, DockerRequest, SwarmCalls } from '../request.ts';
 
-/** Time a new container has to come onto its network, milliseconds. */
+/** How long a new container may take to join its network. */
 export const JOIN_WAIT_MS = 20_000;
 const JOIN_POLL_MS = 50;
 const CLEAN_UP_MS = 10_000;
-/** The engine's network of containers that ask for none. */
+/** The engine's default network. */
 const DEFAULT_NETWORK = 'bridge';
 
 interface Endpoint {
@@ -37,7 +37,7 @@ interface Endpoint {
   readonly Aliases?: readonly string[] | null;
 }
 
-/** What is changed of a request to make a container; the rest goes to the engine as it is. */
+/** The fields of a create request that are rewritten; the rest is passed to the engine unchanged. */
 export interface CreateBody {
   readonly Labels?: Readonly<Record<string, string>> | null;
   readonly HostConfig?: {
@@ -52,23 +52,24 @@ interface EngineNetwork {
   readonly IPAM?: { readonly Config?: readonly { readonly Gateway?: string }[] | null };
 }
 
-/** What a container is made with. */
+/** The inputs for creating an attached container. */
 interface Wish {
   readonly swarm: SwarmCalls;
   readonly engine: EngineProxy;
   readonly request: DockerRequest;
-  /** Path and query of the request, without its version. */
+  /** The request's path and query, without the version. */
   readonly url: string;
-  /** The cluster's network. */
+  /** The cluster network's ID or name. */
   readonly ref: string;
 }
 
-/** Makes the container that `request` describes, on the network `ref` of the cluster. */
+/** Creates the container that `request` describes, on the cluster network `ref`. */
 export async function createAttached(wish: Wish): Promise<DockerResponse> {
   const { swarm, engine, request } = wish;
   const body = JSON.parse(request.body.toString()) as CreateBody;
   const { nodeId } = await swarm.info(request.signal);
-  // The gateway answers for services. On the first container of a node the network is only made for it.
+  // The gateway is the container's DNS server. A node gets one only with its first container, which is therefore
+  // created twice.
   const known = await gatewaysOf(engine, wish.ref, request);
   const first = await attach(wish, nodeId, body, known);
   if (first.status !== 201 || known.length > 0) return first.answer;
@@ -134,7 +135,7 @@ async function attach(
   } catch (error) {
     await removeContainer(engine, id, version);
     await leave(wish, nodeId, id);
-    // Told that something is not found, docker's client would fetch the image.
+    // After a 404, Docker's client would pull the image.
     const isUnknown = error instanceof SwarmdError && error.code === 'NOT_FOUND';
     throw isUnknown ? new DockerError(400, `network ${mode} not found`) : error;
   }
@@ -148,7 +149,7 @@ async function dnsOptions(own: readonly string[]): Promise<readonly string[]> {
   return options.length > 0 ? options : parseResolvConf(await read('/etc/resolv.conf')).options;
 }
 
-/** Waits until the container is on a network that it was not made with; gives the engine's name of it. */
+/** Waits until the container is on a network other than the default, and returns the engine's name for it. */
 async function joined(
   engine: EngineProxy,
   id: string,
@@ -164,11 +165,11 @@ async function joined(
   }
   throw new DockerError(
     503,
-    `the container could not join network ${network} within ${JOIN_WAIT_MS / 1_000} s; the log of this node's swarmd says why`,
+    `the container could not join network ${network} within ${JOIN_WAIT_MS / 1_000} s; see the log of this node's swarmd`,
   );
 }
 
-/** This node's addresses on a network of the cluster that it takes part in. */
+/** This node's gateway addresses on a cluster network; empty if the node is not on it. */
 async function gatewaysOf(
   engine: EngineProxy,
   networkId: string,
@@ -185,12 +186,12 @@ function gatewaysIn(network: EngineNetwork | null): readonly string[] {
   return gateways.filter((gateway) => /^[\d.]+$/.test(gateway));
 }
 
-/** Removes a container, whether or not the caller is still there. */
+/** Removes a container, even if the client has disconnected. */
 export async function removeContainer(engine: EngineProxy, id: string, version: number): Promise<void> {
   await engine.remove(`/containers/${id}?force=1&v=1`, version, AbortSignal.timeout(CLEAN_UP_MS));
 }
 
-/** Takes a container that is gone off the network; the node finds out by itself where that fails. */
+/** Disconnects a removed container. If this fails, the node notices the removal by itself. */
 async function leave({ swarm, ref }: Wish, node: string, container: string): Promise<void> {
   await swarm
     .call('network.disconnect', { ref, node, container }, AbortSignal.timeout(CLEAN_UP_MS))

@@ -1,5 +1,6 @@
 /**
- * The cluster's networks in the engine's container API. The engine knows only the bridges that carry them on this node.
+ * Presents cluster networks in the engine's container API. The engine knows only the bridges that carry them on this
+ * node.
  *
  * Invariant: no request fails because the managers do not respond.
  */

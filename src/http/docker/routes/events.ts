@@ -1,4 +1,4 @@
-/** `/events`: the cluster's beside those of the node's engine, as they happen. */
+/** `/events`: streams cluster events merged with those of the node's engine. */
 import { Readable } from 'node:stream';
 import type { ClusterEvent } from '../../../model/api.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
@@ -12,11 +12,11 @@ const swarmKinds = ['config', 'network', 'node', 'secret', 'service'] as const;
 const engineKinds = ['builder', 'container', 'daemon', 'image', 'plugin', 'volume'] as const;
 const filterKeys = [...swarmKinds, ...engineKinds, 'event', 'label', 'scope', 'type'];
 
-/** Bytes that may wait for a slow client; then its stream is broken off rather than thinned out. */
+/** The most bytes buffered for a slow client. Beyond that the stream is closed rather than dropping events. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** Streams events, one JSON object a line, from `since` to `until` (for ever without one). */
+/** Streams events, one JSON object per line, from `since` to `until` (indefinitely without it). */
 export async function followEvents(
   feed: EventFeed,
   engine: EngineProxy | null,
@@ -43,7 +43,7 @@ export async function followEvents(
   if (engine !== null && asksEngine(filters)) {
     sources.push(engineEvents(engine, request, push));
   }
-  // Its headers and first events are out before anything happens: a client waits for them.
+  // Not awaited: the client must get the headers and past events without waiting for new ones.
   void Promise.all(sources).then(() => stream.push(null));
   return stream;
 }
@@ -74,7 +74,7 @@ function clusterEvents(feed: EventFeed, { sinceMs, untilMs, signal, write }: Spa
   });
 }
 
-/** The engine's events in whole lines. An engine that goes away ends its part of the stream alone. */
+/** Forwards the engine's events in whole lines. If the engine goes away, the rest of the stream continues. */
 async function engineEvents(
   engine: EngineProxy,
   { query, version, signal }: DockerRequest,
@@ -94,7 +94,7 @@ async function engineEvents(
       rest = bytes.subarray(end);
     }
   } catch {
-    // The cluster's events go on.
+    // Cluster events continue without the engine.
   }
 }
 
@@ -116,7 +116,7 @@ function isSwarmKind(type: string): boolean {
   return swarmKinds.some((kind) => kind === type);
 }
 
-/** Whether the event is one the client asked for: by name or id, where it names objects. */
+/** Whether the event passes the filters. Objects match by name or ID prefix. */
 function matches(event: ClusterEvent, filters: Filters): boolean {
   if (engineKinds.some((kind) => filters.has(kind))) return false;
   const named = swarmKinds.filter((kind) => filters.has(kind));

@@ -7,7 +7,7 @@ import { type DockerRequest, flag, param } from '../request.ts';
 /** Media types of log streams. */
 export const MULTIPLEXED = 'application/vnd.docker.multiplexed-stream';
 export const RAW = 'application/vnd.docker.raw-stream';
-/** The version that began to tell the two apart. */
+/** The first API version that distinguishes the two media types. */
 const MEDIA_TYPES_VERSION = 42;
 
 const STDOUT = 1;
@@ -21,7 +21,7 @@ export interface LogOptions {
   readonly stdout: boolean;
   readonly stderr: boolean;
   readonly timestamps: boolean;
-  /** Which node, service and task wrote a line, before it. Docker's command fails at a line without. */
+  /** Prefix each line with its node, service and task. The docker CLI fails on a line without that prefix. */
   readonly details: boolean;
 }
 
@@ -36,7 +36,7 @@ export function logOptions({ query }: Pick<DockerRequest, 'query'>): LogOptions 
   throw new DockerError(400, 'Bad parameters: you must choose at least one stream');
 }
 
-/** What to ask swarmd's own API for. */
+/** Converts the request to the parameters of `service.logs`. */
 export function logParams({ params, query }: Pick<DockerRequest, 'params' | 'query'>): ServiceLogsParams {
   return {
     ref: params['id'] ?? '',
@@ -47,16 +47,16 @@ export function logParams({ params, query }: Pick<DockerRequest, 'params' | 'que
 }
 
 function tailOf(text: string): number | null {
-  // Docker takes what is no number for all lines.
+  // Docker treats anything but a number as "all".
   return /^\d+$/.test(text) ? Number(text) : null;
 }
 
-/** Seconds since 1970 with fractions, or a date; null for the beginning. */
+/** Parses Unix seconds or a date to milliseconds; null if the parameter is unset or 0. */
 export function timeOf(text: string | undefined): number | null {
   if (text === undefined || text === '' || text === '0') return null;
   const ms = /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
   if (Number.isNaN(ms))
-    throw new DockerError(400, `invalid value for "since": ${JSON.stringify(text)} is no time`);
+    throw new DockerError(400, `invalid value for "since": ${JSON.stringify(text)} is not a timestamp`);
   return Math.max(0, ms);
 }
 
@@ -64,7 +64,7 @@ export function logMediaType(version: number): string {
   return version < MEDIA_TYPES_VERSION ? RAW : MULTIPLEXED;
 }
 
-/** The lines of a batch as frames, of the streams the client asked for. A terminal's output has no frames. */
+/** Encodes the lines of the requested streams as frames. Terminal output is not framed. */
 export function logFrames(
   batch: Extract<ServiceLogBatch, { kind: 'lines' }>,
   options: LogOptions,
@@ -83,8 +83,8 @@ export function logFrames(
 }
 
 /**
- * What cannot be read, as a line of standard error; null where it cannot be told in a line, for it is about no task.
- * `nowMs`: wall-clock time.
+ * Encodes a notice about unreadable logs as a line on stderr. Returns null if the line would need a task prefix and the
+ * notice has no task. `nowMs` is wall-clock time.
  */
 export function noticeFrame(
   { taskId, nodeId, message }: Extract<ServiceLogBatch, { kind: 'notice' }>,
@@ -111,7 +111,7 @@ function detailsOf(
   return `com.docker.swarm.node.id=${nodeId},com.docker.swarm.service.id=${serviceId},com.docker.swarm.task.id=${taskId} `;
 }
 
-/** What the task wrote, with the newline it wrote. */
+/** The bytes that the task wrote, including the newline if there was one. */
 function bytesOf({ line, bytes, partial }: LogRecord): Buffer {
   const end = partial === true ? '' : '\n';
   return bytes === undefined
@@ -124,7 +124,7 @@ export function errorFrame(message: string): Buffer {
   return frame(SYSTEM_ERROR, Buffer.from(message));
 }
 
-/** Docker's stamps have nine decimals; ours are exact to a microsecond. */
+/** Docker's timestamps have nine decimals; ours are accurate to a microsecond. */
 function nanoTimestamp(ms: number): string {
   const micros = Math.floor((ms - Math.floor(ms)) * 1_000);
   return new Date(ms).toISOString().replace('Z', `${String(micros).padStart(3, '0')}000Z`);

@@ -1,4 +1,4 @@
-/** `/networks`: those of the cluster beside those of the node's own engine. */
+/** `/networks`: cluster networks merged with those of the node's engine. */
 import { systemClock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { containerNames, type InspectedContainer } from '../../../model/attached-container.ts';
@@ -17,11 +17,11 @@ import { nameProblem } from '../convert/service-checks.ts';
 import { compact, filled, given } from '../convert/values.ts';
 
 const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
-/** Marks the bridges that carry the cluster's networks on a node: they are not for users. */
+/** Marks the engine bridges that carry cluster networks, which are hidden from users. */
 const OWN_BRIDGE_LABEL = 'swarmd.network';
 const drivers = ['overlay', 'host', 'bridge', 'macvlan', 'ipvlan', 'null'] as const;
 
-/** What the engine lists. */
+/** A network as the engine lists it. */
 interface EngineNetwork {
   readonly Name?: string;
   readonly Labels?: Readonly<Record<string, string>> | null;
@@ -45,18 +45,18 @@ export async function listNetworks(
     ({ Labels }) => !Object.hasOwn(Labels ?? {}, OWN_BRIDGE_LABEL),
   );
   const names = new Set(visible.map(({ Name }) => Name));
-  // The host's own network is one, whether a service or a container uses it.
+  // List the host network only once, although both the cluster and the engine have it.
   const shown = own.filter(({ spec }) => spec.driver !== 'host' || !names.has(spec.name));
   return [...shown.map(networkToDocker), ...visible];
 }
 
 const HOST = 'host';
-/** Networks that every engine has, and no service but those of the host's own can use. */
+/** The networks that every engine has. Services can use only `host`. */
 const predefined: readonly string[] = ['bridge', HOST, 'none'];
 
 /**
- * Targets of a service as ids of the cluster's networks. Clients name the host's own network by the id that the engine
- * gave it, or by name; the cluster's network for it is made when the first service asks.
+ * Resolves a service's network targets to cluster network IDs. Clients refer to the host network by name or by the
+ * engine's ID; its cluster object is created on first use.
  */
 export async function resolveTargets(
   swarm: SwarmCalls,
@@ -106,7 +106,7 @@ async function makeHostNetwork(swarm: SwarmCalls, signal: AbortSignal): Promise<
   return id;
 }
 
-/** The cluster's networks; none on a worker, which lists its own alone as Docker does. */
+/** The cluster's networks; empty on a worker, which lists only local networks, as in Docker. */
 async function clusterNetworks(swarm: SwarmCalls, signal: AbortSignal): Promise<readonly Network[]> {
   try {
     return await swarm.call('network.list', { stack: null }, signal);
@@ -125,13 +125,13 @@ function isWanted({ id, spec }: Network, filters: Filters): boolean {
     matchesOne(filters, 'driver', spec.driver) &&
     matchesOne(filters, 'scope', 'swarm') &&
     matchesOne(filters, 'type', 'custom') &&
-    // Whether a network of the cluster is used, one node cannot tell.
+    // One node cannot know whether a cluster network is unused.
     matchesOne(filters, 'dangling', 'false') &&
     matchesLabels(filters, 'label', spec.labels)
   );
 }
 
-/** The cluster's network of that id or name; null: the engine may have one. */
+/** Finds a cluster network by ID or name. On null, the engine may still have one. */
 export async function findNetwork(
   swarm: SwarmCalls,
   { params, signal }: Pick<DockerRequest, 'params' | 'signal'>,
@@ -145,7 +145,7 @@ export async function findNetwork(
   }
 }
 
-/** `docker service create --network host` asks for it in the swarm's scope, before the cluster has an object for it. */
+/** `docker service create --network host` looks for `host` in swarm scope before the cluster has an object for it. */
 export async function hostNetworkForServices(
   engine: EngineProxy,
   { params, query, version, signal }: DockerRequest,
@@ -160,8 +160,8 @@ export function networkNotFound(id: string): DockerError {
 }
 
 /**
- * What the cluster knows the network by that a container is to join or leave; null: it is one of the engine's. A worker
- * cannot look it up: there it is the cluster's where the engine has none.
+ * The cluster's reference for the network in a connect or disconnect request; null for an engine network. A worker
+ * cannot look it up, so it assumes a cluster network if the engine has none.
  */
 export async function clusterNetworkRef(
   swarm: SwarmCalls,
@@ -175,7 +175,7 @@ export async function clusterNetworkRef(
   return (await engine.json(`/networks/${encodeURIComponent(id)}`, version, signal)) === null ? id : null;
 }
 
-/** Puts a container of this node on a network of the cluster, or takes it off. */
+/** Connects a container on this node to a cluster network, or disconnects it. */
 export async function connectContainer(
   swarm: SwarmCalls,
   engine: EngineProxy,
@@ -203,8 +203,7 @@ export async function connectContainer(
 }
 
 /**
- * What the cluster knows the network by that a new container is to start on; null: it is one of the engine's. Refuses one
- * that is for services alone.
+ * The cluster's reference for a new container's network; null for an engine network. Throws if it is not attachable.
  */
 export async function startNetworkRef(
   swarm: SwarmCalls,
@@ -213,7 +212,7 @@ export async function startNetworkRef(
   mode: string,
 ): Promise<string | null> {
   if (['', 'default', ...predefined].includes(mode) || mode.startsWith('container:')) return null;
-  // The engine's own need no leader.
+  // Check the engine first, so that its networks work without a leader.
   if ((await engine.json(`/networks/${encodeURIComponent(mode)}`, version, signal)) !== null) return null;
   if ((await swarm.info(signal)).role === 'worker') return mode;
   const network = await findNetwork(swarm, { params: { id: mode }, signal });
@@ -226,7 +225,7 @@ export async function startNetworkRef(
   );
 }
 
-/** Whether a request asks for a network of the cluster. */
+/** Whether a create request is for a cluster network. */
 export function isClusterNetwork({ Driver, Scope, Ingress }: DockerNetworkCreate): boolean {
   return Driver === 'overlay' || Scope === 'swarm' || Ingress === true;
 }
@@ -256,7 +255,7 @@ export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): 
   return { status: 201, body: { Id: id, Warning: '' } };
 }
 
-/** Settings of address management that have no effect here: nodes choose their own IPv6 gateways, for one. */
+/** The IPAM settings that are only echoed and have no effect; for example, nodes choose their own IPv6 gateways. */
 function networkEcho({ IPAM: ipam = {} }: DockerNetworkCreate): object {
   const six = ipam.Config?.find(({ Subnet }) => Subnet?.includes(':') === true);
   const IPv6Config = filled(compact<object>({ IPRange: given(six?.IPRange), Gateway: given(six?.Gateway) }));
@@ -265,7 +264,7 @@ function networkEcho({ IPAM: ipam = {} }: DockerNetworkCreate): object {
 
 function networkFromDocker(asked: DockerNetworkCreate): NetworkSpec {
   const { encrypted, ...others } = asked.Options ?? {};
-  // The option counts by being there, as the docker CLI writes it. Any other value is kept, to be read back.
+  // The docker CLI enables the option with an empty value. Other values are kept so that clients read them back.
   const driverOptions = [undefined, '', 'false'].includes(encrypted) ? others : asked.Options;
   const configs = asked.IPAM?.Config ?? [];
   const six = configs.filter(({ Subnet }) => Subnet?.includes(':') === true);
@@ -295,7 +294,7 @@ function driverOf(name: string): NetworkDriver {
   throw new DockerError(400, `network driver ${name} is not known to swarmd; use ${drivers.join(', ')}`);
 }
 
-/** What swarmd would have to ignore. */
+/** Rejects settings that swarmd would otherwise silently ignore. */
 function refuseUnsupported(asked: DockerNetworkCreate, fours: number, sixes: number): void {
   const { IPAM: ipam = {} } = asked;
   if (fours > 1 || sixes > 1)
@@ -303,7 +302,7 @@ function refuseUnsupported(asked: DockerNetworkCreate, fours: number, sixes: num
   if (asked.ConfigOnly === true || given(asked.ConfigFrom?.Network) !== undefined) {
     throw new DockerError(
       400,
-      'networks made from a configuration are not supported by swarmd; give the options',
+      'config-only networks and ConfigFrom are not supported by swarmd; give the options',
     );
   }
   if ((given(ipam.Driver) ?? 'default') !== 'default') {

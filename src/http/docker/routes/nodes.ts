@@ -1,4 +1,4 @@
-/** `/nodes`. */
+/** The `/nodes` routes. */
 import type { NodeView } from '../../../model/api.ts';
 import { isNodeUp } from '../../../model/objects.ts';
 import type { NodeSpec } from '../../../model/spec.ts';

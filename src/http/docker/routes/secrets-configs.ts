@@ -1,4 +1,4 @@
-/** `/secrets` and `/configs`: the same but for their names, and that a secret's payload is never told. */
+/** The `/secrets` and `/configs` routes. They are the same, except that a secret's payload is never returned. */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { Config, Secret } from '../../../model/objects.ts';
 import type { ConfigSpec } from '../../../model/spec.ts';
@@ -29,7 +29,10 @@ export async function listSecrets(swarm: SwarmCalls, request: DockerRequest): Pr
   return secrets.filter(matching(request)).map(payloadToDocker);
 }
 
-/** Docker's list of configs has their payloads, which can be hundreds of megabytes: they are read as they are sent. */
+/**
+ * Docker's config list includes the payloads, which can total hundreds of megabytes, so they are fetched while
+ * streaming.
+ */
 export async function listConfigs(
   swarm: SwarmCalls,
   request: DockerRequest,
@@ -39,7 +42,7 @@ export async function listConfigs(
   return inFull(configs.filter(matching(request)), swarm, signal);
 }
 
-/** Configs whose payloads are read together. */
+/** How many payloads are fetched concurrently. */
 const READ_AT_ONCE = 8;
 
 async function* inFull(
@@ -51,7 +54,7 @@ async function* inFull(
     try {
       return [payloadToDocker(await swarm.call('config.inspect', { ref: id }, signal))];
     } catch (error) {
-      // It was removed since.
+      // It was removed after it was listed.
       if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return [];
       throw error;
     }
@@ -61,7 +64,7 @@ async function* inFull(
   }
 }
 
-/** What the request's filters let through. */
+/** A predicate for the request's filters. */
 function matching({ query }: DockerRequest): (object: Secret | Config) => boolean {
   const filters = parseFilters(param(query, 'filters'), ['id', 'label', 'name', 'names']);
   return ({ id, spec }) =>

@@ -1,4 +1,4 @@
-/** `/services`. */
+/** The `/services` routes. */
 import type { ServiceView } from '../../../model/api.ts';
 import type { NetworkId } from '../../../model/ids.ts';
 import { volumeAffinityWarning } from '../../../model/placement/local-volumes.ts';
@@ -25,7 +25,7 @@ import { forVersion } from '../versions.ts';
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime'] as const;
 
-/** Services with counts of their tasks from 1.41 on. */
+/** The first API version whose service list can include task counts. */
 const STATUS_VERSION = 41;
 
 /** Yields the services of a list one by one. */
@@ -75,13 +75,13 @@ export async function createService(
   return { status: 201, body: { ID: id, Warnings: warning === null ? null : [warning] } };
 }
 
-/** What the client gives the nodes to pull the image with. */
+/** The registry credentials that the client sent for pulling the image. */
 function credentialsOf({ headers }: DockerRequest): { readonly registryAuth?: string } {
   const registryAuth = headers['x-registry-auth'];
   return typeof registryAuth === 'string' && registryAuth !== '' ? { registryAuth } : {};
 }
 
-/** The spec with its networks named by the cluster's ids. */
+/** Resolves the spec's network targets to cluster network IDs. */
 async function withNetworks(
   swarm: SwarmCalls,
   engine: EngineProxy | null,
@@ -99,7 +99,7 @@ async function withNetworks(
   return { ...spec, task: { ...spec.task, networks: resolved } };
 }
 
-/** Docker gives a name to a service without one. */
+/** Generates a name for an unnamed service, as Docker does. */
 function inventedName(): string {
   const words = ['brave', 'calm', 'eager', 'gentle', 'keen', 'lucid', 'quiet', 'vivid'];
   const word = words[Math.floor(Math.random() * words.length)] ?? 'calm';
@@ -114,7 +114,7 @@ async function check(
 ): Promise<void> {
   checkService(spec, asked.UpdateConfig !== undefined);
   const { secrets, configs } = spec.task.container;
-  // swarmd would find them by name, where Docker takes the id alone.
+  // swarmd would resolve these by name, but Docker accepts only IDs.
   for (const [kind, references] of [
     ['secret', secrets],
     ['config', configs],

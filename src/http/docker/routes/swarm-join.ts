@@ -1,4 +1,4 @@
-/** `/swarm/init` and `/swarm/join`: a daemon that is in no cluster makes one, or enters one. */
+/** The `/swarm/init` and `/swarm/join` routes. */
 import { sleep, systemClock } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
@@ -13,10 +13,10 @@ import { given, some } from '../convert/values.ts';
 const ALREADY_MEMBER =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
 
-/** What the docker CLI sends when its user says nothing: then the daemon's own options hold. */
+/** The docker CLI's default, which is treated as unset so that the daemon's own option applies. */
 const CLIENTS_LISTEN = '0.0.0.0:2377';
 
-/** As long as Docker waits for a node that joins. */
+/** The same join timeout as Docker's. */
 const REGISTRATION_MS = 20_000;
 const REGISTRATION_POLL_MS = 25;
 
@@ -90,8 +90,8 @@ export async function joinSwarm(swarm: SwarmCalls, request: DockerRequest): Prom
 }
 
 /**
- * Waits until the leader has written what the node says of itself. Clients read the node next and update it, which fails
- * if that write comes in between. The node is a member either way, so a slow one is answered for in the end.
+ * Waits until the leader has stored the node's description. Clients typically read and update the node next, which
+ * conflicts if that write comes in between. On timeout it returns anyway, because the node is already a member.
  */
 async function untilRegistered(swarm: SwarmCalls, signal: AbortSignal): Promise<void> {
   const clock = systemClock();
@@ -102,7 +102,7 @@ async function untilRegistered(swarm: SwarmCalls, signal: AbortSignal): Promise<
 
 async function isRegistered(swarm: SwarmCalls, signal: AbortSignal): Promise<boolean> {
   const { role, nodeId, managers } = await swarm.info(signal);
-  // It has left again meanwhile.
+  // The node has left in the meantime.
   if (role === 'none') return true;
   // The list of managers is the first message of a session, which opens after that write.
   if (managers.length === 0) return false;

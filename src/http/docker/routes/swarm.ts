@@ -1,4 +1,4 @@
-/** `/swarm`: the cluster, its settings and its tokens. */
+/** The `/swarm` routes: the cluster, its settings and its tokens. */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { ClusterView } from '../../../model/api.ts';
 import { DATA_PATH_PORT, defaultClusterSpec } from '../../../model/defaults.ts';
@@ -17,7 +17,7 @@ import { type DockerSwarmSpec, swarmSpec, unlockRequest } from '../schema.ts';
 import { trustOf } from '../convert/trust.ts';
 import { compact, filled, given, milliseconds, nanoseconds, timestamp } from '../convert/values.ts';
 
-/** Docker's settings of its consensus; swarmd's are not for users to set. */
+/** Docker's default Raft settings, reported as constants; swarmd's are not configurable. */
 const raftSettings = {
   SnapshotInterval: 10_000,
   KeepOldSnapshots: 0,
@@ -29,7 +29,7 @@ const raftSettings = {
 const NINETY_DAYS_MS = 90 * 86_400_000;
 const CONFLICT_ATTEMPTS = 5;
 const SWARM_NAME = 'default';
-/** Docker's own; clients send it as the default. */
+/** Docker's VXLAN port, which clients send as their default. */
 export const DOCKERS_DATA_PATH_PORT = 4789;
 
 export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
@@ -57,7 +57,7 @@ export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
   };
 }
 
-/** The settings as asked for; what a client leaves out stays as it is in `stored`. */
+/** Converts the requested settings; omitted ones keep their value from `stored`. */
 export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec): ClusterSpec {
   requireSupported(spec);
   const log = spec.TaskDefaults?.LogDriver;
@@ -90,13 +90,13 @@ export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec
   });
 }
 
-/** What swarmd would have to ignore. */
+/** Rejects settings that swarmd would otherwise silently ignore. */
 function requireSupported(spec: DockerSwarmSpec): void {
   for (const [name, value] of Object.entries(spec.Raft ?? {})) {
     const fixed = raftSettings[name as keyof typeof raftSettings];
-    // Zero is what a client sends that has no opinion.
+    // Clients send zero for an unset value.
     if (value === fixed || value === 0) continue;
-    throw new DockerError(400, `swarmd sets ${name} of its consensus itself: it stays ${fixed}`);
+    throw new DockerError(400, `the Raft setting ${name} is not configurable in swarmd: it stays ${fixed}`);
   }
   if ((spec.CAConfig?.ExternalCAs ?? []).length > 0) {
     throw new DockerError(
@@ -106,7 +106,7 @@ function requireSupported(spec: DockerSwarmSpec): void {
   }
 }
 
-/** The cluster without its tokens, as `/info` tells it. */
+/** The cluster without its tokens, as in `/info`. */
 export function clusterToDocker(cluster: ClusterView): object {
   const { meta, spec } = cluster;
   const isDefaultPool = spec.defaultAddressPool.join() === defaultClusterSpec.defaultAddressPool.join();
@@ -150,7 +150,7 @@ export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Pr
   return { status: 200 };
 }
 
-/** `ForceRotate`: a client asks for a new root by changing it. */
+/** The stored `ForceRotate` counter. A client requests a new root by changing it. */
 function rotationCounter(spec: ClusterSpec): number {
   const { ForceRotate: counter } = echoOf(spec);
   return typeof counter === 'number' ? counter : 0;
@@ -161,7 +161,7 @@ function asksForNewRoot({ CAConfig: ca = {} }: DockerSwarmSpec, stored: ClusterS
   return counter !== rotationCounter(stored) || given(ca.SigningCACert) !== undefined;
 }
 
-/** Written only after the rotation has begun, so that a client whose rotation was refused can ask again. */
+/** Stores the counter only after the rotation has started, so that a client can retry a rejected rotation. */
 async function keepRotationCounter(
   swarm: SwarmCalls,
   asked: DockerSwarmSpec,

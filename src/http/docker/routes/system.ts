@@ -1,4 +1,6 @@
-/** `/_ping`, `/version` and `/info`: the node's engine where there is one, with swarmd's cluster in it. */
+/**
+ * `/_ping`, `/version` and `/info`: the engine's response, if there is an engine, merged with swarmd's cluster state.
+ */
 import { arch, availableParallelism, hostname, platform, release, totalmem } from 'node:os';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { InfoView } from '../../../model/api.ts';
@@ -12,7 +14,7 @@ import {
 } from '../request.ts';
 import { clusterToDocker } from './swarm.ts';
 
-/** Docker's names of the architectures that Node names otherwise. */
+/** Docker's names for the architectures that Node names differently. */
 const goArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 const machineArchitectures: Readonly<Record<string, string>> = {
   x64: 'x86_64',
@@ -23,14 +25,14 @@ const machineArchitectures: Readonly<Record<string, string>> = {
 export const API_VERSION = `1.${VERSION_MAX}`;
 const API_VERSION_MIN = `1.${VERSION_MIN}`;
 
-/** What every answer says of the server. */
+/** Headers sent with every response. */
 export const serverHeaders: Readonly<Record<string, string>> = {
   'Api-Version': API_VERSION,
   'Docker-Experimental': 'false',
   Ostype: platform(),
 };
 
-/** Headers of a ping, by which clients choose version and builder. */
+/** The ping headers, from which clients choose an API version and builder. */
 export async function pingHeaders(
   swarm: SwarmCalls,
   engine: EngineProxy | null,
@@ -98,7 +100,7 @@ export async function version(
   };
 }
 
-/** What a node without an engine says of the machine. */
+/** The `/info` fields for a node without an engine. */
 function machineInfo(info: InfoView): object {
   return {
     ID: info.nodeId,
@@ -179,7 +181,7 @@ async function swarmInfo(swarm: SwarmCalls, own: InfoView, signal: AbortSignal):
       Cluster: clusterToDocker(cluster),
     };
   } catch (error) {
-    // A manager without a leader still says what it is, and what is wrong.
+    // A manager without a leader still reports its own state, with the error.
     if (!(error instanceof SwarmdError)) throw error;
     return { ...base, Error: error.message };
   }

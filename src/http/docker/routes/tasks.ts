@@ -1,4 +1,4 @@
-/** `/tasks`. */
+/** The `/tasks` routes. */
 import type { ServiceView } from '../../../model/api.ts';
 import { isUpToDate } from '../../../model/task-currency.ts';
 import type { Task } from '../../../model/objects.ts';
@@ -67,7 +67,7 @@ function isWanted(task: Task, filters: Filters): boolean {
   );
 }
 
-/** `_up-to-date`: only tasks made from the present spec. The progress of updates needs it. */
+/** The `_up-to-date` filter: only tasks of the current spec. The docker CLI uses it to show update progress. */
 async function currentTasks(
   swarm: SwarmCalls,
   filters: Filters,

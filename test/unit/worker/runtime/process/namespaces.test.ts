@@ -267,7 +267,7 @@ test('what a process can never have is refused with its service', () => {
     [{ tty: true }, /container\.tty: a process task cannot have a terminal.*use runtime docker/],
     [{ capabilityAdd: ['NET_ADMIN'] }, /has the capabilities of its user/],
     [{ sysctls: { a: 'b' } }, /shares the kernel settings of its node/],
-    [{ mounts: [volume] }, /has no volumes; bind a folder of its node/],
+    [{ mounts: [volume] }, /has no volumes; bind a directory of its node/],
     [{ artifacts: [{ source: 'config:app' }] }, /uses no config app; add it to its configs/],
   ] as const) {
     assert.match(reasonOf(container), message);
@@ -275,5 +275,5 @@ test('what a process can never have is refused with its service', () => {
   const logDriver = (name: string, options = {}) => ({ logDriver: { name, options } });
   assert.equal(reasonOf({}, logDriver('local', { 'max-size': '5m', 'max-file': '2' })), '');
   assert.match(reasonOf({}, logDriver('syslog')), /is kept in files .* not by syslog/);
-  assert.match(reasonOf({}, logDriver('local', { mode: 'x' })), /"mode=x" is none of max-size/);
+  assert.match(reasonOf({}, logDriver('local', { mode: 'x' })), /invalid option "mode=x": use max-size/);
 });
