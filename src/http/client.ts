@@ -47,9 +47,9 @@ type Route = (Target | Pick<RequestOptions, 'createConnection'>) &
   Partial<ClientCertificates> & { readonly agent?: Agent | false; readonly servername?: string };
 
 /** How long an idle connection is kept; far below the daemon's own idle timeout. */
-const KEPT_MS = 1_000;
+const IDLE_TIMEOUT_MS = 1_000;
 /** The largest response body accepted. */
-const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
 /** The longest line accepted in a log stream. */
 const LINE_CHARACTERS_MAX = 32 * 1024 * 1024;
 
@@ -64,10 +64,10 @@ export function connectApi(host: string, transport?: Transport): ApiClient & { c
   const target = routeTo(host, transport);
   const agent = new (clientOf(target).Agent)({
     keepAlive: true,
-    timeout: KEPT_MS,
+    timeout: IDLE_TIMEOUT_MS,
   });
-  const kept = 'createConnection' in target ? target : { ...target, agent };
-  let answeredMs = 0;
+  const pooled = 'createConnection' in target ? target : { ...target, agent };
+  let lastResponseMs = 0;
   const stop = new AbortController();
   return {
     async call<M extends ApiMethod>(
@@ -78,12 +78,12 @@ export function connectApi(host: string, transport?: Transport): ApiClient & { c
       const either = AbortSignal.any([signal, stop.signal]);
       // Drop stale connections: idle timers do not fire while this process is blocked, as by a credential helper's
       // prompt.
-      if (performance.now() - answeredMs > KEPT_MS)
+      if (performance.now() - lastResponseMs > IDLE_TIMEOUT_MS)
         for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
-      const answer = await post(kept, host, method, params, either);
-      const value = await readJson(answer, host, either);
-      answeredMs = performance.now();
-      if (answer.statusCode !== 200) throw errorOf(value, answer.statusCode ?? 0);
+      const response = await post(pooled, host, method, params, either);
+      const value = await readJson(response, host, either);
+      lastResponseMs = performance.now();
+      if (response.statusCode !== 200) throw errorOf(value, response.statusCode ?? 0);
       return value as ApiResult<M>;
     },
     serviceLogs: (params, { signal }) => logs(target, host, params, AbortSignal.any([signal, stop.signal])),
@@ -117,13 +117,13 @@ export async function askEngine(
   signal: AbortSignal,
   transport?: Transport,
 ): Promise<{ readonly status: number; readonly body: unknown }> {
-  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const options = { ...routeTo(host, transport), path, headers, signal };
     const call = clientOf(options).request(options, resolve);
     onFailure(call, host, signal, reject);
     call.end();
   });
-  return { status: answer.statusCode ?? 0, body: await readJson(answer, host, signal) };
+  return { status: response.statusCode ?? 0, body: await readJson(response, host, signal) };
 }
 
 async function* logs(
@@ -132,16 +132,17 @@ async function* logs(
   params: ServiceLogsParams,
   signal: AbortSignal,
 ): AsyncGenerator<ServiceLogBatch> {
-  const answer = await post(target, host, LOGS_METHOD, params, signal);
-  if (answer.statusCode !== 200) throw errorOf(await readJson(answer, host, signal), answer.statusCode ?? 0);
+  const response = await post(target, host, LOGS_METHOD, params, signal);
+  if (response.statusCode !== 200)
+    throw errorOf(await readJson(response, host, signal), response.statusCode ?? 0);
   try {
-    for await (const line of readLines(answer, host, signal)) {
+    for await (const line of readLines(response, host, signal)) {
       const record = parseJson(line, host) as ServiceLogBatch | { readonly error: unknown };
       if ('error' in record) throw errorOf(record.error, 500);
       yield record;
     }
   } finally {
-    answer.destroy();
+    response.destroy();
   }
 }
 
@@ -156,10 +157,10 @@ async function openChannel(
     const headers = { connection: 'Upgrade', upgrade: CHANNEL_PROTOCOL };
     const path = `${API_PREFIX}/${CHANNEL_METHOD}`;
     const call = clientOf(target).request({ ...target, method: 'POST', path, headers, signal });
-    call.on('upgrade', (_answer, socket, head) => resolve(new SocketChannel(socket, head)));
-    call.on('response', (answer) => {
-      answer.resume();
-      reject(errorOf(null, answer.statusCode ?? 0));
+    call.on('upgrade', (_response, socket, head) => resolve(new SocketChannel(socket, head)));
+    call.on('response', (response) => {
+      response.resume();
+      reject(errorOf(null, response.statusCode ?? 0));
     });
     onFailure(call, host, signal, reject);
     call.end();
@@ -173,13 +174,13 @@ async function openChannel(
 
 /** Yields the lines of a response. A truncated response throws. */
 async function* readLines(
-  answer: IncomingMessage,
+  response: IncomingMessage,
   host: string,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const decoder = new StringDecoder('utf8');
   let rest = '';
-  for await (const chunk of readChunks(answer, host, signal)) {
+  for await (const chunk of readChunks(response, host, signal)) {
     const lines = (rest + decoder.write(chunk)).split('\n');
     rest = lines.pop() ?? '';
     if (rest.length > LINE_CHARACTERS_MAX)
@@ -191,12 +192,12 @@ async function* readLines(
 
 /** Yields the chunks of a response, converting failures to SwarmdError. */
 async function* readChunks(
-  answer: IncomingMessage,
+  response: IncomingMessage,
   host: string,
   signal: AbortSignal,
 ): AsyncGenerator<Buffer> {
   try {
-    for await (const chunk of answer) yield chunk as Buffer;
+    for await (const chunk of response) yield chunk as Buffer;
   } catch (error) {
     throw signal.aborted ? aborted(signal) : connectionError(host, error);
   }
@@ -247,12 +248,13 @@ function aborted(signal: AbortSignal): SwarmdError {
   return new SwarmdError('CANCELLED', 'the call was cancelled', { cause: signal.reason });
 }
 
-async function readJson(answer: IncomingMessage, host: string, signal: AbortSignal): Promise<unknown> {
+async function readJson(response: IncomingMessage, host: string, signal: AbortSignal): Promise<unknown> {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const chunk of readChunks(answer, host, signal)) {
+  for await (const chunk of readChunks(response, host, signal)) {
     bytes += chunk.length;
-    if (bytes > ANSWER_BYTES_MAX) throw new SwarmdError('RESOURCE_EXHAUSTED', 'the daemon\'s response is too large');
+    if (bytes > RESPONSE_BYTES_MAX)
+      throw new SwarmdError('RESOURCE_EXHAUSTED', "the daemon's response is too large");
     chunks.push(chunk);
   }
   return parseJson(Buffer.concat(chunks).toString('utf8'), host);

@@ -50,7 +50,7 @@ export class MetricsServer {
     this.#clock = options.clock;
     this.#server = createServer(
       { maxHeaderSize: HEADER_BYTES_MAX, connectionsCheckingInterval: NEVER_MS },
-      (request, response) => void answer(request, response, options),
+      (request, response) => void handleRequest(request, response, options),
     );
     this.#server.on('connection', (socket) => this.#accept(socket));
     // A failed accept, such as EMFILE, must not crash the daemon.
@@ -83,22 +83,22 @@ export class MetricsServer {
   }
 }
 
-async function answer(
+async function handleRequest(
   request: IncomingMessage,
   response: ServerResponse,
   { read, log }: MetricsServerOptions,
 ): Promise<void> {
-  const say = (status: number, body: Buffer | string, type = 'text/plain; charset=utf-8'): void => {
+  const respond = (status: number, body: Buffer | string, type = 'text/plain; charset=utf-8'): void => {
     const headers = { 'Content-Type': type, 'Content-Length': Buffer.byteLength(body), Connection: 'close' };
     response.writeHead(status, status === 405 ? { ...headers, Allow: 'GET, HEAD' } : headers).end(body);
   };
-  if (request.url?.split('?')[0] !== '/metrics') return say(404, 'There is only /metrics here.\n');
+  if (request.url?.split('?')[0] !== '/metrics') return respond(404, 'There is only /metrics here.\n');
   if (request.method !== 'GET' && request.method !== 'HEAD')
-    return say(405, 'Metrics can only be read, with GET.\n');
+    return respond(405, 'Metrics can only be read, with GET.\n');
   try {
-    say(200, await read(), METRICS_TYPE);
+    respond(200, await read(), METRICS_TYPE);
   } catch (error) {
     log.error('metrics cannot be read', { error: errorMessage(error) });
-    say(503, 'The metrics cannot be read now; see the log of the daemon.\n');
+    respond(503, 'The metrics cannot be read now; see the log of the daemon.\n');
   }
 }

@@ -110,8 +110,7 @@ const logs: JsonSchema = {
 /** OpenAPI cannot describe an upgraded connection, so this is prose. */
 const channel: JsonSchema = {
   operationId: CHANNEL_METHOD,
-  summary:
-    'Opens a bidirectional stream to a running task, for exec, attach, copy or port forwarding.',
+  summary: 'Opens a bidirectional stream to a running task, for exec, attach, copy or port forwarding.',
   description: [
     'The request has no body. After the 101 response both sides send messages: one byte for the kind, four for the length of the body (big endian), the body.',
     'Kinds: 0 open (`ChannelRequest` as JSON; the first message of the client), 1 data, 2 data of standard error, 3 control as JSON, 4 end of this side, 5 an `Error` as JSON, which ends the channel.',

@@ -17,16 +17,16 @@ const DISCARD_MS = 60_000;
 
 /** Applies to every route that is added afterwards. Each API still formats the error in its own way. */
 export function rejectLargeBodies(app: FastifyInstance): void {
-  const refused = new WeakSet<object>();
+  const rejected = new WeakSet<object>();
   app.addHook('onError', (request, _reply, error, done) => {
     if (error.code === 'FST_ERR_CTP_BODY_TOO_LARGE') {
       error.message = tooLargeMessage;
-      refused.add(request);
+      rejected.add(request);
     }
     done();
   });
   app.addHook('onSend', (request, reply, payload, done) => {
-    if (refused.has(request)) {
+    if (rejected.has(request)) {
       const { socket } = request.raw;
       // With "close", Node would end the connection right after the response.
       void reply.header('connection', 'keep-alive');

@@ -33,7 +33,7 @@ import { REQUEST_BYTES_MAX } from './wire.ts';
  * The idle timeout. It is longer than a stall of the daemon, during which a request may be waiting on an idle
  * connection.
  */
-const UNUSED_MS = 120_000;
+const IDLE_TIMEOUT_MS = 120_000;
 
 /** The address and credentials for listening on TCP. */
 export interface TlsOptions {
@@ -66,7 +66,7 @@ export class HttpServer {
   readonly #requests = new ActiveRequests();
   readonly #channels: ChannelServer;
   /** Upgraded connections that are proxied to the engine. */
-  readonly #joined = new Set<Duplex>();
+  readonly #proxied = new Set<Duplex>();
   /** All open TLS connections, including those still in their handshake. */
   readonly #connections = new Set<Duplex>();
   /** The CA of client certificates. */
@@ -94,7 +94,7 @@ export class HttpServer {
       serverFactory: (handler) => {
         const common: ServerOptions = {
           maxHeaderSize: HEADER_BYTES_MAX,
-          keepAliveTimeout: UNUSED_MS,
+          keepAliveTimeout: IDLE_TIMEOUT_MS,
           // Only task channels and the engine support upgrades; elsewhere the header is ignored.
           shouldUpgradeCallback: (request) =>
             isChannelRequest(request) ||
@@ -119,7 +119,7 @@ export class HttpServer {
     this.#channels = new ChannelServer(endpoint.openChannel.bind(endpoint));
     this.#app.server.on('upgrade', (request, client, head) => {
       if (isChannelRequest(request)) this.#channels.take(client, head);
-      else if (engine !== null) this.#join(engine, request, client, head);
+      else if (engine !== null) this.#proxyUpgrade(engine, request, client, head);
     });
   }
 
@@ -182,14 +182,14 @@ export class HttpServer {
   close(): Promise<void> {
     this.#requests.close();
     this.#channels.close();
-    for (const client of this.#joined) client.destroy();
+    for (const client of this.#proxied) client.destroy();
     this.#closing ??= this.#app.close();
     return this.#closing;
   }
 
-  #join(engine: EngineProxy, request: IncomingMessage, client: Duplex, head: Buffer): void {
-    this.#joined.add(client);
-    client.once('close', () => this.#joined.delete(client));
+  #proxyUpgrade(engine: EngineProxy, request: IncomingMessage, client: Duplex, head: Buffer): void {
+    this.#proxied.add(client);
+    client.once('close', () => this.#proxied.delete(client));
     client.on('error', () => client.destroy());
     void engine.upgrade(request, client, head);
   }

@@ -62,7 +62,9 @@ export function parseCron(text: string): Result<Cron> {
   const word = text.trim();
   const expression = word.startsWith('@') ? SHORTHANDS[word.toLowerCase()] : word;
   if (expression === undefined)
-    return refuse(`invalid schedule "${word}": must be five fields or one of ${Object.keys(SHORTHANDS).join(', ')}`);
+    return refuse(
+      `invalid schedule "${word}": must be five fields or one of ${Object.keys(SHORTHANDS).join(', ')}`,
+    );
   const parts = expression.split(/\s+/).filter((part) => part !== '');
   if (parts.length !== FIELDS.length) {
     const seconds = parts.length > FIELDS.length ? ' (seconds and years are not supported)' : '';
@@ -148,9 +150,9 @@ export function nextTime(cron: Cron, timeZone: string, afterMs: number): number 
       continue;
     }
     const next = offsetAt(timeZone, change);
-    const isLeftOut = !followsTime && wall < change + next;
-    if (isLeftOut && change > afterMs) return change;
-    if (isLeftOut || followsTime) wall = change + next;
+    const isSkipped = !followsTime && wall < change + next;
+    if (isSkipped && change > afterMs) return change;
+    if (isSkipped || followsTime) wall = change + next;
     from = change;
     offset = next;
   }
@@ -214,18 +216,18 @@ function changeBetween(timeZone: string, from: number, to: number): number | nul
 }
 
 /** Cached, because creating a formatter takes a hundred times as long as using it. */
-const clocks = new Map<string, Intl.DateTimeFormat>();
+const formatters = new Map<string, Intl.DateTimeFormat>();
 
 /** The zone's offset from UTC at `atMs`, in milliseconds. */
 function offsetAt(timeZone: string, atMs: number): number {
-  let clock = clocks.get(timeZone);
-  if (clock === undefined) {
+  let formatter = formatters.get(timeZone);
+  if (formatter === undefined) {
     // Fall back to UTC: a zone missing from this manager's database must not block the other schedules.
     const known = isTimeZone(timeZone) ? timeZone : 'UTC';
-    clock = new Intl.DateTimeFormat('en-US', { timeZone: known, timeZoneName: 'longOffset' });
-    clocks.set(timeZone, clock);
+    formatter = new Intl.DateTimeFormat('en-US', { timeZone: known, timeZoneName: 'longOffset' });
+    formatters.set(timeZone, formatter);
   }
-  const [, sign, hours, minutes] = /GMT([+-])(\d\d):(\d\d)/.exec(clock.format(atMs)) ?? [];
+  const [, sign, hours, minutes] = /GMT([+-])(\d\d):(\d\d)/.exec(formatter.format(atMs)) ?? [];
   if (sign === undefined) return 0;
   return (Number(hours) * 60 + Number(minutes)) * MINUTE_MS * (sign === '-' ? -1 : 1);
 }

@@ -24,7 +24,7 @@ type Definitions = Readonly<Record<string, MetricDefinition>>;
 
 const TASK = ['service', 'slot', 'task'];
 
-const ofNodes = {
+const nodeMetrics = {
   swarm_node_info: gauge('The cluster and node of this daemon; always 1.', 'swarm_id', 'node_id'),
   swarm_node_manager: gauge('1 if this node is a manager.'),
   swarmd_build_info: gauge('The version of this daemon; always 1.', 'version'),
@@ -51,7 +51,7 @@ const ofNodes = {
   ),
 } as const satisfies Definitions;
 
-const ofTasks = {
+const taskMetrics = {
   swarmd_task_cpu_seconds_total: counter('CPU time of a task on this node.', ...TASK),
   swarmd_task_memory_bytes: gauge('Memory usage of a task, excluding reclaimable cache.', ...TASK),
   swarmd_task_memory_limit_bytes: gauge('Memory limit of a task; absent if it has none.', ...TASK),
@@ -68,14 +68,11 @@ const ofTasks = {
   ),
 } as const satisfies Definitions;
 
-const ofManagers = {
+const managerMetrics = {
   swarm_manager_leader: gauge('1 if this manager is the leader.'),
   swarm_manager_nodes: gauge('Nodes of the cluster, by state.', 'state'),
   swarm_manager_services_total: gauge('Services of the cluster.'),
-  swarm_manager_tasks_total: gauge(
-    'Tasks of the cluster, including terminated ones, by state.',
-    'state',
-  ),
+  swarm_manager_tasks_total: gauge('Tasks of the cluster, including terminated ones, by state.', 'state'),
   swarm_manager_networks_total: gauge('Networks of the cluster.'),
   swarm_manager_secrets_total: gauge('Secrets of the cluster.'),
   swarm_manager_configs_total: gauge('Configs of the cluster.'),
@@ -104,7 +101,7 @@ const ofManagers = {
   swarmd_raft_log_write_seconds: histogram('Time to write log entries to disk and sync them.'),
 } as const satisfies Definitions;
 
-const ofLeaders = {
+const leaderMetrics = {
   swarmd_raft_follower_lag_entries: gauge('Log entries by which a follower is behind.', 'node_id'),
   swarmd_dispatcher_sessions: gauge('Nodes that have a session with this leader.'),
   swarmd_nodes: gauge('Nodes, by availability and state.', 'availability', 'state'),
@@ -116,7 +113,11 @@ const ofLeaders = {
     'Tasks of a service that should be running now, excluding completed ones.',
     'service',
   ),
-  swarmd_service_tasks: gauge('Desired tasks of a service, by state: waiting, starting or running.', 'service', 'state'),
+  swarmd_service_tasks: gauge(
+    'Desired tasks of a service, by state: waiting, starting or running.',
+    'service',
+    'state',
+  ),
   swarmd_service_task_failures_total: counter(
     'Tasks of a service that failed or were rejected by their node while this manager was the leader.',
     'service',
@@ -130,19 +131,18 @@ const ofLeaders = {
     'service',
   ),
   swarmd_job_last_run_failed: gauge('1 if the last run of a scheduled job failed.', 'service'),
-  swarmd_service_autoscale_min_tasks: gauge(
-    'Minimum replicas of an autoscaled service.',
-    'service',
-  ),
+  swarmd_service_autoscale_min_tasks: gauge('Minimum replicas of an autoscaled service.', 'service'),
   swarmd_service_autoscale_max_tasks: gauge('Maximum replicas of an autoscaled service.', 'service'),
   swarmd_service_autoscale_needed_tasks: gauge(
     'Replicas that an autoscaled service needs for its current usage, ignoring its bounds.',
     'service',
   ),
-  swarmd_metrics_services_left_out: gauge('Services omitted from per-service metrics because the limit was reached.'),
+  swarmd_metrics_services_left_out: gauge(
+    'Services omitted from per-service metrics because the limit was reached.',
+  ),
 } as const satisfies Definitions;
 
-const ofDaemons = {
+const processMetrics = {
   swarmd_event_loop_busy_seconds_total: counter(
     'Time in which the main thread of the daemon was busy; a rate near 1 means overload.',
   ),
@@ -157,15 +157,21 @@ const ofDaemons = {
 
 /** The metrics, grouped by which nodes export them. */
 export const metricGroups: readonly (readonly [exporter: string, definitions: Definitions])[] = [
-  ['Every node', ofNodes],
-  ['Every node, for its running tasks', ofTasks],
-  ['Every manager', ofManagers],
-  ['The leader', ofLeaders],
-  ['Every daemon, for its own process', ofDaemons],
+  ['Every node', nodeMetrics],
+  ['Every node, for its running tasks', taskMetrics],
+  ['Every manager', managerMetrics],
+  ['The leader', leaderMetrics],
+  ['Every daemon, for its own process', processMetrics],
 ];
 
 /** All metrics, in output order. */
-export const metricDefinitions = { ...ofNodes, ...ofTasks, ...ofManagers, ...ofLeaders, ...ofDaemons };
+export const metricDefinitions = {
+  ...nodeMetrics,
+  ...taskMetrics,
+  ...managerMetrics,
+  ...leaderMetrics,
+  ...processMetrics,
+};
 
 export type MetricName = keyof typeof metricDefinitions;
 

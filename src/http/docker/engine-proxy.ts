@@ -21,7 +21,7 @@ export const NO_ENGINE =
   'this node has no container engine: swarmd serves services, tasks, nodes, networks, secrets and configs here, but no containers, images or volumes';
 
 /** How long to wait for the engine's part of a response that is merged with the cluster's. */
-const MERGE_MS = 5_000;
+const MERGE_TIMEOUT_MS = 5_000;
 /** The largest engine response that is buffered for merging. */
 const MERGE_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -51,24 +51,24 @@ export class EngineProxy {
     version: number,
     hook?: ResponseHook,
   ): Promise<void> {
-    const answer = await this.#send(from.method ?? 'GET', await this.#versioned(path, version), {
+    const response = await this.#send(from.method ?? 'GET', await this.#versioned(path, version), {
       // With `Connection: close`, the engine may close before our final empty write, which would then fail.
       headers: [...withoutHops(from.rawHeaders), 'Connection', 'keep-alive'],
       body,
       onClose: (destroy) => to.once('close', destroy),
     });
-    const status = answer.statusCode ?? 502;
+    const status = response.statusCode ?? 502;
     if (hook !== undefined && status < 300) {
-      const text = await hook(await readText(answer));
-      const headers = withoutHops(answer.rawHeaders, ['content-length']);
-      to.writeHead(status, answer.statusMessage, headers).end(text);
+      const text = await hook(await readText(response));
+      const headers = withoutHops(response.rawHeaders, ['content-length']);
+      to.writeHead(status, response.statusMessage, headers).end(text);
       return;
     }
-    to.writeHead(status, answer.statusMessage, withoutHops(answer.rawHeaders));
+    to.writeHead(status, response.statusMessage, withoutHops(response.rawHeaders));
     // Logs and events can be silent for a long time, and the client waits for the headers.
     to.flushHeaders();
     // If either side disconnects, there is nobody to report the error to.
-    await pipeline(answer, to).catch(() => {});
+    await pipeline(response, to).catch(() => {});
   }
 
   /** Proxies an upgraded connection: attach, exec and build sessions. */
@@ -80,7 +80,7 @@ export class EngineProxy {
       target = await this.#versioned(withoutVersion(url), versionOf(url));
       engine = await this.#connect();
     } catch (error) {
-      refuseUpgrade(client, this.#outage(error));
+      rejectUpgrade(client, this.#unavailable(error));
       return;
     }
     engine.write(requestHead(from, target));
@@ -98,17 +98,17 @@ export class EngineProxy {
 
   /** GETs JSON from the engine. Returns null on any failure other than an abort of `signal`. */
   async json(path: string, version: number, signal: AbortSignal): Promise<unknown> {
-    const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_MS)]);
+    const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_TIMEOUT_MS)]);
     try {
-      const answer = await this.#send('GET', await this.#versioned(path, version), { signal: bounded });
+      const response = await this.#send('GET', await this.#versioned(path, version), { signal: bounded });
       const chunks: Buffer[] = [];
       let bytes = 0;
-      for await (const chunk of answer as AsyncIterable<Buffer>) {
+      for await (const chunk of response as AsyncIterable<Buffer>) {
         bytes += chunk.length;
         if (bytes > MERGE_BYTES_MAX) return null;
         chunks.push(chunk);
       }
-      return answer.statusCode === 200 ? JSON.parse(Buffer.concat(chunks).toString('utf8')) : null;
+      return response.statusCode === 200 ? JSON.parse(Buffer.concat(chunks).toString('utf8')) : null;
     } catch {
       signal.throwIfAborted();
       return null;
@@ -124,14 +124,14 @@ export class EngineProxy {
     version: number,
     signal: AbortSignal,
   ): Promise<{ readonly status: number; readonly body: unknown }> {
-    const answer = await this.#send('POST', await this.#versioned(path, version), {
+    const response = await this.#send('POST', await this.#versioned(path, version), {
       headers: ['Host', 'docker', 'Content-Type', 'application/json'],
       body: Buffer.from(JSON.stringify(body)),
       signal,
     });
-    const text = await readText(answer);
+    const text = await readText(response);
     return {
-      status: answer.statusCode ?? 502,
+      status: response.statusCode ?? 502,
       body: text === '' ? undefined : (JSON.parse(text) as unknown),
     };
   }
@@ -155,12 +155,12 @@ export class EngineProxy {
    */
   async ping(signal: AbortSignal): Promise<IncomingMessage['headers'] | null> {
     try {
-      const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_MS)]);
-      const answer = await this.#send('HEAD', '/_ping', { signal: bounded });
-      answer.resume();
-      const minor = /^1\.(\d+)$/.exec(String(answer.headers['api-version']))?.[1];
+      const bounded = AbortSignal.any([signal, AbortSignal.timeout(MERGE_TIMEOUT_MS)]);
+      const response = await this.#send('HEAD', '/_ping', { signal: bounded });
+      response.resume();
+      const minor = /^1\.(\d+)$/.exec(String(response.headers['api-version']))?.[1];
       this.#version = minor === undefined ? null : Number(minor);
-      return answer.headers;
+      return response.headers;
     } catch {
       signal.throwIfAborted();
       return null;
@@ -168,7 +168,7 @@ export class EngineProxy {
   }
 
   async #versioned(path: string, version: number): Promise<string> {
-    if (this.#version === null) await this.ping(AbortSignal.timeout(MERGE_MS));
+    if (this.#version === null) await this.ping(AbortSignal.timeout(MERGE_TIMEOUT_MS));
     return `/v1.${Math.min(version, this.#version ?? VERSION_MAX)}${path}`;
   }
 
@@ -195,10 +195,10 @@ export class EngineProxy {
         },
         resolve,
       );
-      call.on('error', (error) => reject(this.#outage(error)));
+      call.on('error', (error) => reject(this.#unavailable(error)));
       onClose?.(() => call.destroy());
       if (body === undefined || Buffer.isBuffer(body)) call.end(body);
-      else pipeline(body, call).catch((error: unknown) => reject(this.#outage(error)));
+      else pipeline(body, call).catch((error: unknown) => reject(this.#unavailable(error)));
     });
   }
 
@@ -215,7 +215,7 @@ export class EngineProxy {
     });
   }
 
-  #outage(error: unknown): DockerError {
+  #unavailable(error: unknown): DockerError {
     if (error instanceof DockerError) return error;
     return new DockerError(
       503,
@@ -225,7 +225,7 @@ export class EngineProxy {
   }
 }
 
-function refuseUpgrade(client: Duplex, { status, message }: DockerError): void {
+function rejectUpgrade(client: Duplex, { status, message }: DockerError): void {
   const body = `${JSON.stringify({ message })}\n`;
   const lines = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,

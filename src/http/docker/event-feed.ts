@@ -8,28 +8,28 @@ import type { ClusterEvent } from '../../model/api.ts';
 export const EVENTS_KEPT = 256;
 
 /** An event with its serialization, one line of JSON. */
-export interface WrittenEvent {
+export interface SerializedEvent {
   readonly event: ClusterEvent;
   readonly line: Buffer;
 }
 
-type Listener = (events: readonly WrittenEvent[]) => void;
+type Listener = (events: readonly SerializedEvent[]) => void;
 
 export class EventFeed {
-  readonly #kept: WrittenEvent[] = [];
+  readonly #kept: SerializedEvent[] = [];
   readonly #listeners = new Set<Listener>();
 
   /** The newest events, oldest first. */
-  get kept(): readonly WrittenEvent[] {
+  get kept(): readonly SerializedEvent[] {
     return this.#kept;
   }
 
   publish(events: readonly ClusterEvent[]): void {
     if (events.length === 0) return;
-    const written = events.map((event) => ({ event, line: lineOf(event) }));
-    this.#kept.push(...written);
+    const serialized = events.map((event) => ({ event, line: lineOf(event) }));
+    this.#kept.push(...serialized);
     this.#kept.splice(0, Math.max(0, this.#kept.length - EVENTS_KEPT));
-    for (const listener of [...this.#listeners]) listener(written);
+    for (const listener of [...this.#listeners]) listener(serialized);
   }
 
   /** Subscribes `listener` to future events. Returns a function that unsubscribes it. */

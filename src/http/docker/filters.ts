@@ -34,7 +34,8 @@ function valuesOf(member: unknown): readonly string[] {
     throw new DockerError(400, 'invalid filter');
   }
   const entries = Object.entries(member);
-  if (entries.some(([, wanted]) => typeof wanted !== 'boolean')) throw new DockerError(400, 'invalid filter');
+  if (entries.some(([, expected]) => typeof expected !== 'boolean'))
+    throw new DockerError(400, 'invalid filter');
   return entries.map(([value]) => value);
 }
 
@@ -56,10 +57,10 @@ export function matchesLabels(
   key: string,
   labels: Readonly<Record<string, string>>,
 ): boolean {
-  return (filters.get(key) ?? []).every((wanted) => {
-    const equals = wanted.indexOf('=');
-    const name = equals === -1 ? wanted : wanted.slice(0, equals);
+  return (filters.get(key) ?? []).every((expected) => {
+    const equals = expected.indexOf('=');
+    const name = equals === -1 ? expected : expected.slice(0, equals);
     if (!Object.hasOwn(labels, name)) return false;
-    return equals === -1 || labels[name] === wanted.slice(equals + 1);
+    return equals === -1 || labels[name] === expected.slice(equals + 1);
   });
 }

@@ -8,7 +8,7 @@
 import { DockerError } from './errors.ts';
 
 /** A value's position for error messages: its enclosing struct and its field path. */
-interface Place {
+interface Position {
   readonly struct: string;
   readonly path: readonly string[];
 }
@@ -17,7 +17,7 @@ interface Place {
 export interface Decoder<T> {
   /** Go's name of the type, for messages. */
   readonly type: string;
-  read(value: unknown, at: Place): T;
+  read(value: unknown, at: Position): T;
 }
 
 /** The result type of a decoder. */
@@ -29,7 +29,7 @@ function kindOf(value: unknown): string {
   return typeof value;
 }
 
-function mismatch(what: string, type: string, { struct, path }: Place): DockerError {
+function mismatch(what: string, type: string, { struct, path }: Position): DockerError {
   const into = path.length === 0 ? 'Go value' : `Go struct field ${struct}.${path.join('.')}`;
   return new DockerError(400, `invalid JSON: json: cannot unmarshal ${what} into ${into} of type ${type}`);
 }
@@ -51,7 +51,7 @@ export const bool: Decoder<boolean> = {
   },
 };
 
-function whole(type: string, min: number, max: number): Decoder<number> {
+function integer(type: string, min: number, max: number): Decoder<number> {
   return {
     type,
     read(value, at) {
@@ -62,11 +62,11 @@ function whole(type: string, min: number, max: number): Decoder<number> {
   };
 }
 
-export const int64 = whole('int64', -(2 ** 63), 2 ** 63);
-export const uint64 = whole('uint64', 0, 2 ** 64);
-export const uint32 = whole('uint32', 0, 2 ** 32 - 1);
+export const int64 = integer('int64', -(2 ** 63), 2 ** 63);
+export const uint64 = integer('uint64', 0, 2 ** 64);
+export const uint32 = integer('uint32', 0, 2 ** 32 - 1);
 /** Nanoseconds. */
-export const duration: Decoder<number> = whole('time.Duration', -(2 ** 63), 2 ** 63);
+export const duration: Decoder<number> = integer('time.Duration', -(2 ** 63), 2 ** 63);
 
 export const float: Decoder<number> = {
   type: 'float32',
@@ -143,8 +143,8 @@ export function struct<F extends Fields>(
         const name = Object.hasOwn(fields, key) ? key : byLowerCase.get(key.toLowerCase());
         if (name === undefined || member === null || member === undefined) continue;
         const outer = embedded[name] === undefined ? [] : [embedded[name]];
-        const place = { struct: short, path: [...at.path, ...outer, name] };
-        members.push([name, (fields[name] as Decoder<unknown>).read(member, place)]);
+        const position = { struct: short, path: [...at.path, ...outer, name] };
+        members.push([name, (fields[name] as Decoder<unknown>).read(member, position)]);
       }
       return Object.fromEntries(members) as Members<F>;
     },

@@ -3,18 +3,18 @@ import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 
 /** The chunk size; producing a chunk takes about a millisecond. */
-const PIECE_CHARACTERS = 64 * 1024;
+const CHUNK_CHARACTERS = 64 * 1024;
 
 /**
  * Serializes a list: as one buffer if it is short, otherwise as a stream that yields to the event loop between chunks.
  * String items are already JSON.
  */
 export function jsonList(items: Iterable<object | string>): Buffer | Readable {
-  const pieces = write(items);
-  const first = pieces.next();
-  const second = pieces.next();
+  const chunks = write(items);
+  const first = chunks.next();
+  const second = chunks.next();
   if (second.done === true) return first.value ?? Buffer.alloc(0);
-  return Readable.from(paced([first.value ?? Buffer.alloc(0), second.value], pieces), { objectMode: false });
+  return Readable.from(paced([first.value ?? Buffer.alloc(0), second.value], chunks), { objectMode: false });
 }
 
 /**
@@ -22,9 +22,9 @@ export function jsonList(items: Iterable<object | string>): Buffer | Readable {
  * that a client cannot mistake a partial list for the whole.
  */
 export async function jsonStream(batches: AsyncIterable<readonly object[]>): Promise<Readable> {
-  const pieces = join(batches);
-  const first = await pieces.next();
-  return Readable.from(resumed(first.value ?? Buffer.alloc(0), pieces), { objectMode: false });
+  const chunks = join(batches);
+  const first = await chunks.next();
+  return Readable.from(resumed(first.value ?? Buffer.alloc(0), chunks), { objectMode: false });
 }
 
 async function* resumed(first: Buffer, rest: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
@@ -44,9 +44,9 @@ async function* join(batches: AsyncIterable<readonly object[]>): AsyncGenerator<
 
 async function* paced(known: readonly Buffer[], rest: Iterable<Buffer>): AsyncGenerator<Buffer> {
   yield* known;
-  for (const piece of rest) {
+  for (const chunk of rest) {
     await setImmediate();
-    yield piece;
+    yield chunk;
   }
 }
 
@@ -56,7 +56,7 @@ function* write(items: Iterable<object | string>): Generator<Buffer, undefined> 
   for (const item of items) {
     text += separator + (typeof item === 'string' ? item : JSON.stringify(item));
     separator = ',';
-    if (text.length < PIECE_CHARACTERS) continue;
+    if (text.length < CHUNK_CHARACTERS) continue;
     yield Buffer.from(text);
     text = '';
   }

@@ -84,7 +84,7 @@ type Items = Iterable<object | string> | AsyncIterable<readonly object[]>;
 type Lister = (swarm: SwarmCalls, request: DockerRequest) => Promise<Items>;
 
 /** Routes that return one JSON document, or nothing. */
-export const answers: readonly (readonly [Method, string, Handler])[] = [
+export const jsonRoutes: readonly (readonly [Method, string, Handler])[] = [
   ['GET', '/swarm', inspectSwarm],
   ['POST', '/swarm/init', initSwarm],
   ['POST', '/swarm/join', joinSwarm],
@@ -113,7 +113,7 @@ function payloadRoutes(kind: PayloadKind): readonly (readonly [Method, string, H
 }
 
 /** Routes that return a list. */
-export const lists: readonly (readonly [string, Lister])[] = [
+export const listRoutes: readonly (readonly [string, Lister])[] = [
   ['/nodes', listNodes],
   ['/services', listServices],
   ['/tasks', listTasks],
@@ -134,7 +134,7 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
     version: versionOf(request.originalUrl),
     signal: options.signalOf(reply),
   });
-  for (const [method, url, handler] of answers) {
+  for (const [method, url, handler] of jsonRoutes) {
     app.route({
       method,
       url,
@@ -142,7 +142,7 @@ export function addDockerRoutes(app: FastifyInstance, options: DockerRoutesOptio
         send(reply, await handler(swarm, read(request, reply), options.engine)),
     });
   }
-  for (const [url, list] of lists) {
+  for (const [url, list] of listRoutes) {
     app.get(url, async (request, reply) => await sendList(reply, await list(swarm, read(request, reply))));
   }
   addSystemRoutes(app, options, read);
@@ -174,7 +174,7 @@ function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, rea
   });
   app.get('/events', async (request, reply) => {
     const stream = await followEvents(options.events, engine, read(request, reply));
-    return atOnce(reply).headers(serverHeaders).header('Content-Type', JSON_TYPE).send(stream);
+    return flushHeadersEarly(reply).headers(serverHeaders).header('Content-Type', JSON_TYPE).send(stream);
   });
   app.get('/version', async (request, reply) =>
     send(reply, await version(swarm, engine, read(request, reply))),
@@ -183,7 +183,7 @@ function addSystemRoutes(app: FastifyInstance, options: DockerRoutesOptions, rea
 }
 
 /** Sends a stream's headers immediately, because clients wait for them even if there is no data yet. */
-function atOnce(reply: FastifyReply): FastifyReply {
+function flushHeadersEarly(reply: FastifyReply): FastifyReply {
   reply.raw.once('pipe', () => reply.raw.flushHeaders());
   return reply;
 }
@@ -194,74 +194,74 @@ function addNetworkRoutes(app: FastifyInstance, options: DockerRoutesOptions, re
     sendList(reply, await listNetworks(swarm, engine, read(request, reply))),
   );
   app.get<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
-    const asked = read(request, reply);
-    const network = await findNetwork(swarm, asked);
+    const parsed = read(request, reply);
+    const network = await findNetwork(swarm, parsed);
     if (network !== null) return send(reply, { status: 200, body: networkToDocker(network) });
     if (engine === null) throw networkNotFound(request.params.id);
-    const host = await hostNetworkForServices(engine, asked);
+    const host = await hostNetworkForServices(engine, parsed);
     if (host !== null) return send(reply, { status: 200, body: host });
-    return await passOn(engine, request, reply);
+    return await proxyToEngine(engine, request, reply);
   });
   app.delete<{ Params: { id: string } }>('/networks/:id', async (request, reply) => {
     const { signal, params } = read(request, reply);
     const network = await findNetwork(swarm, { signal, params });
     if (network !== null) return send(reply, await removeNetwork(swarm, network, signal));
     if (engine === null) throw networkNotFound(request.params.id);
-    return await passOn(engine, request, reply);
+    return await proxyToEngine(engine, request, reply);
   });
   app.post('/networks/create', async (request, reply) => {
-    const asked = read(request, reply);
-    if (engine === null || isClusterNetwork(decodeBody(networkCreate, asked.body))) {
-      return send(reply, await createNetwork(swarm, asked));
+    const parsed = read(request, reply);
+    if (engine === null || isClusterNetwork(decodeBody(networkCreate, parsed.body))) {
+      return send(reply, await createNetwork(swarm, parsed));
     }
-    const { Name: id = '' } = decodeBody(networkCreate, asked.body);
-    if ((await findNetwork(swarm, { params: { id }, signal: asked.signal }))?.spec.name === id) {
+    const { Name: id = '' } = decodeBody(networkCreate, parsed.body);
+    if ((await findNetwork(swarm, { params: { id }, signal: parsed.signal }))?.spec.name === id) {
       throw new DockerError(409, `network with name ${id} already exists`);
     }
-    return await passOn(engine, request, reply);
+    return await proxyToEngine(engine, request, reply);
   });
   if (engine === null) return;
   for (const verb of ['connect', 'disconnect'] as const) {
     app.post(`/networks/:id/${verb}`, async (request, reply) => {
-      const asked = read(request, reply);
-      const ref = await clusterNetworkRef(swarm, engine, asked);
-      if (ref === null) return await passOn(engine, request, reply);
-      return send(reply, await connectContainer(swarm, engine, asked, ref, verb === 'connect'));
+      const parsed = read(request, reply);
+      const ref = await clusterNetworkRef(swarm, engine, parsed);
+      if (ref === null) return await proxyToEngine(engine, request, reply);
+      return send(reply, await connectContainer(swarm, engine, parsed, ref, verb === 'connect'));
     });
   }
   app.post('/containers/create', async (request, reply) => {
-    const answer = await createOnClusterNetworks(swarm, engine, read(request, reply), request.url);
-    return answer === null ? await passOn(engine, request, reply) : send(reply, answer);
+    const response = await createOnClusterNetworks(swarm, engine, read(request, reply), request.url);
+    return response === null ? await proxyToEngine(engine, request, reply) : send(reply, response);
   });
   for (const url of ['/containers/json', '/containers/:container/json']) {
     app.get(url, async (request, reply) => {
-      const asked = read(request, reply);
-      return await passOn(engine, request, reply, (body) => withClusterNetworks(engine, asked, body));
+      const parsed = read(request, reply);
+      return await proxyToEngine(engine, request, reply, (body) => withClusterNetworks(engine, parsed, body));
     });
   }
   app.delete('/containers/:container', async (request, reply) =>
-    passOn(engine, request, reply, await disconnectAfterRemoval(swarm, engine, read(request, reply))),
+    proxyToEngine(engine, request, reply, await disconnectAfterRemoval(swarm, engine, read(request, reply))),
   );
 }
 
 function addLogRoutes(app: FastifyInstance, options: DockerRoutesOptions, read: Read): void {
   for (const kind of ['service', 'task'] as const) {
     app.get<{ Params: { id: string } }>(`/${kind}s/:id/logs`, async (request, reply) => {
-      const asked = read(request, reply);
-      const wanted = logOptions(asked);
-      const params = logParams(asked);
-      const target = await options.swarm.call(`${kind}.inspect`, { ref: params.ref }, asked.signal);
+      const parsed = read(request, reply);
+      const format = logOptions(parsed);
+      const params = logParams(parsed);
+      const target = await options.swarm.call(`${kind}.inspect`, { ref: params.ref }, parsed.signal);
       const spec = 'serviceId' in target ? target.spec : target.spec.task;
       const isTerminal = spec.container.tty === true;
-      const batches = options.serviceLogs({ ...params, ref: target.id }, asked.signal);
+      const batches = options.serviceLogs({ ...params, ref: target.id }, parsed.signal);
       const serviceId = 'serviceId' in target ? target.serviceId : target.id;
-      const frames = logStream(batches, asked.signal, (batch) =>
+      const frames = logStream(batches, parsed.signal, (batch) =>
         batch.kind === 'lines'
-          ? logFrames(batch, wanted, isTerminal)
-          : noticeFrame(batch, serviceId, wanted, isTerminal, Date.now()),
+          ? logFrames(batch, format, isTerminal)
+          : noticeFrame(batch, serviceId, format, isTerminal, Date.now()),
       );
-      const type = isTerminal ? RAW : logMediaType(asked.version);
-      return atOnce(reply).type(type).send(Readable.from(frames));
+      const type = isTerminal ? RAW : logMediaType(parsed.version);
+      return flushHeadersEarly(reply).type(type).send(Readable.from(frames));
     });
   }
 }
@@ -291,7 +291,7 @@ export function addEngineRoute(app: FastifyInstance, { engine, log }: DockerRout
   app.addContentTypeParser('*', (_request, _payload, done) => done(null));
   app.setErrorHandler((error, _request, reply) => sendError(reply, error, log));
   app.all('/*', async (request, reply) => {
-    if (engine !== null) return await passOn(engine, request, reply);
+    if (engine !== null) return await proxyToEngine(engine, request, reply);
     versionOf(request.originalUrl);
     const path = pathOf(request.url);
     const missing = missingObject(request.method, path);
@@ -315,7 +315,7 @@ export function isEnginePath(path: string): boolean {
   return enginePaths.test(path);
 }
 
-async function passOn(
+async function proxyToEngine(
   engine: EngineProxy,
   request: FastifyRequest,
   reply: FastifyReply,
@@ -351,9 +351,9 @@ function readBytes(app: FastifyInstance): void {
 const JSON_TYPE = 'application/json';
 
 function send(reply: FastifyReply, { status, body }: DockerResponse): FastifyReply {
-  const answer = reply.status(status).headers(serverHeaders);
-  if (body === undefined) return answer.send();
-  return answer.header('Content-Type', JSON_TYPE).send(Buffer.from(`${JSON.stringify(body)}\n`));
+  const response = reply.status(status).headers(serverHeaders);
+  if (body === undefined) return response.send();
+  return response.header('Content-Type', JSON_TYPE).send(Buffer.from(`${JSON.stringify(body)}\n`));
 }
 
 async function sendList(reply: FastifyReply, items: Items): Promise<FastifyReply> {
@@ -366,8 +366,8 @@ const TOO_LARGE = 413;
 function sendError(reply: FastifyReply, error: unknown, log: Logger): FastifyReply {
   const status = (error as { readonly statusCode?: unknown } | null)?.statusCode;
   // Fastify's own 4xx errors are client errors.
-  const isCallers = typeof status === 'number' && status >= 400 && status < 500;
-  const fault = isCallers ? new DockerError(status, errorMessage(error)) : toDockerError(error);
+  const isClientError = typeof status === 'number' && status >= 400 && status < 500;
+  const fault = isClientError ? new DockerError(status, errorMessage(error)) : toDockerError(error);
   if (fault.status === 500 && fault.cause !== undefined) {
     log.error('request failed', { error: fault.message, stack: (fault.cause as Error).stack });
   }

@@ -23,10 +23,10 @@ export const ANNOUNCE_METHOD = 'manager.announce';
 /** The RPC method with which a follower forwards an announcement to the leader. */
 export const ANNOUNCE_FORWARDED_METHOD = 'manager.announce.forwarded';
 /** The interval between checks of the recorded address: while it is outdated, and once it is current. */
-const LOOK_MS = 500;
-const LOOK_AGAIN_MS = 10_000;
+const CHECK_OUTDATED_MS = 500;
+const CHECK_CURRENT_MS = 10_000;
 /** The timeout of one announcement. */
-const ANSWER_MS = 3_000;
+const ANNOUNCE_TIMEOUT_MS = 3_000;
 
 export interface AnnouncerDependencies {
   readonly clock: Clock;
@@ -47,7 +47,7 @@ export interface AnnouncerDependencies {
 }
 
 /** The response to an announcement: the addresses at which the responder reaches the members. */
-interface AnnounceAnswer {
+interface AnnounceResponse {
   readonly members: readonly { readonly id: number; readonly address: string }[];
 }
 
@@ -57,11 +57,11 @@ export class Announcer {
   readonly #abort = new AbortController();
   #timer: Timer | null = null;
   #round: Promise<void> | null = null;
-  #told = false;
+  #logged = false;
 
   constructor(dependencies: AnnouncerDependencies) {
     this.#dependencies = dependencies;
-    this.#arm(LOOK_MS);
+    this.#arm(CHECK_OUTDATED_MS);
   }
 
   async stop(): Promise<void> {
@@ -72,9 +72,9 @@ export class Announcer {
 
   #arm(delayMs: number): void {
     this.#timer = this.#dependencies.clock.setTimer(delayMs, () => {
-      this.#round = this.#look().then((isKnown) => {
+      this.#round = this.#check().then((isKnown) => {
         this.#round = null;
-        if (!this.#abort.signal.aborted) this.#arm(isKnown ? LOOK_AGAIN_MS : LOOK_MS);
+        if (!this.#abort.signal.aborted) this.#arm(isKnown ? CHECK_CURRENT_MS : CHECK_OUTDATED_MS);
       });
     });
   }
@@ -83,51 +83,53 @@ export class Announcer {
    * Returns whether the state and the membership have the address, and announces it if not. Never rejects; the next
    * check retries.
    */
-  async #look(): Promise<boolean> {
+  async #check(): Promise<boolean> {
     const { view, self, log, members, listed, hasLeader, note, here } = this.#dependencies;
     const recorded = view.get('node', self.nodeId)?.manager;
     if (recorded?.raftId === self.id) {
       // The membership lags behind the state; until it catches up, a member that restarts reverts to the old address.
-      const inGroup = listed().find(({ id }) => id === self.id)?.address ?? self.address;
-      if (recorded.address === self.address && inGroup === self.address) return true;
-      if (!this.#told)
+      const inMembership = listed().find(({ id }) => id === self.id)?.address ?? self.address;
+      if (recorded.address === self.address && inMembership === self.address) return true;
+      if (!this.#logged)
         log.info('announcing the new address to the managers', { from: recorded.address, to: self.address });
-      this.#told = true;
+      this.#logged = true;
     } else if (hasLeader()) {
       // A new member, whose state does not include it yet. Only a member without a leader can have moved.
       return false;
     }
     const others = members().filter((member) => member.id !== self.id);
-    const [, ...answers] = await Promise.all([
-      this.#quietly(self.address, here),
-      ...others.map((member) => this.#tell(member)),
+    const [, ...responses] = await Promise.all([
+      this.#attempt(self.address, here),
+      ...others.map((member) => this.#announceTo(member)),
     ]);
     // An unreachable member may have moved too, so try the addresses that the others report for it.
     for (const [i, member] of others.entries()) {
-      if (answers[i] !== null) continue;
-      for (const answer of answers) {
-        const said = answer?.members.find(({ id }) => id === member.id);
-        if (said !== undefined && said.address !== member.address) note(member.id, said.address);
+      if (responses[i] !== null) continue;
+      for (const response of responses) {
+        const reported = response?.members.find(({ id }) => id === member.id);
+        if (reported !== undefined && reported.address !== member.address) note(member.id, reported.address);
       }
     }
     return false;
   }
 
-  #tell(member: RaftMember): Promise<AnnounceAnswer | null> {
+  #announceTo(member: RaftMember): Promise<AnnounceResponse | null> {
     const { self, connect } = this.#dependencies;
-    return this.#quietly(member.address, async (signal) => {
+    return this.#attempt(member.address, async (signal) => {
       const connection = await connect(member, signal);
-      const answer = await connection.call(ANNOUNCE_METHOD, { address: self.address }, { signal });
-      return answer as AnnounceAnswer;
+      const response = await connection.call(ANNOUNCE_METHOD, { address: self.address }, { signal });
+      return response as AnnounceResponse;
     });
   }
 
   /** Returns the result of `run`, or null if it fails or times out. */
-  async #quietly<T>(to: string, run: (signal: AbortSignal) => Promise<T>): Promise<T | null> {
+  async #attempt<T>(to: string, run: (signal: AbortSignal) => Promise<T>): Promise<T | null> {
     const { clock, log } = this.#dependencies;
     const attempt = new AbortController();
     const end = (): void => attempt.abort(this.#abort.signal.reason);
-    const timer = clock.setTimer(ANSWER_MS, () => attempt.abort(new SwarmdError('TIMEOUT', 'no response')));
+    const timer = clock.setTimer(ANNOUNCE_TIMEOUT_MS, () =>
+      attempt.abort(new SwarmdError('TIMEOUT', 'no response')),
+    );
     this.#abort.signal.addEventListener('abort', end, { once: true });
     try {
       return await run(attempt.signal);
@@ -172,7 +174,7 @@ export async function takeAnnouncement(
   context: AnnouncementContext,
   announcement: Announcement,
   signal: AbortSignal,
-): Promise<AnnounceAnswer> {
+): Promise<AnnounceResponse> {
   const { nodeId, address } = announcement;
   const { members, role } = context.raftStatus();
   const member = members.find((one) => one.nodeId === nodeId);

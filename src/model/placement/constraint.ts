@@ -41,7 +41,7 @@ export interface Constraint {
 }
 
 /** Why a constraint is invalid. `message` quotes the constraint and says how to fix it. */
-export interface ConstraintRefusal {
+export interface ConstraintError {
   readonly kind:
     | 'no-operator'
     | 'unknown-key'
@@ -71,9 +71,9 @@ export const constraintKeys = [
 
 const LABEL_KEY = /^[A-Za-z0-9_][A-Za-z0-9_.\-/]*$/;
 
-type Refused = { readonly ok: false; readonly reason: ConstraintRefusal };
+type Invalid = { readonly ok: false; readonly reason: ConstraintError };
 
-function refusal(kind: ConstraintRefusal['kind'], constraint: string, why: string): Refused {
+function invalid(kind: ConstraintError['kind'], constraint: string, why: string): Invalid {
   return refuse({ kind, constraint, message: `constraint '${constraint}': ${why}` });
 }
 
@@ -194,26 +194,26 @@ function labelValue(label: NonNullable<ReturnType<typeof labelOfKey>>, node: Con
 }
 
 /** Parses one constraint. */
-export function parseConstraint(text: string): Result<Constraint, ConstraintRefusal> {
+export function parseConstraint(text: string): Result<Constraint, ConstraintError> {
   const expression = readExpression(text);
   if (expression === null)
-    return refusal('no-operator', text, `expected one operator of ${constraintOperators.join(', ')}`);
+    return invalid('no-operator', text, `expected one operator of ${constraintOperators.join(', ')}`);
   const { key, operator, values } = expression;
   if (values.includes(''))
-    return refusal('empty-value', text, 'the value is empty; add a value to compare with');
+    return invalid('empty-value', text, 'the value is empty; add a value to compare with');
   const label = labelOfKey(key);
   if (label !== null && !isLabelKey(label.label)) {
     const why = `invalid label key '${label.label}': use letters, digits, '.', '-', '_' and '/'`;
-    return refusal('bad-label-key', text, why);
+    return invalid('bad-label-key', text, why);
   }
   const subject = subjectOf(key);
   if (subject === null)
-    return refusal('unknown-key', text, `unknown key '${key}'; valid keys are ${constraintKeys.join(', ')}`);
+    return invalid('unknown-key', text, `unknown key '${key}'; valid keys are ${constraintKeys.join(', ')}`);
   const test = prepareTest(subject, operator, values);
-  if (typeof test === 'object') return refusal(test.kind, text, test.why);
-  const isOfName = /^node\.(id|hostname)$/i.test(key);
-  const isOfIdentity = isOfName || key.toLowerCase() === 'node.ip';
-  const isPin = isOfName && (operator === '==' || operator === 'in');
+  if (typeof test === 'object') return invalid(test.kind, text, test.why);
+  const isNameKey = /^node\.(id|hostname)$/i.test(key);
+  const isOfIdentity = isNameKey || key.toLowerCase() === 'node.ip';
+  const isPin = isNameKey && (operator === '==' || operator === 'in');
   const pinnedTo = isPin ? values.map((value) => value.toLowerCase()) : null;
   return ok({ text, isOfIdentity, pinnedTo, holds: (node) => test(subject.read(node)) });
 }
@@ -248,8 +248,7 @@ function prepareTest(
       return (text) => pattern.value(text ?? '') === (operator === '=~');
     }
     case 'exists':
-      if (!subject.isLabel)
-        return { kind: 'bad-operator', why: 'exists applies only to labels' };
+      if (!subject.isLabel) return { kind: 'bad-operator', why: 'exists applies only to labels' };
       return (text) => text !== null;
     case '>':
     case '<':
@@ -258,8 +257,7 @@ function prepareTest(
 }
 
 function prepareOrder(subject: Subject, operator: '>' | '<', value: string): Test | TestProblem {
-  if (!subject.isLabel)
-    return { kind: 'bad-operator', why: `${operator} applies only to labels` };
+  if (!subject.isLabel) return { kind: 'bad-operator', why: `${operator} applies only to labels` };
   const limit = Number(value);
   if (!Number.isFinite(limit)) return { kind: 'bad-value', why: `invalid number '${value}'` };
   return (text) => {
@@ -269,7 +267,7 @@ function prepareOrder(subject: Subject, operator: '>' | '<', value: string): Tes
 }
 
 /** Parses all constraints of a spec; fails on the first invalid one. */
-export function parseConstraints(texts: readonly string[]): Result<readonly Constraint[], ConstraintRefusal> {
+export function parseConstraints(texts: readonly string[]): Result<readonly Constraint[], ConstraintError> {
   const known = parsed.get(texts);
   if (known !== undefined) return known;
   const result = parseAll(texts);
@@ -280,7 +278,7 @@ export function parseConstraints(texts: readonly string[]): Result<readonly Cons
 /** Memoized by array identity: specs are immutable, and the planners parse them on every iteration. */
 const parsed = new WeakMap<readonly string[], ReturnType<typeof parseAll>>();
 
-function parseAll(texts: readonly string[]): Result<readonly Constraint[], ConstraintRefusal> {
+function parseAll(texts: readonly string[]): Result<readonly Constraint[], ConstraintError> {
   const constraints: Constraint[] = [];
   for (const text of texts) {
     const result = parseConstraint(text);

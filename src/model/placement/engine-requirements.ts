@@ -14,15 +14,15 @@ export interface EngineRequirement {
 
 /** The task's requirements beyond what every supported engine (20.10 and later) provides. */
 export function engineRequirements(spec: TaskSpec): readonly EngineRequirement[] {
-  return spec.runtime === 'docker' ? containersOf(spec).flatMap(containerNeeds) : [];
+  return spec.runtime === 'docker' ? containersOf(spec).flatMap(containerRequirements) : [];
 }
 
-function containerNeeds(container: ContainerSpec): EngineRequirement[] {
-  const needs = container.mounts.flatMap(mountNeeds);
+function containerRequirements(container: ContainerSpec): EngineRequirement[] {
+  const requirements = container.mounts.flatMap(mountRequirements);
   if (container.healthCheck?.startIntervalMs !== undefined) {
-    needs.push({ what: 'a health check start interval', major: 25 });
+    requirements.push({ what: 'a health check start interval', major: 25 });
   }
-  return needs;
+  return requirements;
 }
 
 /**
@@ -35,24 +35,24 @@ export function hasShortForm({ type, source = '', target, bind = {}, consistency
   return type === 'bind' && createMountpoint === true && plain && !`${source}${target}`.includes(':');
 }
 
-function mountNeeds(mount: Mount): EngineRequirement[] {
+function mountRequirements(mount: Mount): EngineRequirement[] {
   const { type, bind, volume } = mount;
-  const needs: EngineRequirement[] = [];
-  if (type === 'image') needs.push({ what: 'an image mount', major: 28 });
-  if (volume?.subpath !== undefined) needs.push({ what: 'a volume subpath', major: 26 });
+  const requirements: EngineRequirement[] = [];
+  if (type === 'image') requirements.push({ what: 'an image mount', major: 28 });
+  if (volume?.subpath !== undefined) requirements.push({ what: 'a volume subpath', major: 26 });
   if (bind?.createMountpoint === true && !hasShortForm(mount))
-    needs.push({ what: 'a bind mount that creates its directory', major: 23 });
+    requirements.push({ what: 'a bind mount that creates its directory', major: 23 });
   if (bind?.readOnlyNonRecursive === true || bind?.readOnlyForceRecursive === true) {
-    needs.push({ what: 'recursion of a read-only bind mount', major: 25 });
+    requirements.push({ what: 'recursion of a read-only bind mount', major: 25 });
   }
-  return needs;
+  return requirements;
 }
 
 /** The first requirement that this engine version does not meet. An unknown version is assumed to meet all. */
 export function unmetRequirement(
-  needs: readonly EngineRequirement[],
+  requirements: readonly EngineRequirement[],
   engineVersion: string,
 ): EngineRequirement | undefined {
   const major = Number(/^v?(\d+)\./.exec(engineVersion)?.[1] ?? Number.POSITIVE_INFINITY);
-  return needs.find((need) => need.major > major);
+  return requirements.find((requirement) => requirement.major > major);
 }

@@ -50,7 +50,9 @@ function checkPrivileges(spec: Privileges, path: string, problems: Problems): vo
     problems.push(`${path}.seccomp: mode custom requires a profile, and other modes do not allow one`);
   }
   if (seccomp?.profile !== undefined && !isJsonObject(seccomp.profile)) {
-    problems.push(`${path}.seccomp.profile: must be a JSON object; give the content of the profile, not its path`);
+    problems.push(
+      `${path}.seccomp.profile: must be a JSON object; give the content of the profile, not its path`,
+    );
   }
   if (credentialSpec !== undefined && Object.keys(credentialSpec).length !== 1) {
     problems.push(`${path}.credentialSpec: give exactly one of config, file and registry`);
@@ -80,9 +82,7 @@ function checkDeviceRequest(request: DeviceRequest, path: string, problems: Prob
     problems.push(`${path}: give a count or the ids of devices, not both`);
   }
   if (request.driver === '' && request.capabilities.length === 0) {
-    problems.push(
-      `${path}.capabilities: required without a driver, for example [[gpu]]`,
-    );
+    problems.push(`${path}.capabilities: required without a driver, for example [[gpu]]`);
   }
 }
 

@@ -204,7 +204,9 @@ function checkClusterSpec(spec: ClusterSpec, problems: Problems): void {
   for (const pool of spec.defaultAddressPool) {
     const prefix = parseIpPrefix(pool);
     if (prefix === null || prefix.version !== 4)
-      problems.push(`defaultAddressPool: invalid IPv4 subnet '${pool}': use CIDR notation, such as 10.0.0.0/8`);
+      problems.push(
+        `defaultAddressPool: invalid IPv4 subnet '${pool}': use CIDR notation, such as 10.0.0.0/8`,
+      );
     else if (prefix.length > spec.subnetSize)
       problems.push(`defaultAddressPool: '${pool}' is smaller than one /${spec.subnetSize} subnet`);
   }
@@ -246,8 +248,7 @@ function checkPayload(spec: SecretSpec | ConfigSpec, bytesMax: number, problems:
   } else if (spec.templating !== undefined) {
     const problem = payloadTemplateProblem(Buffer.from(spec.data, 'base64').toString('utf8'));
     // The problem may quote the payload.
-    if (problem !== null)
-      problems.push('data: invalid template; check the text between {{ and }}');
+    if (problem !== null) problems.push('data: invalid template; check the text between {{ and }}');
   }
 }
 

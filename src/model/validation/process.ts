@@ -66,6 +66,7 @@ function checkLogDriver(driver: TaskSpec['logDriver'], path: string, problems: P
     const isKnown =
       (name === 'max-size' && /^\d{1,9}[kmg]?b?$/i.test(value)) ||
       (name === 'max-file' && /^[1-9]\d{0,3}$/.test(value));
-    if (!isKnown) problems.push(`${path}.options: invalid option "${name}=${value}": use max-size=10m or max-file=3`);
+    if (!isKnown)
+      problems.push(`${path}.options: invalid option "${name}=${value}": use max-size=10m or max-file=3`);
   }
 }

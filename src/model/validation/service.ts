@@ -23,7 +23,7 @@ export function validateServiceSpec(spec: ServiceSpec): Result<ServiceSpec> {
   checkLabels(spec.labels, 'labels', problems);
   checkTaskSpec(spec.task, 'task', problems);
   checkMode(spec, problems);
-  checkOwnAddresses(spec, problems);
+  checkStaticAddresses(spec, problems);
   checkEndpoint(spec.endpoint, 'endpoint', problems);
   checkHostIps(spec, problems);
   return resultOf(spec, problems);
@@ -41,13 +41,14 @@ function checkMode(spec: ServiceSpec, problems: Problems): void {
     problems.push('rollback.failureAction: a rollback is never rolled back; use pause or continue');
   }
   if (kind !== 'replicated' && spec.rebalance !== undefined) {
-    problems.push(
-      'rebalance: only a replicated service can be rebalanced; use it with mode replicated',
-    );
+    problems.push('rebalance: only a replicated service can be rebalanced; use it with mode replicated');
   }
   if (spec.schedule !== undefined) {
     if (isJob) checkSchedule(spec.schedule, 'schedule', problems);
-    else problems.push('schedule: only a job can have a schedule; use it with mode replicated-job or global-job');
+    else
+      problems.push(
+        'schedule: only a job can have a schedule; use it with mode replicated-job or global-job',
+      );
   }
   if (spec.autoscale !== undefined) checkAutoscale(spec, spec.autoscale, problems);
   if (kind === 'global' || kind === 'global-job') checkGlobalPlacement(spec.task.placement, problems);
@@ -60,7 +61,7 @@ function checkMode(spec: ServiceSpec, problems: Problems): void {
 }
 
 /** A static address can belong to only one task at a time. */
-function checkOwnAddresses({ mode, update, task, autoscale }: ServiceSpec, problems: Problems): void {
+function checkStaticAddresses({ mode, update, task, autoscale }: ServiceSpec, problems: Problems): void {
   const index = task.networks.findIndex((one) => (one.ipv4Address ?? one.ipv6Address) !== undefined);
   if (index < 0) return;
   if (mode.kind !== 'replicated' || Math.max(mode.replicas, autoscale?.max ?? 1) > 1) {

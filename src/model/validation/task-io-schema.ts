@@ -30,7 +30,7 @@ const serviceLogsParams = object<ServiceLogsParams>({
   ...selection,
   after: record(text).optional(),
 });
-const logWishes = list(
+const logSubscriptions = list(
   object<LogWish>({ taskId, after: text.optional(), isNew: z.boolean().optional() }),
 );
 
@@ -82,7 +82,7 @@ export function readLogSelection(value: unknown): Result<LogSelection> {
 
 /** Parses a message on a `worker.logs` stream. */
 export function readLogWishes(value: unknown): Result<readonly LogWish[]> {
-  return parse(logWishes, value);
+  return parse(logSubscriptions, value);
 }
 
 /** Parses the request of a `worker.channel` stream. */

@@ -56,16 +56,16 @@ test('a number of tasks is found within bounds, by targets that can be reached',
     [withAutoscale({ min: 0 }), /autoscale\.min: expected a whole number from 1/],
     [withAutoscale({ shrinkAfterMs: 1 }), /autoscale\.shrinkAfterMs/],
     [withAutoscale({}, 1), /mode\.replicas: 1 is outside the autoscaling range of 2 to 5/],
-    [withAutoscale({}, 6), /mode\.replicas: 6 is outside .* choose a count in that range, or change the range/],
+    [
+      withAutoscale({}, 6),
+      /mode\.replicas: 6 is outside .* choose a count in that range, or change the range/,
+    ],
     [withAutoscale({}, 0), /to stop the service, turn autoscaling off as well/],
     [withAutoscale({ cpu: undefined }), /autoscale: no target is set; add one/],
     [withAutoscale({ cpu: {} }), /autoscale\.cpu: give either percent or amount/],
     [withAutoscale({ cpu: { percent: 1, amount: 1 } }), /autoscale\.cpu: give either percent or amount/],
     [withAutoscale({ cpu: { percent: 0 } }), /autoscale\.cpu\.percent: expected a whole number from 1/],
-    [
-      withAutoscale({ cpu: { percent: 70 } }),
-      /70% needs a CPU reservation or limit/,
-    ],
+    [withAutoscale({ cpu: { percent: 70 } }), /70% needs a CPU reservation or limit/],
     [withAutoscale({ memory: { percent: 70 } }), /autoscale\.memory: 70% needs a memory reservation/],
     [
       withAutoscale({ cpu: { percent: 90 } }, 3, { limits: { nanoCpus: 1e9 } }),
@@ -131,7 +131,10 @@ test('every refusal names the field and what to do', () => {
     [withTask({ runtime: 'process' }), /process runtime needs a command.*process runtime takes no image/],
     [withTask({ runtime: 'podman' }), /task\.runtime: expected docker, process/],
     [withContainer({ env: ['=x'] }), /env\[0\]: '=x' has no name/],
-    [withContainer({ env: ['A={{.Nod.ID}}'] }), /env\[0\]: unknown placeholder field 'Nod'; valid placeholders are/],
+    [
+      withContainer({ env: ['A={{.Nod.ID}}'] }),
+      /env\[0\]: unknown placeholder field 'Nod'; valid placeholders are/,
+    ],
     [withContainer({ env: ['A=\0'] }), /NUL/],
     [withContainer({ hostname: '{{.Task.Slot' }), /hostname: a \{\{ is not closed/],
     [

@@ -11,43 +11,43 @@ import type {
   DockerHealthConfig,
   DockerSecretReference,
 } from '../schema.ts';
-import { compact, filled, given, milliseconds, nanoseconds, some } from './values.ts';
+import { compact, omitEmptyObject, omitZero, milliseconds, nanoseconds, omitEmptyList } from './values.ts';
 
 export function containerToDocker(spec: ContainerSpec): DockerContainerSpec {
   const { stopGraceMs, dns } = spec;
   return compact<DockerContainerSpec>({
     Image: spec.image,
-    Labels: filled(spec.labels),
-    Command: some(spec.command),
-    Args: some(spec.args),
-    Hostname: given(spec.hostname),
-    Env: some(spec.env),
-    Dir: given(spec.dir),
-    User: given(spec.user),
-    Groups: some(spec.groups),
+    Labels: omitEmptyObject(spec.labels),
+    Command: omitEmptyList(spec.command),
+    Args: omitEmptyList(spec.args),
+    Hostname: omitZero(spec.hostname),
+    Env: omitEmptyList(spec.env),
+    Dir: omitZero(spec.dir),
+    User: omitZero(spec.user),
+    Groups: omitEmptyList(spec.groups),
     Privileges: privilegesToDocker(spec.privileges),
     Init: spec.init,
-    StopSignal: given(spec.stopSignal),
-    TTY: given(spec.tty),
-    OpenStdin: given(spec.openStdin),
-    ReadOnly: given(spec.readOnly),
-    Mounts: some(spec.mounts.map(mountToDocker)),
+    StopSignal: omitZero(spec.stopSignal),
+    TTY: omitZero(spec.tty),
+    OpenStdin: omitZero(spec.openStdin),
+    ReadOnly: omitZero(spec.readOnly),
+    Mounts: omitEmptyList(spec.mounts.map(mountToDocker)),
     StopGracePeriod: nanoseconds(stopGraceMs),
     Healthcheck: spec.healthCheck === undefined ? undefined : healthCheckToDocker(spec.healthCheck),
-    Hosts: some(spec.hosts),
+    Hosts: omitEmptyList(spec.hosts),
     DNSConfig: compact<NonNullable<DockerContainerSpec['DNSConfig']>>({
-      Nameservers: some(dns?.nameservers),
-      Search: some(dns?.search),
-      Options: some(dns?.options),
+      Nameservers: omitEmptyList(dns?.nameservers),
+      Search: omitEmptyList(dns?.search),
+      Options: omitEmptyList(dns?.options),
     }),
-    Secrets: some(
+    Secrets: omitEmptyList(
       spec.secrets.map(({ id, name, file }) => ({
         File: fileToDocker(file),
         SecretID: id,
         SecretName: name,
       })),
     ),
-    Configs: some(
+    Configs: omitEmptyList(
       spec.configs.map(({ id, name, file }) => ({
         File: fileToDocker(file),
         ConfigID: id,
@@ -55,11 +55,13 @@ export function containerToDocker(spec: ContainerSpec): DockerContainerSpec {
       })),
     ),
     Isolation: spec.isolation ?? 'default',
-    Sysctls: filled(spec.sysctls),
-    CapabilityAdd: some(spec.capabilityAdd),
-    CapabilityDrop: some(spec.capabilityDrop),
-    Ulimits: some(spec.ulimits?.map(({ name, hard, soft }) => ({ Name: name, Hard: hard, Soft: soft }))),
-    OomScoreAdj: given(spec.oomScoreAdj),
+    Sysctls: omitEmptyObject(spec.sysctls),
+    CapabilityAdd: omitEmptyList(spec.capabilityAdd),
+    CapabilityDrop: omitEmptyList(spec.capabilityDrop),
+    Ulimits: omitEmptyList(
+      spec.ulimits?.map(({ name, hard, soft }) => ({ Name: name, Hard: hard, Soft: soft })),
+    ),
+    OomScoreAdj: omitZero(spec.oomScoreAdj),
   });
 }
 
@@ -71,12 +73,12 @@ function fileToDocker({ name, uid, gid, mode }: File): NonNullable<DockerSecretR
 
 function healthCheckToDocker(check: HealthCheck): DockerHealthConfig {
   return compact<DockerHealthConfig>({
-    Test: some(check.test),
-    Interval: given(nanoseconds(check.intervalMs)),
-    Timeout: given(nanoseconds(check.timeoutMs)),
-    StartPeriod: given(nanoseconds(check.startPeriodMs)),
-    StartInterval: given(nanoseconds(check.startIntervalMs)),
-    Retries: given(check.retries),
+    Test: omitEmptyList(check.test),
+    Interval: omitZero(nanoseconds(check.intervalMs)),
+    Timeout: omitZero(nanoseconds(check.timeoutMs)),
+    StartPeriod: omitZero(nanoseconds(check.startPeriodMs)),
+    StartInterval: omitZero(nanoseconds(check.startIntervalMs)),
+    Retries: omitZero(check.retries),
   });
 }
 
@@ -86,25 +88,27 @@ export function containerFromDocker(
   stored: ContainerSpec | undefined,
 ): ContainerSpec {
   const dns = spec.DNSConfig ?? {};
-  const hasDns = [dns.Nameservers, dns.Search, dns.Options].some((items) => some(items) !== undefined);
+  const hasDns = [dns.Nameservers, dns.Search, dns.Options].some(
+    (items) => omitEmptyList(items) !== undefined,
+  );
   return compact<ContainerSpec>({
     image: spec.Image ?? '',
-    command: some(spec.Command),
-    args: some(spec.Args),
+    command: omitEmptyList(spec.Command),
+    args: omitEmptyList(spec.Args),
     env: spec.Env ?? [],
     labels: spec.Labels ?? {},
-    hostname: given(spec.Hostname),
-    user: given(spec.User),
-    groups: some(spec.Groups),
-    dir: given(spec.Dir),
-    tty: given(spec.TTY),
-    openStdin: given(spec.OpenStdin),
-    readOnly: given(spec.ReadOnly),
+    hostname: omitZero(spec.Hostname),
+    user: omitZero(spec.User),
+    groups: omitEmptyList(spec.Groups),
+    dir: omitZero(spec.Dir),
+    tty: omitZero(spec.TTY),
+    openStdin: omitZero(spec.OpenStdin),
+    readOnly: omitZero(spec.ReadOnly),
     init: spec.Init,
-    stopSignal: given(spec.StopSignal),
+    stopSignal: omitZero(spec.StopSignal),
     stopGraceMs: milliseconds(spec.StopGracePeriod) ?? defaultContainerSpec.stopGraceMs,
     healthCheck: spec.Healthcheck === undefined ? undefined : healthCheckFromDocker(spec.Healthcheck),
-    hosts: some(spec.Hosts),
+    hosts: omitEmptyList(spec.Hosts),
     dns: hasDns
       ? { nameservers: dns.Nameservers ?? [], search: dns.Search ?? [], options: dns.Options ?? [] }
       : undefined,
@@ -113,15 +117,15 @@ export function containerFromDocker(
     configs: (spec.Configs ?? [])
       .filter((reference) => !isCredentialSpec(spec, reference))
       .map(configFromDocker),
-    capabilityAdd: some(spec.CapabilityAdd),
-    capabilityDrop: some(spec.CapabilityDrop),
-    sysctls: filled(spec.Sysctls),
-    ulimits: some(
+    capabilityAdd: omitEmptyList(spec.CapabilityAdd),
+    capabilityDrop: omitEmptyList(spec.CapabilityDrop),
+    sysctls: omitEmptyObject(spec.Sysctls),
+    ulimits: omitEmptyList(
       spec.Ulimits?.map(({ Name, Hard, Soft }) => ({ name: Name ?? '', soft: Soft ?? 0, hard: Hard ?? 0 })),
     ),
     privileges: privilegesFromDocker(spec.Privileges),
-    isolation: isolationFromDocker(given(spec.Isolation)),
-    oomScoreAdj: given(spec.OomScoreAdj),
+    isolation: isolationFromDocker(omitZero(spec.Isolation)),
+    oomScoreAdj: omitZero(spec.OomScoreAdj),
     shmSizeBytes: stored?.shmSizeBytes,
     devices: stored?.devices,
     deviceRequests: stored?.deviceRequests,
@@ -140,11 +144,11 @@ function isolationFromDocker(isolation: string | undefined): ContainerSpec['isol
 function healthCheckFromDocker(check: DockerHealthConfig): HealthCheck {
   return compact<HealthCheck>({
     test: check.Test ?? [],
-    intervalMs: milliseconds(given(check.Interval)),
-    timeoutMs: milliseconds(given(check.Timeout)),
-    startPeriodMs: milliseconds(given(check.StartPeriod)),
-    startIntervalMs: milliseconds(given(check.StartInterval)),
-    retries: given(check.Retries),
+    intervalMs: milliseconds(omitZero(check.Interval)),
+    timeoutMs: milliseconds(omitZero(check.Timeout)),
+    startPeriodMs: milliseconds(omitZero(check.StartPeriod)),
+    startIntervalMs: milliseconds(omitZero(check.StartInterval)),
+    retries: omitZero(check.Retries),
   });
 }
 

@@ -25,28 +25,28 @@ function isZero(value: unknown): boolean {
 }
 
 /** The zero values of `sent` that `response` lacks, in the same structure; undefined if there are none. */
-export function omittedZeros(sent: unknown, answer: unknown): unknown {
-  if (answer === undefined) return isZero(sent) ? sent : undefined;
-  if (Array.isArray(sent) && Array.isArray(answer) && sent.length === answer.length) {
-    const items = sent.map((item, index) => omittedZeros(item, answer[index]) ?? null);
+export function omittedZeros(sent: unknown, response: unknown): unknown {
+  if (response === undefined) return isZero(sent) ? sent : undefined;
+  if (Array.isArray(sent) && Array.isArray(response) && sent.length === response.length) {
+    const items = sent.map((item, index) => omittedZeros(item, response[index]) ?? null);
     return items.some((item) => item !== null) ? items : undefined;
   }
-  if (!isMembers(sent) || !isMembers(answer)) return undefined;
+  if (!isMembers(sent) || !isMembers(response)) return undefined;
   const members = Object.entries(sent)
-    .map(([name, value]) => [name, omittedZeros(value, answer[name])] as const)
+    .map(([name, value]) => [name, omittedZeros(value, response[name])] as const)
     .filter(([, value]) => value !== undefined);
   return members.length === 0 ? undefined : Object.fromEntries(members);
 }
 
 /** Fills in the fields of `echo` that `response` lacks. */
-export function filledIn<T>(answer: T, echo: unknown): T {
-  if (answer === undefined) return echo as T;
+export function filledIn<T>(response: T, echo: unknown): T {
+  if (response === undefined) return echo as T;
   // If the lengths differ, the list has since been changed through swarmd's own API.
-  if (Array.isArray(answer) && Array.isArray(echo) && answer.length === echo.length)
-    return answer.map((item: unknown, index) => filledIn(item, echo[index])) as T;
-  if (!isMembers(answer) || !isMembers(echo)) return answer;
-  const members = Object.entries(echo).map(([name, value]) => [name, filledIn(answer[name], value)]);
-  return { ...answer, ...Object.fromEntries(members) };
+  if (Array.isArray(response) && Array.isArray(echo) && response.length === echo.length)
+    return response.map((item: unknown, index) => filledIn(item, echo[index])) as T;
+  if (!isMembers(response) || !isMembers(echo)) return response;
+  const members = Object.entries(echo).map(([name, value]) => [name, filledIn(response[name], value)]);
+  return { ...response, ...Object.fromEntries(members) };
 }
 
 /** Parses a spec's echo leniently, because a client of swarmd's own API may have stored anything there. */

@@ -2,7 +2,7 @@
 import type { Mount } from '../../../model/spec.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerMount } from '../schema.ts';
-import { compact, filled, given, some } from './values.ts';
+import { compact, omitEmptyObject, omitZero, omitEmptyList } from './values.ts';
 
 type Volume = NonNullable<Mount['volume']>;
 type Bind = NonNullable<Mount['bind']>;
@@ -15,17 +15,17 @@ const propagations = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rsla
 export function mountToDocker(mount: Mount): DockerMount {
   return compact<DockerMount>({
     Type: mount.type,
-    Source: given(mount.source),
+    Source: omitZero(mount.source),
     Target: mount.target,
-    ReadOnly: given(mount.readOnly),
-    Consistency: given(mount.consistency),
+    ReadOnly: omitZero(mount.readOnly),
+    Consistency: omitZero(mount.consistency),
     BindOptions: bindToDocker(mount),
     VolumeOptions: volumeToDocker(mount.volume),
     ImageOptions: undefined,
-    TmpfsOptions: filled(
+    TmpfsOptions: omitEmptyObject(
       compact<NonNullable<DockerMount['TmpfsOptions']>>({
-        SizeBytes: given(mount.tmpfs?.sizeBytes),
-        Mode: given(mount.tmpfs?.mode),
+        SizeBytes: omitZero(mount.tmpfs?.sizeBytes),
+        Mode: omitZero(mount.tmpfs?.mode),
         Options: undefined,
       }),
     ),
@@ -34,94 +34,96 @@ export function mountToDocker(mount: Mount): DockerMount {
 }
 
 function bindToDocker({ bind, bindPropagation }: Mount): DockerMount['BindOptions'] {
-  return filled(
+  return omitEmptyObject(
     compact<NonNullable<DockerMount['BindOptions']>>({
       Propagation: bindPropagation,
-      NonRecursive: given(bind?.nonRecursive),
-      CreateMountpoint: given(bind?.createMountpoint),
-      ReadOnlyNonRecursive: given(bind?.readOnlyNonRecursive),
-      ReadOnlyForceRecursive: given(bind?.readOnlyForceRecursive),
+      NonRecursive: omitZero(bind?.nonRecursive),
+      CreateMountpoint: omitZero(bind?.createMountpoint),
+      ReadOnlyNonRecursive: omitZero(bind?.readOnlyNonRecursive),
+      ReadOnlyForceRecursive: omitZero(bind?.readOnlyForceRecursive),
     }),
   );
 }
 
 function volumeToDocker(volume: Volume | undefined): DockerMount['VolumeOptions'] {
   if (volume === undefined) return undefined;
-  const driver = filled(
+  const driver = omitEmptyObject(
     compact<NonNullable<NonNullable<DockerMount['VolumeOptions']>['DriverConfig']>>({
-      Name: given(volume.driver),
-      Options: filled(volume.driverOptions),
+      Name: omitZero(volume.driver),
+      Options: omitEmptyObject(volume.driverOptions),
     }),
   );
-  return filled(
+  return omitEmptyObject(
     compact<NonNullable<DockerMount['VolumeOptions']>>({
-      NoCopy: given(volume.noCopy),
-      Labels: filled(volume.labels),
-      Subpath: given(volume.subpath),
+      NoCopy: omitZero(volume.noCopy),
+      Labels: omitEmptyObject(volume.labels),
+      Subpath: omitZero(volume.subpath),
       DriverConfig: driver,
     }),
   );
 }
 
 export function mountFromDocker(mount: DockerMount): Mount {
-  const type = mountTypes.find((known) => known === (given(mount.Type) ?? 'bind'));
+  const type = mountTypes.find((known) => known === (omitZero(mount.Type) ?? 'bind'));
   if (type === undefined) {
     if (!foreignTypes.includes(mount.Type ?? ''))
       throw new DockerError(400, `invalid MountType: "${mount.Type}"`);
     throw new DockerError(400, `mounts of type ${mount.Type} are not supported by swarmd`);
   }
-  const asked = given(mount.BindOptions?.Propagation);
-  const bindPropagation = propagations.find((known) => known === asked);
-  if (asked !== undefined && bindPropagation === undefined) {
-    throw new DockerError(400, `invalid MountPropagation: "${asked}"`);
+  const requested = omitZero(mount.BindOptions?.Propagation);
+  const bindPropagation = propagations.find((known) => known === requested);
+  if (requested !== undefined && bindPropagation === undefined) {
+    throw new DockerError(400, `invalid MountPropagation: "${requested}"`);
   }
-  refuseUnknownOptions(mount);
+  rejectUnsupportedOptions(mount);
   return compact<Mount>({
     type,
-    source: given(mount.Source),
+    source: omitZero(mount.Source),
     target: mount.Target ?? '',
     readOnly: mount.ReadOnly ?? false,
     bindPropagation: type === 'bind' ? bindPropagation : undefined,
     bind: type === 'bind' ? bindFromDocker(mount.BindOptions) : undefined,
-    consistency: given(mount.Consistency),
+    consistency: omitZero(mount.Consistency),
     volume: type === 'volume' ? volumeFromDocker(mount.VolumeOptions) : undefined,
     tmpfs: type === 'tmpfs' ? tmpfsFromDocker(mount.TmpfsOptions) : undefined,
   });
 }
 
 /** Rejects options that swarmd would otherwise silently ignore. */
-function refuseUnknownOptions(mount: DockerMount): void {
-  if (some(mount.TmpfsOptions?.Options) !== undefined) {
+function rejectUnsupportedOptions(mount: DockerMount): void {
+  if (omitEmptyList(mount.TmpfsOptions?.Options) !== undefined) {
     throw new DockerError(400, 'TmpfsOptions.Options are not supported by swarmd; use SizeBytes and Mode');
   }
-  if (given(mount.ImageOptions?.Subpath) !== undefined) {
+  if (omitZero(mount.ImageOptions?.Subpath) !== undefined) {
     throw new DockerError(400, 'ImageOptions.Subpath is not supported by swarmd; mount the whole image');
   }
 }
 
 function bindFromDocker(options: DockerMount['BindOptions'] = {}): Bind | undefined {
-  return filled(
+  return omitEmptyObject(
     compact<Bind>({
-      createMountpoint: given(options.CreateMountpoint),
-      nonRecursive: given(options.NonRecursive),
-      readOnlyNonRecursive: given(options.ReadOnlyNonRecursive),
-      readOnlyForceRecursive: given(options.ReadOnlyForceRecursive),
+      createMountpoint: omitZero(options.CreateMountpoint),
+      nonRecursive: omitZero(options.NonRecursive),
+      readOnlyNonRecursive: omitZero(options.ReadOnlyNonRecursive),
+      readOnlyForceRecursive: omitZero(options.ReadOnlyForceRecursive),
     }),
   );
 }
 
 function volumeFromDocker(options: DockerMount['VolumeOptions'] = {}): Volume | undefined {
-  return filled(
+  return omitEmptyObject(
     compact<Volume>({
-      noCopy: given(options.NoCopy),
-      labels: filled(options.Labels),
-      driver: given(options.DriverConfig?.Name),
-      driverOptions: filled(options.DriverConfig?.Options),
-      subpath: given(options.Subpath),
+      noCopy: omitZero(options.NoCopy),
+      labels: omitEmptyObject(options.Labels),
+      driver: omitZero(options.DriverConfig?.Name),
+      driverOptions: omitEmptyObject(options.DriverConfig?.Options),
+      subpath: omitZero(options.Subpath),
     }),
   );
 }
 
 function tmpfsFromDocker(options: DockerMount['TmpfsOptions'] = {}): Tmpfs | undefined {
-  return filled(compact<Tmpfs>({ sizeBytes: given(options.SizeBytes), mode: given(options.Mode) }));
+  return omitEmptyObject(
+    compact<Tmpfs>({ sizeBytes: omitZero(options.SizeBytes), mode: omitZero(options.Mode) }),
+  );
 }

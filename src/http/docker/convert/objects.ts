@@ -5,10 +5,10 @@ import type { ServiceSpec } from '../../../model/spec.ts';
 import { echoOf, filledIn } from './echo.ts';
 import { endpointToDocker, isJobMode, portToDocker, serviceSpecToDocker } from './service-spec.ts';
 import { genericToDocker } from './task-spec.ts';
-import { filled, timestamp } from './values.ts';
+import { omitEmptyObject, timestamp } from './values.ts';
 
 /** The fields common to all objects. */
-function head(id: string, meta: Meta): object {
+function commonFields(id: string, meta: Meta): object {
   return {
     ID: id,
     Version: { Index: meta.version },
@@ -26,7 +26,7 @@ export interface ServiceOptions {
 export function serviceToDocker(service: ServiceView, options: ServiceOptions = {}): object {
   const { spec, previousSpec } = service;
   return {
-    ...serviceFacts(service, options),
+    ...serviceFields(service, options),
     Spec: serviceSpecToDocker(spec, options.insertDefaults),
     ...(previousSpec === undefined ? {} : { PreviousSpec: serviceSpecToDocker(previousSpec) }),
   };
@@ -47,15 +47,15 @@ function specText(spec: ServiceSpec): string {
 export function serviceText(service: ServiceView, options: ServiceOptions): string {
   const { spec, previousSpec } = service;
   const previous = previousSpec === undefined ? '' : `,"PreviousSpec":${specText(previousSpec)}`;
-  const facts = JSON.stringify(serviceFacts(service, options));
-  return `${facts.slice(0, -1)},"Spec":${specText(spec)}${previous}}`;
+  const fields = JSON.stringify(serviceFields(service, options));
+  return `${fields.slice(0, -1)},"Spec":${specText(spec)}${previous}}`;
 }
 
 /** The fields of a service other than its specs. */
-function serviceFacts(service: ServiceView, options: ServiceOptions): object {
+function serviceFields(service: ServiceView, options: ServiceOptions): object {
   const { spec, updateStatus, taskCounts } = service;
   return {
-    ...head(service.id, service.meta),
+    ...commonFields(service.id, service.meta),
     Endpoint: endpointOf(service),
     ...(updateStatus === undefined ? {} : { UpdateStatus: updateStatusToDocker(updateStatus) }),
     ...(options.status === true
@@ -113,7 +113,7 @@ function updateStatusToDocker(status: UpdateStatus): object {
 export function attachedNetwork(network: Network): object {
   const { spec } = network;
   return {
-    ...head(network.id, network.meta),
+    ...commonFields(network.id, network.meta),
     Spec: {
       Name: spec.name,
       Labels: spec.labels,
@@ -148,7 +148,7 @@ export function networkToDocker(network: Network): object {
     ConfigOnly: false,
     Containers: null,
     Options: networkOptions(network),
-    Labels: filled(spec.labels) ?? null,
+    Labels: omitEmptyObject(spec.labels) ?? null,
   };
 }
 
@@ -186,7 +186,7 @@ export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
   const { description, managerStatus, spec, status } = node;
   const generic = genericToDocker(description.resources.generic);
   return {
-    ...head(node.id, node.meta),
+    ...commonFields(node.id, node.meta),
     Spec: { ...echoOf(spec), Labels: spec.labels, Role: spec.role, Availability: spec.availability },
     Description: {
       Hostname: description.hostname,
@@ -200,7 +200,9 @@ export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
         // A node without an engine reports swarmd's version.
         EngineVersion:
           description.engineVersion === '' ? description.swarmdVersion : description.engineVersion,
-        ...(filled(description.engineLabels) === undefined ? {} : { Labels: description.engineLabels }),
+        ...(omitEmptyObject(description.engineLabels) === undefined
+          ? {}
+          : { Labels: description.engineLabels }),
         Plugins: description.plugins
           .toSorted((a, b) => compareTexts(a.type, b.type) || compareTexts(a.name, b.name))
           .map(({ type, name }) => ({ Type: type, Name: name })),
@@ -228,7 +230,7 @@ export function nodeToDocker(node: NodeView, trust: TrustInfo): object {
 export function payloadToDocker(object: Secret | Config): object {
   const { spec } = object;
   return {
-    ...head(object.id, object.meta),
+    ...commonFields(object.id, object.meta),
     Spec: {
       Name: spec.name,
       Labels: spec.labels,

@@ -2,7 +2,7 @@
 import type { Privileges } from '../../../model/spec.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerPrivileges } from '../schema.ts';
-import { compact, filled, given } from './values.ts';
+import { compact, omitEmptyObject, omitZero } from './values.ts';
 
 type SeLinux = NonNullable<Privileges['seLinux']>;
 type DockerSeLinux = NonNullable<DockerPrivileges['SELinuxContext']>;
@@ -12,27 +12,27 @@ type DockerCredentialSpec = NonNullable<DockerPrivileges['CredentialSpec']>;
 export function privilegesToDocker(privileges: Privileges | undefined): DockerPrivileges | undefined {
   if (privileges === undefined) return undefined;
   const { seccomp, appArmor, seLinux = {}, credentialSpec = {} } = privileges;
-  return filled(
+  return omitEmptyObject(
     compact<DockerPrivileges>({
-      CredentialSpec: filled(
+      CredentialSpec: omitEmptyObject(
         compact<DockerCredentialSpec>({
-          Config: given(credentialSpec.config),
-          File: given(credentialSpec.file),
-          Registry: given(credentialSpec.registry),
+          Config: omitZero(credentialSpec.config),
+          File: omitZero(credentialSpec.file),
+          Registry: omitZero(credentialSpec.registry),
         }),
       ),
-      SELinuxContext: filled(
+      SELinuxContext: omitEmptyObject(
         compact<DockerSeLinux>({
-          Disable: given(seLinux.disable),
-          User: given(seLinux.user),
-          Role: given(seLinux.role),
-          Type: given(seLinux.type),
-          Level: given(seLinux.level),
+          Disable: omitZero(seLinux.disable),
+          User: omitZero(seLinux.user),
+          Role: omitZero(seLinux.role),
+          Type: omitZero(seLinux.type),
+          Level: omitZero(seLinux.level),
         }),
       ),
       Seccomp: seccomp === undefined ? undefined : seccompToDocker(seccomp),
       AppArmor: appArmor === undefined ? undefined : { Mode: appArmor },
-      NoNewPrivileges: given(privileges.noNewPrivileges),
+      NoNewPrivileges: omitZero(privileges.noNewPrivileges),
     }),
   );
 }
@@ -45,25 +45,25 @@ function seccompToDocker(seccomp: NonNullable<Privileges['seccomp']>): DockerPri
 export function privilegesFromDocker(privileges: DockerPrivileges | undefined): Privileges | undefined {
   if (privileges === undefined) return undefined;
   const { SELinuxContext: context = {}, CredentialSpec: credential = {} } = privileges;
-  return filled(
+  return omitEmptyObject(
     compact<Privileges>({
-      noNewPrivileges: given(privileges.NoNewPrivileges),
+      noNewPrivileges: omitZero(privileges.NoNewPrivileges),
       seccomp: seccompFromDocker(privileges.Seccomp),
-      appArmor: appArmorFromDocker(given(privileges.AppArmor?.Mode)),
-      seLinux: filled(
+      appArmor: appArmorFromDocker(omitZero(privileges.AppArmor?.Mode)),
+      seLinux: omitEmptyObject(
         compact<SeLinux>({
-          disable: given(context.Disable),
-          user: given(context.User),
-          role: given(context.Role),
-          type: given(context.Type),
-          level: given(context.Level),
+          disable: omitZero(context.Disable),
+          user: omitZero(context.User),
+          role: omitZero(context.Role),
+          type: omitZero(context.Type),
+          level: omitZero(context.Level),
         }),
       ),
-      credentialSpec: filled(
+      credentialSpec: omitEmptyObject(
         compact<CredentialSpec>({
-          config: given(credential.Config),
-          file: given(credential.File),
-          registry: given(credential.Registry),
+          config: omitZero(credential.Config),
+          file: omitZero(credential.File),
+          registry: omitZero(credential.Registry),
         }),
       ),
     }),
@@ -71,8 +71,8 @@ export function privilegesFromDocker(privileges: DockerPrivileges | undefined): 
 }
 
 function seccompFromDocker(options: DockerPrivileges['Seccomp']): Privileges['seccomp'] {
-  const mode = given(options?.Mode);
-  const profile = given(options?.Profile);
+  const mode = omitZero(options?.Mode);
+  const profile = omitZero(options?.Profile);
   if (mode === undefined && profile === undefined) return undefined;
   if (mode === 'custom' && profile !== undefined)
     return { mode, profile: Buffer.from(profile, 'base64').toString('utf8') };

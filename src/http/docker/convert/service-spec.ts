@@ -11,7 +11,7 @@ import { echoOf, filledIn, omittedZeros } from './echo.ts';
 import { DockerError } from '../errors.ts';
 import type { DockerEndpointSpec, DockerServiceSpec, DockerUpdateConfig } from '../schema.ts';
 import { taskSpecFromDocker, taskSpecToDocker } from './task-spec.ts';
-import { compact, given, milliseconds, nanoseconds, settled, some } from './values.ts';
+import { compact, omitZero, milliseconds, nanoseconds, keepIfEquivalent, omitEmptyList } from './values.ts';
 
 type DockerMode = NonNullable<DockerServiceSpec['Mode']>;
 type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
@@ -24,7 +24,7 @@ type DockerPort = NonNullable<DockerEndpointSpec['Ports']>[number];
  */
 export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): DockerServiceSpec {
   const echo = echoOf(spec);
-  const answer = compact<DockerServiceSpec>({
+  const response = compact<DockerServiceSpec>({
     Name: spec.name,
     Labels: spec.labels,
     TaskTemplate: taskSpecToDocker(spec.task),
@@ -34,7 +34,7 @@ export function serviceSpecToDocker(spec: ServiceSpec, insertDefaults = false): 
     Networks: undefined,
     EndpointSpec: endpointToDocker(spec.endpoint),
   });
-  return filledIn(answer, echo);
+  return filledIn(response, echo);
 }
 
 /** The settings in `sent` that would be lost in its conversion to `spec`. */
@@ -57,7 +57,7 @@ export function serviceSpecFromDocker(spec: DockerServiceSpec, stored?: ServiceS
     mode,
     update: updateFromDocker(spec.UpdateConfig),
     rollback: updateFromDocker(spec.RollbackConfig),
-    endpoint: settled(
+    endpoint: keepIfEquivalent(
       stored?.endpoint,
       endpointFromDocker(spec.EndpointSpec, stored?.endpoint),
       endpointToDocker,
@@ -98,7 +98,7 @@ function modeFromDocker(
   if (Global !== undefined) return { kind: 'global' };
   if (GlobalJob !== undefined) return { kind: 'global-job' };
   if (ReplicatedJob === undefined) {
-    const replicas = Replicated?.Replicas ?? foundNumber(stored) ?? 1;
+    const replicas = Replicated?.Replicas ?? autoscaledReplicas(stored) ?? 1;
     return { kind: 'replicated', replicas };
   }
   const maxConcurrent = ReplicatedJob.MaxConcurrent ?? 1;
@@ -110,7 +110,7 @@ function modeFromDocker(
 }
 
 /** The current replica count of an autoscaled service. */
-function foundNumber(stored: ServiceSpec | undefined): number | undefined {
+function autoscaledReplicas(stored: ServiceSpec | undefined): number | undefined {
   return stored?.autoscale !== undefined && stored.mode.kind === 'replicated'
     ? stored.mode.replicas
     : undefined;
@@ -123,7 +123,7 @@ function updateToDocker(config: UpdateConfig, insertDefaults: boolean): DockerUp
   if (isDefault && !insertDefaults) return undefined;
   return compact<DockerUpdateConfig>({
     Parallelism: config.parallelism,
-    Delay: given(nanoseconds(config.delayMs)),
+    Delay: omitZero(nanoseconds(config.delayMs)),
     FailureAction: config.failureAction,
     Monitor: nanoseconds(config.monitorMs),
     MaxFailureRatio: config.maxFailureRatio,
@@ -136,14 +136,14 @@ const orders = ['stop-first', 'start-first'] as const;
 
 function updateFromDocker(config: DockerUpdateConfig | undefined): UpdateConfig {
   if (config === undefined) return defaultUpdateConfig;
-  const action = given(config.FailureAction) ?? 'pause';
+  const action = omitZero(config.FailureAction) ?? 'pause';
   const failureAction = failureActions.find((known) => known === action);
   if (failureAction === undefined) {
     throw new DockerError(400, `unrecognized update failure action ${action}`);
   }
-  const asked = given(config.Order) ?? 'stop-first';
-  const order = orders.find((known) => known === asked);
-  if (order === undefined) throw new DockerError(400, `unrecognized update order ${asked}`);
+  const requested = omitZero(config.Order) ?? 'stop-first';
+  const order = orders.find((known) => known === requested);
+  if (order === undefined) throw new DockerError(400, `unrecognized update order ${requested}`);
   return {
     parallelism: config.Parallelism ?? 0,
     delayMs: milliseconds(config.Delay) ?? defaultUpdateConfig.delayMs,
@@ -156,16 +156,19 @@ function updateFromDocker(config: DockerUpdateConfig | undefined): UpdateConfig 
 
 export function portToDocker(port: PortConfig): DockerPort {
   return compact<DockerPort>({
-    Name: given(port.name),
+    Name: omitZero(port.name),
     Protocol: port.protocol,
-    TargetPort: given(port.targetPort),
-    PublishedPort: given(port.publishedPort),
+    TargetPort: omitZero(port.targetPort),
+    PublishedPort: omitZero(port.publishedPort),
     PublishMode: port.publishMode,
   });
 }
 
 export function endpointToDocker(endpoint: EndpointSpec): DockerEndpointSpec {
-  return compact<DockerEndpointSpec>({ Mode: endpoint.mode, Ports: some(endpoint.ports.map(portToDocker)) });
+  return compact<DockerEndpointSpec>({
+    Mode: endpoint.mode,
+    Ports: omitEmptyList(endpoint.ports.map(portToDocker)),
+  });
 }
 
 function endpointFromDocker(
@@ -188,7 +191,7 @@ function portFromDocker(port: DockerPort, stored: EndpointSpec | undefined): Por
       one.protocol === protocol && one.targetPort === targetPort && one.publishedPort === publishedPort,
   );
   return compact<PortConfig>({
-    name: given(port.Name),
+    name: omitZero(port.Name),
     protocol,
     targetPort,
     publishedPort,

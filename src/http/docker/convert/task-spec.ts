@@ -18,7 +18,15 @@ import type {
   DockerResources,
   DockerTaskSpec,
 } from '../schema.ts';
-import { compact, filled, given, milliseconds, nanoseconds, settled, some } from './values.ts';
+import {
+  compact,
+  omitEmptyObject,
+  omitZero,
+  milliseconds,
+  nanoseconds,
+  keepIfEquivalent,
+  omitEmptyList,
+} from './values.ts';
 
 type DockerLimits = NonNullable<DockerResources['Limits']>;
 type DockerReservations = NonNullable<DockerResources['Reservations']>;
@@ -33,13 +41,13 @@ export function taskSpecToDocker(spec: TaskSpec): DockerTaskSpec {
     Resources: resourcesToDocker(spec.resources),
     RestartPolicy: restartToDocker(spec.restart),
     Placement: placementToDocker(spec.placement),
-    Networks: some(spec.networks.map(attachmentToDocker)),
+    Networks: omitEmptyList(spec.networks.map(attachmentToDocker)),
     LogDriver:
       logDriver === undefined
         ? undefined
         : compact<NonNullable<DockerTaskSpec['LogDriver']>>({
             Name: logDriver.name,
-            Options: filled(logDriver.options),
+            Options: omitEmptyObject(logDriver.options),
           }),
     ForceUpdate: spec.forceUpdate,
     Runtime: 'container',
@@ -59,15 +67,17 @@ export function taskSpecFromDocker(
   const placement = placementFromDocker(spec.Placement, stored?.placement);
   return compact<TaskSpec>({
     runtime: stored?.runtime === 'process' && container.image === '' ? 'process' : 'docker',
-    container: settled(stored?.container, container, containerToDocker),
+    container: keepIfEquivalent(stored?.container, container, containerToDocker),
     initContainers: stored?.initContainers,
     sidecars: stored?.sidecars,
-    resources: settled(stored?.resources, resources, resourcesToDocker),
-    restart: settled(stored?.restart, restartFromDocker(spec.RestartPolicy), restartToDocker),
-    placement: settled(stored?.placement, placement, placementToDocker),
-    networks: (some(spec.Networks) ?? networks ?? []).map((one) => attachmentFromDocker(one, stored)),
+    resources: keepIfEquivalent(stored?.resources, resources, resourcesToDocker),
+    restart: keepIfEquivalent(stored?.restart, restartFromDocker(spec.RestartPolicy), restartToDocker),
+    placement: keepIfEquivalent(stored?.placement, placement, placementToDocker),
+    networks: (omitEmptyList(spec.Networks) ?? networks ?? []).map((one) =>
+      attachmentFromDocker(one, stored),
+    ),
     logDriver:
-      given(log?.Name) === undefined && filled(log?.Options) === undefined
+      omitZero(log?.Name) === undefined && omitEmptyObject(log?.Options) === undefined
         ? undefined
         : { name: log?.Name ?? '', options: log?.Options ?? {} },
     forceUpdate: spec.ForceUpdate ?? 0,
@@ -94,24 +104,24 @@ function requireContainer(spec: DockerTaskSpec): void {
 export function genericToDocker(
   generic: Readonly<Record<string, number>> | undefined,
 ): readonly DockerGenericResource[] | undefined {
-  return some(
+  return omitEmptyList(
     Object.entries(generic ?? {}).map(([Kind, Value]) => ({ DiscreteResourceSpec: { Kind, Value } })),
   );
 }
 
 function resourcesToDocker({ limits = {}, reservations = {} }: ResourceRequirements): DockerResources {
   return compact<DockerResources>({
-    Limits: filled(
+    Limits: omitEmptyObject(
       compact<DockerLimits>({
-        NanoCPUs: given(limits.nanoCpus),
-        MemoryBytes: given(limits.memoryBytes),
-        Pids: given(limits.pids),
+        NanoCPUs: omitZero(limits.nanoCpus),
+        MemoryBytes: omitZero(limits.memoryBytes),
+        Pids: omitZero(limits.pids),
       }),
     ),
-    Reservations: filled(
+    Reservations: omitEmptyObject(
       compact<DockerReservations>({
-        NanoCPUs: given(reservations.nanoCpus),
-        MemoryBytes: given(reservations.memoryBytes),
+        NanoCPUs: omitZero(reservations.nanoCpus),
+        MemoryBytes: omitZero(reservations.memoryBytes),
         GenericResources: genericToDocker(reservations.generic),
       }),
     ),
@@ -125,21 +135,21 @@ function resourcesFromDocker(
   stored: ResourceRequirements | undefined,
 ): ResourceRequirements {
   return compact<ResourceRequirements>({
-    limits: filled(
+    limits: omitEmptyObject(
       compact<ResourceAmount>({
-        nanoCpus: given(limits.NanoCPUs),
-        memoryBytes: given(limits.MemoryBytes),
-        pids: given(limits.Pids),
+        nanoCpus: omitZero(limits.NanoCPUs),
+        memoryBytes: omitZero(limits.MemoryBytes),
+        pids: omitZero(limits.Pids),
         // Older clients do not send these fields.
         swapBytes: swap.SwapBytes ?? stored?.limits?.swapBytes,
         swappiness: swap.MemorySwappiness ?? stored?.limits?.swappiness,
         generic: undefined,
       }),
     ),
-    reservations: filled(
+    reservations: omitEmptyObject(
       compact<ResourceAmount>({
-        nanoCpus: given(reservations.NanoCPUs),
-        memoryBytes: given(reservations.MemoryBytes),
+        nanoCpus: omitZero(reservations.NanoCPUs),
+        memoryBytes: omitZero(reservations.MemoryBytes),
         pids: undefined,
         swapBytes: undefined,
         swappiness: undefined,
@@ -150,7 +160,7 @@ function resourcesFromDocker(
 }
 
 function genericFromDocker(resources: DockerReservations['GenericResources']): ResourceAmount['generic'] {
-  return filled(
+  return omitEmptyObject(
     Object.fromEntries(
       (resources ?? []).map(({ DiscreteResourceSpec: counted, NamedResourceSpec: named }) => {
         if (named === undefined) return [counted?.Kind ?? '', counted?.Value ?? 0];
@@ -168,12 +178,12 @@ function restartToDocker(restart: RestartPolicy): DockerRestartPolicy {
     Condition: restart.condition,
     Delay: nanoseconds(restart.delayMs),
     MaxAttempts: restart.maxAttempts,
-    Window: given(nanoseconds(restart.windowMs)),
+    Window: omitZero(nanoseconds(restart.windowMs)),
   });
 }
 
 function restartFromDocker(restart: DockerRestartPolicy = {}): RestartPolicy {
-  const condition = given(restart.Condition) ?? 'any';
+  const condition = omitZero(restart.Condition) ?? 'any';
   if (condition !== 'any' && condition !== 'none' && condition !== 'on-failure') {
     throw new DockerError(400, `invalid RestartCondition: "${condition}"`);
   }
@@ -187,14 +197,16 @@ function restartFromDocker(restart: DockerRestartPolicy = {}): RestartPolicy {
 
 function placementToDocker(placement: Placement): DockerPlacement {
   return compact<DockerPlacement>({
-    Constraints: some(placement.constraints),
-    Preferences: some(placement.preferences.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } }))),
-    MaxReplicas: given(placement.maxReplicasPerNode),
-    Platforms: some(
+    Constraints: omitEmptyList(placement.constraints),
+    Preferences: omitEmptyList(
+      placement.preferences.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } })),
+    ),
+    MaxReplicas: omitZero(placement.maxReplicasPerNode),
+    Platforms: omitEmptyList(
       placement.platforms.map(({ os, architecture }) =>
         compact<{ Architecture?: string; OS?: string }>({
-          Architecture: given(architecture),
-          OS: given(os),
+          Architecture: omitZero(architecture),
+          OS: omitZero(os),
         }),
       ),
     ),
@@ -223,8 +235,8 @@ function placementFromDocker(placement: DockerPlacement = {}, stored: Placement 
 function attachmentToDocker(attachment: NetworkAttachmentConfig): DockerNetworkAttachment {
   return compact<DockerNetworkAttachment>({
     Target: attachment.target,
-    Aliases: some(attachment.aliases),
-    DriverOpts: filled(attachment.driverOptions),
+    Aliases: omitEmptyList(attachment.aliases),
+    DriverOpts: omitEmptyObject(attachment.driverOptions),
   });
 }
 
@@ -236,7 +248,7 @@ function attachmentFromDocker(
   return compact<NetworkAttachmentConfig>({
     target: Target as NetworkId,
     aliases: Aliases,
-    driverOptions: filled(DriverOpts),
+    driverOptions: omitEmptyObject(DriverOpts),
     ipv4Address: before?.ipv4Address,
     ipv6Address: before?.ipv6Address,
   });

@@ -7,17 +7,17 @@ export function compact<T extends object>(members: { readonly [K in keyof T]: T[
 }
 
 /** Returns undefined for an empty list, like Go's `omitempty`. */
-export function some<T>(items: readonly T[] | undefined): readonly T[] | undefined {
+export function omitEmptyList<T>(items: readonly T[] | undefined): readonly T[] | undefined {
   return items === undefined || items.length === 0 ? undefined : items;
 }
 
 /** Returns undefined for an empty object. */
-export function filled<T extends object>(value: T | undefined): T | undefined {
+export function omitEmptyObject<T extends object>(value: T | undefined): T | undefined {
   return value === undefined || Object.keys(value).length === 0 ? undefined : value;
 }
 
 /** Returns undefined for Go's zero value. */
-export function given<T extends string | number | boolean>(value: T | undefined): T | undefined {
+export function omitZero<T extends string | number | boolean>(value: T | undefined): T | undefined {
   return value === '' || value === 0 || value === false ? undefined : value;
 }
 
@@ -64,6 +64,6 @@ const three = (value: number): string => (value < 100 ? `0${two(value)}` : `${va
  * Returns `stored` if it has the same Docker representation as `next`. This preserves settings that only swarmd has,
  * and changes nothing that the client did not change.
  */
-export function settled<T>(stored: T | undefined, next: T, write: (value: T) => unknown): T {
+export function keepIfEquivalent<T>(stored: T | undefined, next: T, write: (value: T) => unknown): T {
   return stored !== undefined && isDeepStrictEqual(write(stored), write(next)) ? stored : next;
 }

@@ -23,10 +23,10 @@ export async function createOnClusterNetworks(
   url: string,
 ): Promise<DockerResponse | null> {
   const { version, signal } = request;
-  const asked = readBody(request, containerCreate);
-  const mode = asked.HostConfig?.NetworkMode ?? '';
+  const decoded = readBody(request, containerCreate);
+  const mode = decoded.HostConfig?.NetworkMode ?? '';
   const ref = await startNetworkRef(swarm, engine, request, mode);
-  const names = Object.keys(asked.NetworkingConfig?.EndpointsConfig ?? {});
+  const names = Object.keys(decoded.NetworkingConfig?.EndpointsConfig ?? {});
   // A single entry describes the first network, whatever its key.
   const others = names.length > 1 ? names.filter((name) => name !== mode) : [];
   const refs = await Promise.all(others.map((name) => startNetworkRef(swarm, engine, request, name)));
@@ -36,12 +36,12 @@ export async function createOnClusterNetworks(
   const endpoints = body.NetworkingConfig?.EndpointsConfig ?? {};
   const kept = Object.entries(endpoints).filter(([name]) => !others.includes(name));
   const first = { ...body, NetworkingConfig: { EndpointsConfig: Object.fromEntries(kept) } };
-  const answer =
+  const response =
     ref === null
       ? await engine.post(url, first, version, signal)
       : await createAttached({ swarm, engine, request: withBody(request, first), url, ref });
-  if (answer.status !== 201) return answer;
-  const { Id: id } = answer.body as { readonly Id: string };
+  if (response.status !== 201) return response;
+  const { Id: id } = response.body as { readonly Id: string };
   for (const [index, name] of others.entries()) {
     try {
       await connect(swarm, engine, request, {
@@ -57,7 +57,7 @@ export async function createOnClusterNetworks(
       throw isUnknown ? new DockerError(400, `network ${name} not found`) : error;
     }
   }
-  return answer;
+  return response;
 }
 
 async function connect(
@@ -72,8 +72,8 @@ async function connect(
     return;
   }
   const path = `/networks/${encodeURIComponent(name)}/connect`;
-  const answer = await engine.post(path, body, request.version, request.signal);
-  if (answer.status === 200) return;
-  const { message = `cannot connect to network ${name}` } = (answer.body ?? {}) as { message?: string };
-  throw new DockerError(answer.status === 404 ? 400 : answer.status, message);
+  const response = await engine.post(path, body, request.version, request.signal);
+  if (response.status === 200) return;
+  const { message = `cannot connect to network ${name}` } = (response.body ?? {}) as { message?: string };
+  throw new DockerError(response.status === 404 ? 400 : response.status, message);
 }

@@ -53,7 +53,7 @@ interface EngineNetwork {
 }
 
 /** The inputs for creating an attached container. */
-interface Wish {
+interface CreateContext {
   readonly swarm: SwarmCalls;
   readonly engine: EngineProxy;
   readonly request: DockerRequest;
@@ -64,35 +64,35 @@ interface Wish {
 }
 
 /** Creates the container that `request` describes, on the cluster network `ref`. */
-export async function createAttached(wish: Wish): Promise<DockerResponse> {
-  const { swarm, engine, request } = wish;
+export async function createAttached(context: CreateContext): Promise<DockerResponse> {
+  const { swarm, engine, request } = context;
   const body = JSON.parse(request.body.toString()) as CreateBody;
   const { nodeId } = await swarm.info(request.signal);
   // The gateway is the container's DNS server. A node gets one only with its first container, which is therefore
   // created twice.
-  const known = await gatewaysOf(engine, wish.ref, request);
-  const first = await attach(wish, nodeId, body, known);
-  if (first.status !== 201 || known.length > 0) return first.answer;
+  const known = await gatewaysOf(engine, context.ref, request);
+  const first = await attach(context, nodeId, body, known);
+  if (first.status !== 201 || known.length > 0) return first.response;
   await removeContainer(engine, first.id, request.version);
-  const second = await attach(wish, nodeId, body, first.gateways);
-  await leave(wish, nodeId, first.id);
-  return second.answer;
+  const second = await attach(context, nodeId, body, first.gateways);
+  await disconnect(context, nodeId, first.id);
+  return second.response;
 }
 
-interface Made {
+interface Attempt {
   readonly status: number;
-  readonly answer: DockerResponse;
+  readonly response: DockerResponse;
   readonly id: string;
   readonly gateways: readonly string[];
 }
 
 async function attach(
-  wish: Wish,
+  context: CreateContext,
   nodeId: string,
   body: CreateBody,
   gateways: readonly string[],
-): Promise<Made> {
-  const { swarm, engine, request, url, ref } = wish;
+): Promise<Attempt> {
+  const { swarm, engine, request, url, ref } = context;
   const { version, signal } = request;
   const { NetworkMode: mode = '' } = body.HostConfig ?? {};
   const { [mode]: endpoint, ...others } = body.NetworkingConfig?.EndpointsConfig ?? {};
@@ -100,7 +100,7 @@ async function attach(
   const options = await dnsOptions(body.HostConfig?.DnsOptions ?? []);
   const ndots = ndotsOf(options) ?? 0;
   const dns = { Dns: [...gateways, ...nameservers], DnsOptions: engineDnsOptions(options) };
-  const answer = await engine.post(
+  const response = await engine.post(
     url,
     {
       ...body,
@@ -111,11 +111,11 @@ async function attach(
     version,
     signal,
   );
-  const { Id: id = '' } = (answer.body ?? {}) as { readonly Id?: string };
-  if (answer.status !== 201) return { status: answer.status, answer, id, gateways: [] };
+  const { Id: id = '' } = (response.body ?? {}) as { readonly Id?: string };
+  if (response.status !== 201) return { status: response.status, response, id, gateways: [] };
   try {
     const address = endpoint?.IPAMConfig?.IPv4Address ?? '';
-    const place = { ref, node: nodeId, container: id, address: address === '' ? null : address };
+    const attachment = { ref, node: nodeId, container: id, address: address === '' ? null : address };
     const created = (await engine.json(
       `/containers/${id}/json`,
       version,
@@ -123,18 +123,18 @@ async function attach(
     )) as InspectedContainer | null;
     const names = containerNames(created ?? { Id: id }, endpoint?.Aliases ?? []);
     await connectWithNames((one) => swarm.call('network.connect', one, signal), {
-      ...place,
+      ...attachment,
       names,
       nameservers,
     });
-    const name = await joined(engine, id, mode, request);
+    const name = await waitForNetwork(engine, id, mode, request);
     const off = { Container: id, Force: true };
     await engine.post(`/networks/${DEFAULT_NETWORK}/disconnect`, off, version, signal);
     const network = (await engine.json(`/networks/${name}`, version, signal)) as EngineNetwork | null;
-    return { status: 201, answer, id, gateways: gatewaysIn(network) };
+    return { status: 201, response, id, gateways: gatewaysIn(network) };
   } catch (error) {
     await removeContainer(engine, id, version);
-    await leave(wish, nodeId, id);
+    await disconnect(context, nodeId, id);
     // After a 404, Docker's client would pull the image.
     const isUnknown = error instanceof SwarmdError && error.code === 'NOT_FOUND';
     throw isUnknown ? new DockerError(400, `network ${mode} not found`) : error;
@@ -150,7 +150,7 @@ async function dnsOptions(own: readonly string[]): Promise<readonly string[]> {
 }
 
 /** Waits until the container is on a network other than the default, and returns the engine's name for it. */
-async function joined(
+async function waitForNetwork(
   engine: EngineProxy,
   id: string,
   network: string,
@@ -192,7 +192,7 @@ export async function removeContainer(engine: EngineProxy, id: string, version: 
 }
 
 /** Disconnects a removed container. If this fails, the node notices the removal by itself. */
-async function leave({ swarm, ref }: Wish, node: string, container: string): Promise<void> {
+async function disconnect({ swarm, ref }: CreateContext, node: string, container: string): Promise<void> {
   await swarm
     .call('network.disconnect', { ref, node, container }, AbortSignal.timeout(CLEAN_UP_MS))
     .catch(() => {});

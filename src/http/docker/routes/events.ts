@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import type { ClusterEvent } from '../../../model/api.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError } from '../errors.ts';
-import type { EventFeed, WrittenEvent } from '../event-feed.ts';
+import type { EventFeed, SerializedEvent } from '../event-feed.ts';
 import { type Filters, matchesLabels, matchesOne, parseFilters } from '../filters.ts';
 import { timeOf } from './logs.ts';
 import { type DockerRequest, param, type Query } from '../request.ts';
@@ -13,7 +13,7 @@ const engineKinds = ['builder', 'container', 'daemon', 'image', 'plugin', 'volum
 const filterKeys = [...swarmKinds, ...engineKinds, 'event', 'label', 'scope', 'type'];
 
 /** The most bytes buffered for a slow client. Beyond that the stream is closed rather than dropping events. */
-const WAITING_BYTES_MAX = 4 * 1024 * 1024;
+const BUFFERED_BYTES_MAX = 4 * 1024 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** Streams events, one JSON object per line, from `since` to `until` (indefinitely without it). */
@@ -29,18 +29,18 @@ export async function followEvents(
   if (sinceMs !== null && untilMs !== null && sinceMs > untilMs) {
     throw new DockerError(400, '`since` time cannot be after `until` time');
   }
-  const isWanted = ({ event }: WrittenEvent): boolean =>
+  const isSelected = ({ event }: SerializedEvent): boolean =>
     matches(event, filters) && (untilMs === null || event.atMs <= untilMs);
   const stream = new Readable({ read() {} });
   const push = (lines: Buffer): void => {
     stream.push(lines);
-    if (stream.readableLength > WAITING_BYTES_MAX) stream.destroy(new Error('the client reads too slowly'));
+    if (stream.readableLength > BUFFERED_BYTES_MAX) stream.destroy(new Error('the client reads too slowly'));
   };
-  const write = (events: readonly WrittenEvent[]): void => {
-    for (const one of events) if (isWanted(one)) push(one.line);
+  const write = (events: readonly SerializedEvent[]): void => {
+    for (const one of events) if (isSelected(one)) push(one.line);
   };
   const sources = [clusterEvents(feed, { sinceMs, untilMs, signal, write })];
-  if (engine !== null && asksEngine(filters)) {
+  if (engine !== null && includesEngineEvents(filters)) {
     sources.push(engineEvents(engine, request, push));
   }
   // Not awaited: the client must get the headers and past events without waiting for new ones.
@@ -52,7 +52,7 @@ interface Span {
   readonly sinceMs: number | null;
   readonly untilMs: number | null;
   readonly signal: AbortSignal;
-  write(events: readonly WrittenEvent[]): void;
+  write(events: readonly SerializedEvent[]): void;
 }
 
 /** Resolves at `until`, or when the client has gone. */
@@ -81,13 +81,13 @@ async function engineEvents(
   write: (lines: Buffer) => void,
 ): Promise<void> {
   try {
-    const answer = await engine.stream(`/events?${queryText(query)}`, version, signal);
-    if (answer.statusCode !== 200) {
-      answer.resume();
+    const response = await engine.stream(`/events?${queryText(query)}`, version, signal);
+    if (response.statusCode !== 200) {
+      response.resume();
       return;
     }
     let rest: Buffer = Buffer.alloc(0);
-    for await (const chunk of answer as AsyncIterable<Buffer>) {
+    for await (const chunk of response as AsyncIterable<Buffer>) {
       const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
       const end = bytes.lastIndexOf('\n') + 1;
       if (end > 0) write(bytes.subarray(0, end));
@@ -106,7 +106,7 @@ function queryText(query: Query): string {
   return known.join('&');
 }
 
-function asksEngine(filters: Filters): boolean {
+function includesEngineEvents(filters: Filters): boolean {
   const types = filters.get('type');
   const hasLocalType = types === undefined || types.some((type) => type === 'network' || !isSwarmKind(type));
   return matchesOne(filters, 'scope', 'local') && hasLocalType;

@@ -14,7 +14,7 @@ import { networkToDocker } from '../convert/objects.ts';
 import { type DockerResponse, type DockerRequest, param, readBody, type SwarmCalls } from '../request.ts';
 import { type DockerNetworkCreate, networkConnect, networkCreate } from '../schema.ts';
 import { nameProblem } from '../convert/service-checks.ts';
-import { compact, filled, given } from '../convert/values.ts';
+import { compact, omitEmptyObject, omitZero } from '../convert/values.ts';
 
 const filterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
 /** Marks the engine bridges that carry cluster networks, which are hidden from users. */
@@ -34,7 +34,9 @@ export async function listNetworks(
 ): Promise<Iterable<object>> {
   const text = param(request.query, 'filters');
   const filters = parseFilters(text, filterKeys);
-  const own = (await clusterNetworks(swarm, request.signal)).filter((network) => isWanted(network, filters));
+  const own = (await clusterNetworks(swarm, request.signal)).filter((network) =>
+    matchesFilters(network, filters),
+  );
   const query = text === undefined ? '' : `?filters=${encodeURIComponent(text)}`;
   const isForeign = filters.has('scope') && !matchesOne(filters, 'scope', 'local');
   const local =
@@ -82,7 +84,7 @@ export async function resolveTargets(
     const { Name: name = '' } = local;
     if (name !== HOST) throw notForServices(name);
     const host = networks.find(({ spec }) => spec.name === HOST);
-    resolved.set(target, host?.id ?? (await makeHostNetwork(swarm, signal)));
+    resolved.set(target, host?.id ?? (await createHostNetwork(swarm, signal)));
   }
   return resolved;
 }
@@ -100,7 +102,7 @@ function notForServices(name: string): DockerError {
   );
 }
 
-async function makeHostNetwork(swarm: SwarmCalls, signal: AbortSignal): Promise<string> {
+async function createHostNetwork(swarm: SwarmCalls, signal: AbortSignal): Promise<string> {
   const spec = predefinedNetwork(HOST) as NetworkSpec;
   const { id } = await swarm.call('network.create', { spec }, signal);
   return id;
@@ -116,7 +118,7 @@ async function clusterNetworks(swarm: SwarmCalls, signal: AbortSignal): Promise<
   }
 }
 
-function isWanted({ id, spec }: Network, filters: Filters): boolean {
+function matchesFilters({ id, spec }: Network, filters: Filters): boolean {
   const names = filters.get('name');
   const ids = filters.get('id');
   return (
@@ -181,22 +183,26 @@ export async function connectContainer(
   engine: EngineProxy,
   request: DockerRequest,
   ref: string,
-  isOn: boolean,
+  isConnect: boolean,
 ): Promise<DockerResponse> {
   const { version, signal } = request;
-  const asked = readBody(request, networkConnect);
-  const path = `/containers/${encodeURIComponent(asked.Container ?? '')}/json`;
+  const body = readBody(request, networkConnect);
+  const path = `/containers/${encodeURIComponent(body.Container ?? '')}/json`;
   const inspect = async () => (await engine.json(path, version, signal)) as InspectedContainer | null;
   const found = await inspect();
-  if (found === null) throw new DockerError(404, `No such container: ${asked.Container ?? ''}`);
+  if (found === null) throw new DockerError(404, `No such container: ${body.Container ?? ''}`);
   const { nodeId } = await swarm.info(signal);
-  const place = { ref, node: nodeId, container: found.Id };
-  if (isOn) {
-    const address = given(asked.EndpointConfig?.IPAMConfig?.IPv4Address) ?? null;
-    const names = containerNames(found, asked.EndpointConfig?.Aliases ?? []);
-    await connectWithNames((one) => swarm.call('network.connect', one, signal), { ...place, address, names });
+  const attachment = { ref, node: nodeId, container: found.Id };
+  if (isConnect) {
+    const address = omitZero(body.EndpointConfig?.IPAMConfig?.IPv4Address) ?? null;
+    const names = containerNames(found, body.EndpointConfig?.Aliases ?? []);
+    await connectWithNames((one) => swarm.call('network.connect', one, signal), {
+      ...attachment,
+      address,
+      names,
+    });
   } else {
-    await swarm.call('network.disconnect', place, signal);
+    await swarm.call('network.disconnect', attachment, signal);
   }
   await networksChanged(found, inspect, systemClock(), signal);
   return { status: 200 };
@@ -231,18 +237,18 @@ export function isClusterNetwork({ Driver, Scope, Ingress }: DockerNetworkCreate
 }
 
 export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
-  const asked = readBody(request, networkCreate);
-  const spec = await withEcho(networkFromDocker(asked), networkEcho(asked), swarm, request.signal);
+  const body = readBody(request, networkCreate);
+  const spec = await withEcho(networkFromDocker(body), networkEcho(body), swarm, request.signal);
   let networks: readonly Network[];
   try {
     networks = await swarm.call('network.list', { stack: null }, request.signal);
   } catch (error) {
-    const isWorkers = error instanceof SwarmdError && error.code === 'NOT_A_MANAGER';
-    if (!isWorkers || error.details['isMember'] === false) throw error;
+    const isNotManager = error instanceof SwarmdError && error.code === 'NOT_A_MANAGER';
+    if (!isNotManager || error.details['isMember'] === false) throw error;
     throw new DockerError(403, NOT_A_MANAGER);
   }
-  const isNodes = spec.driver === 'overlay' && predefinedNetwork(spec.name) !== null;
-  if (isNodes || networks.some((network) => network.spec.name === spec.name)) {
+  const isPredefined = spec.driver === 'overlay' && predefinedNetwork(spec.name) !== null;
+  if (isPredefined || networks.some((network) => network.spec.name === spec.name)) {
     throw new DockerError(409, `network with name ${spec.name} already exists`);
   }
   const problem = nameProblem(spec.name);
@@ -258,31 +264,33 @@ export async function createNetwork(swarm: SwarmCalls, request: DockerRequest): 
 /** The IPAM settings that are only echoed and have no effect; for example, nodes choose their own IPv6 gateways. */
 function networkEcho({ IPAM: ipam = {} }: DockerNetworkCreate): object {
   const six = ipam.Config?.find(({ Subnet }) => Subnet?.includes(':') === true);
-  const IPv6Config = filled(compact<object>({ IPRange: given(six?.IPRange), Gateway: given(six?.Gateway) }));
-  return { IPAMOptions: filled(ipam.Options), IPv6Config };
+  const IPv6Config = omitEmptyObject(
+    compact<object>({ IPRange: omitZero(six?.IPRange), Gateway: omitZero(six?.Gateway) }),
+  );
+  return { IPAMOptions: omitEmptyObject(ipam.Options), IPv6Config };
 }
 
-function networkFromDocker(asked: DockerNetworkCreate): NetworkSpec {
-  const { encrypted, ...others } = asked.Options ?? {};
+function networkFromDocker(body: DockerNetworkCreate): NetworkSpec {
+  const { encrypted, ...others } = body.Options ?? {};
   // The docker CLI enables the option with an empty value. Other values are kept so that clients read them back.
-  const driverOptions = [undefined, '', 'false'].includes(encrypted) ? others : asked.Options;
-  const configs = asked.IPAM?.Config ?? [];
+  const driverOptions = [undefined, '', 'false'].includes(encrypted) ? others : body.Options;
+  const configs = body.IPAM?.Config ?? [];
   const six = configs.filter(({ Subnet }) => Subnet?.includes(':') === true);
   const four = configs.filter((config) => !six.includes(config));
-  refuseUnsupported(asked, four.length, six.length);
+  rejectUnsupported(body, four.length, six.length);
   return compact<NetworkSpec>({
-    name: asked.Name ?? '',
-    labels: asked.Labels ?? {},
-    driver: driverOf(given(asked.Driver) ?? 'overlay'),
-    internal: asked.Internal ?? false,
-    attachable: asked.Attachable ?? false,
-    ingress: asked.Ingress ?? false,
+    name: body.Name ?? '',
+    labels: body.Labels ?? {},
+    driver: driverOf(omitZero(body.Driver) ?? 'overlay'),
+    internal: body.Internal ?? false,
+    attachable: body.Attachable ?? false,
+    ingress: body.Ingress ?? false,
     driverOptions,
-    subnet: given(four[0]?.Subnet),
-    gateway: given(four[0]?.Gateway),
-    ipRange: given(four[0]?.IPRange),
-    ipv6: given(asked.EnableIPv6),
-    subnet6: given(six[0]?.Subnet),
+    subnet: omitZero(four[0]?.Subnet),
+    gateway: omitZero(four[0]?.Gateway),
+    ipRange: omitZero(four[0]?.IPRange),
+    ipv6: omitZero(body.EnableIPv6),
+    subnet6: omitZero(six[0]?.Subnet),
     encrypted: encrypted === undefined ? undefined : encrypted !== 'false',
     dockerEcho: undefined,
   });
@@ -295,17 +303,17 @@ function driverOf(name: string): NetworkDriver {
 }
 
 /** Rejects settings that swarmd would otherwise silently ignore. */
-function refuseUnsupported(asked: DockerNetworkCreate, fours: number, sixes: number): void {
-  const { IPAM: ipam = {} } = asked;
+function rejectUnsupported(body: DockerNetworkCreate, fours: number, sixes: number): void {
+  const { IPAM: ipam = {} } = body;
   if (fours > 1 || sixes > 1)
     throw new DockerError(400, 'a network of swarmd has one subnet of each IP version');
-  if (asked.ConfigOnly === true || given(asked.ConfigFrom?.Network) !== undefined) {
+  if (body.ConfigOnly === true || omitZero(body.ConfigFrom?.Network) !== undefined) {
     throw new DockerError(
       400,
       'config-only networks and ConfigFrom are not supported by swarmd; give the options',
     );
   }
-  if ((given(ipam.Driver) ?? 'default') !== 'default') {
+  if ((omitZero(ipam.Driver) ?? 'default') !== 'default') {
     throw new DockerError(
       400,
       `swarmd allocates addresses itself; the IPAM driver ${ipam.Driver} is not supported`,

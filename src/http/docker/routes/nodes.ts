@@ -17,7 +17,7 @@ import {
 } from '../request.ts';
 import { type DockerNodeSpec, nodeSpec } from '../schema.ts';
 import { trustOf } from '../convert/trust.ts';
-import { given } from '../convert/values.ts';
+import { omitZero } from '../convert/values.ts';
 
 const filterKeys = ['id', 'label', 'membership', 'name', 'node.label', 'role'] as const;
 
@@ -32,7 +32,7 @@ export async function listNodes(
   const trust = trustOf(await swarm.call('cluster.inspect', {}, signal));
   return nodes
     .values()
-    .filter((node) => isWanted(node, filters))
+    .filter((node) => matchesFilters(node, filters))
     .map((node) => nodeToDocker(node, trust));
 }
 
@@ -41,7 +41,7 @@ function requireKnown(filters: Filters, key: string, values: readonly string[]):
   if (wrong !== undefined) throw new DockerError(500, `Invalid ${key} filter: '${wrong}'`);
 }
 
-function isWanted({ id, spec, description }: NodeView, filters: Filters): boolean {
+function matchesFilters({ id, spec, description }: NodeView, filters: Filters): boolean {
   return (
     matchesPrefix(filters, 'id', id) &&
     matchesPrefix(filters, 'name', description.hostname) &&
@@ -63,8 +63,8 @@ export async function inspectNode(
 
 export async function updateNode(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const version = objectVersion(request.query, 'node');
-  const asked = readBody(request, nodeSpec);
-  const spec = await withEcho(nodeSpecFromDocker(asked), { Name: given(asked.Name) }, swarm, request.signal);
+  const body = readBody(request, nodeSpec);
+  const spec = await withEcho(nodeSpecFromDocker(body), { Name: omitZero(body.Name) }, swarm, request.signal);
   await swarm.call('node.update', { ref: request.params['id'] ?? '', version, spec }, request.signal);
   return { status: 200 };
 }

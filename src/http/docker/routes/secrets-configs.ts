@@ -39,13 +39,13 @@ export async function listConfigs(
 ): Promise<AsyncIterable<readonly object[]>> {
   const { signal } = request;
   const configs = await swarm.call('config.list', { stack: null, data: false }, signal);
-  return inFull(configs.filter(matching(request)), swarm, signal);
+  return withPayloads(configs.filter(matching(request)), swarm, signal);
 }
 
 /** How many payloads are fetched concurrently. */
-const READ_AT_ONCE = 8;
+const READ_CONCURRENCY = 8;
 
-async function* inFull(
+async function* withPayloads(
   configs: readonly Config[],
   swarm: SwarmCalls,
   signal: AbortSignal,
@@ -59,8 +59,8 @@ async function* inFull(
       throw error;
     }
   };
-  for (let first = 0; first < configs.length; first += READ_AT_ONCE) {
-    yield (await Promise.all(configs.slice(first, first + READ_AT_ONCE).map(read))).flat();
+  for (let first = 0; first < configs.length; first += READ_CONCURRENCY) {
+    yield (await Promise.all(configs.slice(first, first + READ_CONCURRENCY).map(read))).flat();
   }
 }
 
@@ -89,14 +89,14 @@ export async function createPayload(
   swarm: SwarmCalls,
   request: DockerRequest,
 ): Promise<DockerResponse> {
-  const asked = readBody(request, payloadSpec);
-  const { Name: name = '', Data: data = '', Labels: labels = {} } = asked;
+  const body = readBody(request, payloadSpec);
+  const { Name: name = '', Data: data = '', Labels: labels = {} } = body;
   const problem = nameProblem(name) ?? dataProblem(kind, data);
   if (problem !== null) throw managerError('InvalidArgument', problem);
-  if (asked.Driver !== undefined) {
+  if (body.Driver !== undefined) {
     throw managerError('InvalidArgument', 'secret drivers are not supported by swarmd; give the data');
   }
-  const spec: ConfigSpec = { name, labels, data, ...templating(asked) };
+  const spec: ConfigSpec = { name, labels, data, ...templating(body) };
   const existing: readonly (Secret | Config)[] =
     kind === 'secret'
       ? await swarm.call('secret.list', { stack: null }, request.signal)
@@ -136,10 +136,10 @@ export async function updatePayload(
 ): Promise<DockerResponse> {
   const { signal, params } = request;
   const version = objectVersion(request.query, kind);
-  const asked = readBody(request, payloadSpec);
+  const body = readBody(request, payloadSpec);
   const current = await swarm.call(`${kind}.inspect`, { ref: params['id'] ?? '' }, signal);
-  if ((asked.Name ?? '') !== current.spec.name) throw managerError('InvalidArgument', LABELS_ONLY);
-  const change = { ref: current.id, version, labels: asked.Labels ?? {}, data: asked.Data ?? null };
+  if ((body.Name ?? '') !== current.spec.name) throw managerError('InvalidArgument', LABELS_ONLY);
+  const change = { ref: current.id, version, labels: body.Labels ?? {}, data: body.Data ?? null };
   try {
     await swarm.call(`${kind}.update`, change, signal);
   } catch (error) {

@@ -34,12 +34,12 @@ export async function listServices(swarm: SwarmCalls, request: DockerRequest): P
   const services = await swarm.call('service.list', { stack: null }, request.signal);
   const status = flag(request.query, 'status') && request.version >= STATUS_VERSION;
   return services
-    .filter((service) => isWanted(service, filters))
+    .filter((service) => matchesFilters(service, filters))
     .values()
     .map((service) => serviceText(service, { status }));
 }
 
-function isWanted({ id, spec }: ServiceView, filters: Filters): boolean {
+function matchesFilters({ id, spec }: ServiceView, filters: Filters): boolean {
   return (
     matchesPrefix(filters, 'id', id) &&
     matchesPrefix(filters, 'name', spec.name) &&
@@ -61,11 +61,11 @@ export async function createService(
   request: DockerRequest,
   engine: EngineProxy | null,
 ): Promise<DockerResponse> {
-  const asked = forVersion(readBody(request, serviceSpec), request.version);
-  const read = serviceSpecFromDocker({ ...asked, Name: asked.Name ?? inventedName() });
-  await check(swarm, asked, read, request.signal);
+  const body = forVersion(readBody(request, serviceSpec), request.version);
+  const read = serviceSpecFromDocker({ ...body, Name: body.Name ?? generatedName() });
+  await check(swarm, body, read, request.signal);
   const resolved = await withNetworks(swarm, engine, read, request);
-  const spec = await withEcho(resolved, serviceEcho(asked, read), swarm, request.signal);
+  const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
   const { id } = await swarm.call('service.create', { spec, ...credentialsOf(request) }, request.signal);
   const warning = volumeAffinityWarning(
     [spec],
@@ -100,7 +100,7 @@ async function withNetworks(
 }
 
 /** Generates a name for an unnamed service, as Docker does. */
-function inventedName(): string {
+function generatedName(): string {
   const words = ['brave', 'calm', 'eager', 'gentle', 'keen', 'lucid', 'quiet', 'vivid'];
   const word = words[Math.floor(Math.random() * words.length)] ?? 'calm';
   return `${word}_${Math.random().toString(36).slice(2, 10).padEnd(8, '0')}`;
@@ -108,11 +108,11 @@ function inventedName(): string {
 
 async function check(
   swarm: SwarmCalls,
-  asked: DockerServiceSpec,
+  body: DockerServiceSpec,
   spec: ServiceSpec,
   signal: AbortSignal,
 ): Promise<void> {
-  checkService(spec, asked.UpdateConfig !== undefined);
+  checkService(spec, body.UpdateConfig !== undefined);
   const { secrets, configs } = spec.task.container;
   // swarmd would resolve these by name, but Docker accepts only IDs.
   for (const [kind, references] of [
@@ -137,7 +137,7 @@ export async function updateService(
   engine: EngineProxy | null,
 ): Promise<DockerResponse> {
   const { query, signal, params } = request;
-  const asked = forVersion(readBody(request, serviceSpec), request.version);
+  const body = forVersion(readBody(request, serviceSpec), request.version);
   const version = objectVersion(query, 'service');
   const rollback = param(query, 'rollback') ?? '';
   const authFrom = param(query, 'registryAuthFrom') ?? '';
@@ -152,11 +152,11 @@ export async function updateService(
     await swarm.call('service.rollback', { ref, version }, signal);
     return { status: 200, body: { Warnings: null } };
   }
-  const read = serviceSpecFromDocker(asked, current.spec);
-  if (read.name === current.spec.name) await check(swarm, asked, read, signal);
+  const read = serviceSpecFromDocker(body, current.spec);
+  if (read.name === current.spec.name) await check(swarm, body, read, signal);
   requireSameKind(current, read);
   const resolved = await withNetworks(swarm, engine, read, request);
-  const spec = await withEcho(resolved, serviceEcho(asked, read), swarm, request.signal);
+  const spec = await withEcho(resolved, serviceEcho(body, read), swarm, request.signal);
   await swarm.call('service.update', { ref, version, spec, ...credentialsOf(request) }, signal);
   return { status: 200, body: { Warnings: null } };
 }

@@ -8,31 +8,31 @@ import { DockerError, SWARM_LOCKED } from '../errors.ts';
 import { type DockerResponse, type DockerRequest, readBody, type SwarmCalls } from '../request.ts';
 import { initRequest, joinRequest } from '../schema.ts';
 import { clusterSpecFromDocker, DOCKERS_DATA_PATH_PORT } from './swarm.ts';
-import { given, some } from '../convert/values.ts';
+import { omitZero, omitEmptyList } from '../convert/values.ts';
 
 const ALREADY_MEMBER =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
 
 /** The docker CLI's default, which is treated as unset so that the daemon's own option applies. */
-const CLIENTS_LISTEN = '0.0.0.0:2377';
+const CLI_DEFAULT_LISTEN = '0.0.0.0:2377';
 
 /** The same join timeout as Docker's. */
 const REGISTRATION_MS = 20_000;
 const REGISTRATION_POLL_MS = 25;
 
-interface Place {
+interface NodeSettings {
   readonly ListenAddr?: string;
   readonly AdvertiseAddr?: string;
   readonly DataPathAddr?: string;
   readonly Availability?: string;
 }
 
-function placeOf({ ListenAddr, AdvertiseAddr, DataPathAddr, Availability }: Place) {
+function nodeSettingsOf({ ListenAddr, AdvertiseAddr, DataPathAddr, Availability }: NodeSettings) {
   return {
-    listen: ListenAddr === CLIENTS_LISTEN ? null : (given(ListenAddr) ?? null),
-    advertise: given(AdvertiseAddr) ?? null,
-    dataPath: given(DataPathAddr) ?? null,
-    availability: given(Availability) ?? null,
+    listen: ListenAddr === CLI_DEFAULT_LISTEN ? null : (omitZero(ListenAddr) ?? null),
+    advertise: omitZero(AdvertiseAddr) ?? null,
+    dataPath: omitZero(DataPathAddr) ?? null,
+    availability: omitZero(Availability) ?? null,
   };
 }
 
@@ -44,34 +44,34 @@ async function requireNoCluster(swarm: SwarmCalls, signal: AbortSignal): Promise
 
 export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { signal } = request;
-  const asked = readBody(request, initRequest);
-  const force = asked.ForceNewCluster === true;
+  const body = readBody(request, initRequest);
+  const force = body.ForceNewCluster === true;
   if (!force) await requireNoCluster(swarm, signal);
-  const port = given(asked.DataPathPort) ?? DATA_PATH_PORT;
+  const port = omitZero(body.DataPathPort) ?? DATA_PATH_PORT;
   if (port !== DATA_PATH_PORT && port !== DOCKERS_DATA_PATH_PORT) {
     const message = `swarmd carries traffic between tasks on port ${DATA_PATH_PORT}, not on ${port}`;
     throw new DockerError(400, message);
   }
-  const wanted = clusterSpecFromDocker(
+  const requested = clusterSpecFromDocker(
     {
-      ...asked.Spec,
-      ...(asked.AutoLockManagers === true ? { EncryptionConfig: { AutoLockManagers: true } } : {}),
+      ...body.Spec,
+      ...(body.AutoLockManagers === true ? { EncryptionConfig: { AutoLockManagers: true } } : {}),
     },
     defaultClusterSpec,
   );
   const settings: ClusterSpec = {
-    ...wanted,
-    defaultAddressPool: some(asked.DefaultAddrPool) ?? wanted.defaultAddressPool,
-    subnetSize: given(asked.SubnetSize) ?? wanted.subnetSize,
+    ...requested,
+    defaultAddressPool: omitEmptyList(body.DefaultAddrPool) ?? requested.defaultAddressPool,
+    subnetSize: omitZero(body.SubnetSize) ?? requested.subnetSize,
   };
   const echo = {
-    DefaultAddrPool: some(asked.DefaultAddrPool),
-    ForceRotate: given(asked.Spec?.CAConfig?.ForceRotate),
+    DefaultAddrPool: omitEmptyList(body.DefaultAddrPool),
+    ForceRotate: omitZero(body.Spec?.CAConfig?.ForceRotate),
   };
   const spec = await withEcho(settings, echo, swarm, signal);
   const { nodeId } = await swarm.call(
     'node.init',
-    { ...placeOf(asked), force, spec: force ? null : spec },
+    { ...nodeSettingsOf(body), force, spec: force ? null : spec },
     signal,
   );
   await untilRegistered(swarm, signal);
@@ -80,11 +80,11 @@ export async function initSwarm(swarm: SwarmCalls, request: DockerRequest): Prom
 
 export async function joinSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { signal } = request;
-  const asked = readBody(request, joinRequest);
+  const body = readBody(request, joinRequest);
   await requireNoCluster(swarm, signal);
-  const { RemoteAddrs: remotes = [], JoinToken: token = '' } = asked;
+  const { RemoteAddrs: remotes = [], JoinToken: token = '' } = body;
   if (remotes.length === 0) throw new DockerError(400, 'at least 1 RemoteAddr is required to join');
-  await swarm.call('node.join', { ...placeOf(asked), token, remotes }, signal);
+  await swarm.call('node.join', { ...nodeSettingsOf(body), token, remotes }, signal);
   await untilRegistered(swarm, signal);
   return { status: 200 };
 }

@@ -15,7 +15,14 @@ import {
 } from '../request.ts';
 import { type DockerSwarmSpec, swarmSpec, unlockRequest } from '../schema.ts';
 import { trustOf } from '../convert/trust.ts';
-import { compact, filled, given, milliseconds, nanoseconds, timestamp } from '../convert/values.ts';
+import {
+  compact,
+  omitEmptyObject,
+  omitZero,
+  milliseconds,
+  nanoseconds,
+  timestamp,
+} from '../convert/values.ts';
 
 /** Docker's default Raft settings, reported as constants; swarmd's are not configurable. */
 const raftSettings = {
@@ -50,7 +57,7 @@ export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
         : {
             LogDriver: compact<{ Name?: string; Options?: Readonly<Record<string, string>> }>({
               Name: log.name,
-              Options: filled(log.options),
+              Options: omitEmptyObject(log.options),
             }),
           },
     EncryptionConfig: { AutoLockManagers: spec.autolock === true },
@@ -61,15 +68,15 @@ export function clusterSpecToDocker(spec: ClusterSpec): DockerSwarmSpec {
 export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec): ClusterSpec {
   requireSupported(spec);
   const log = spec.TaskDefaults?.LogDriver;
-  const expiryMs = milliseconds(given(spec.CAConfig?.NodeCertExpiry));
-  const heartbeatMs = milliseconds(given(spec.Dispatcher?.HeartbeatPeriod));
+  const expiryMs = milliseconds(omitZero(spec.CAConfig?.NodeCertExpiry));
+  const heartbeatMs = milliseconds(omitZero(spec.Dispatcher?.HeartbeatPeriod));
   if (heartbeatMs !== undefined && heartbeatMs < 0) {
     throw managerError('InvalidArgument', 'heartbeat time period cannot be a negative duration');
   }
   if (expiryMs !== undefined && expiryMs < 3_600_000) {
     throw managerError('InvalidArgument', 'minimum certificate expiry time is: 1h0m0s');
   }
-  const life = stored.certificateLifeMs ?? NINETY_DAYS_MS;
+  const lifetimeMs = stored.certificateLifeMs ?? NINETY_DAYS_MS;
   return compact<ClusterSpec>({
     ...stored,
     labels: spec.Labels ?? stored.labels,
@@ -80,13 +87,14 @@ export function clusterSpecFromDocker(spec: DockerSwarmSpec, stored: ClusterSpec
     logDriver:
       spec.TaskDefaults === undefined
         ? stored.logDriver
-        : given(log?.Name) === undefined
+        : omitZero(log?.Name) === undefined
           ? undefined
           : { name: log?.Name ?? '', options: log?.Options ?? {} },
     autolock:
-      given(spec.EncryptionConfig?.AutoLockManagers) ??
+      omitZero(spec.EncryptionConfig?.AutoLockManagers) ??
       (spec.EncryptionConfig === undefined ? stored.autolock : undefined),
-    certificateLifeMs: expiryMs === undefined || expiryMs === life ? stored.certificateLifeMs : expiryMs,
+    certificateLifeMs:
+      expiryMs === undefined || expiryMs === lifetimeMs ? stored.certificateLifeMs : expiryMs,
   });
 }
 
@@ -134,18 +142,18 @@ export async function inspectSwarm(swarm: SwarmCalls, { signal }: DockerRequest)
 export async function updateSwarm(swarm: SwarmCalls, request: DockerRequest): Promise<DockerResponse> {
   const { query, signal } = request;
   const version = objectVersion(query, 'swarm');
-  const asked = readBody(request, swarmSpec);
-  if ((asked.Name ?? SWARM_NAME) !== SWARM_NAME)
+  const body = readBody(request, swarmSpec);
+  if ((body.Name ?? SWARM_NAME) !== SWARM_NAME)
     throw new DockerError(400, 'swarm spec must be named "default"');
   const cluster = await swarm.call('cluster.inspect', {}, signal);
-  const spec = clusterSpecFromDocker(asked, cluster.spec);
+  const spec = clusterSpecFromDocker(body, cluster.spec);
   await swarm.call('cluster.update', { version, spec }, signal);
   if (flag(query, 'rotateWorkerToken')) await swarm.call('cluster.tokens', { rotate: 'worker' }, signal);
   if (flag(query, 'rotateManagerToken')) await swarm.call('cluster.tokens', { rotate: 'manager' }, signal);
   if (flag(query, 'rotateManagerUnlockKey')) await swarm.call('cluster.unlock-key', { rotate: true }, signal);
-  if (asksForNewRoot(asked, spec)) {
-    await rotateRoot(swarm, asked, signal);
-    await keepRotationCounter(swarm, asked, signal);
+  if (requestsNewRoot(body, spec)) {
+    await rotateRoot(swarm, body, signal);
+    await keepRotationCounter(swarm, body, signal);
   }
   return { status: 200 };
 }
@@ -156,18 +164,18 @@ function rotationCounter(spec: ClusterSpec): number {
   return typeof counter === 'number' ? counter : 0;
 }
 
-function asksForNewRoot({ CAConfig: ca = {} }: DockerSwarmSpec, stored: ClusterSpec): boolean {
-  const counter = given(ca.ForceRotate) ?? rotationCounter(stored);
-  return counter !== rotationCounter(stored) || given(ca.SigningCACert) !== undefined;
+function requestsNewRoot({ CAConfig: ca = {} }: DockerSwarmSpec, stored: ClusterSpec): boolean {
+  const counter = omitZero(ca.ForceRotate) ?? rotationCounter(stored);
+  return counter !== rotationCounter(stored) || omitZero(ca.SigningCACert) !== undefined;
 }
 
 /** Stores the counter only after the rotation has started, so that a client can retry a rejected rotation. */
 async function keepRotationCounter(
   swarm: SwarmCalls,
-  asked: DockerSwarmSpec,
+  body: DockerSwarmSpec,
   signal: AbortSignal,
 ): Promise<void> {
-  const ForceRotate = given(asked.CAConfig?.ForceRotate);
+  const ForceRotate = omitZero(body.CAConfig?.ForceRotate);
   if (ForceRotate === undefined) return;
   for (let attempt = 1; ; attempt++) {
     const { meta, spec: stored } = await swarm.call('cluster.inspect', {}, signal);
@@ -188,7 +196,7 @@ async function rotateRoot(
   { CAConfig: ca = {} }: DockerSwarmSpec,
   signal: AbortSignal,
 ): Promise<void> {
-  const [certificatePem, keyPem] = [given(ca.SigningCACert), given(ca.SigningCAKey)];
+  const [certificatePem, keyPem] = [omitZero(ca.SigningCACert), omitZero(ca.SigningCAKey)];
   const root = {
     ...(certificatePem === undefined ? {} : { certificatePem }),
     ...(keyPem === undefined ? {} : { keyPem }),

@@ -66,8 +66,8 @@ export async function version(
   request: DockerRequest,
 ): Promise<DockerResponse> {
   const info = await swarm.info(request.signal);
-  const answer = (await engine?.json('/version', request.version, request.signal)) ?? null;
-  const facts = (answer ?? {}) as { readonly Components?: readonly Component[] };
+  const response = (await engine?.json('/version', request.version, request.signal)) ?? null;
+  const engineInfo = (response ?? {}) as { readonly Components?: readonly Component[] };
   const Arch = goArchitectures[arch()] ?? arch();
   const common = { ApiVersion: API_VERSION, MinAPIVersion: API_VERSION_MIN, Os: platform(), Arch };
   const own: Component = {
@@ -92,10 +92,10 @@ export async function version(
       GoVersion: '',
       KernelVersion: release(),
       BuildTime: '',
-      ...facts,
+      ...engineInfo,
       ...common,
-      ...(answer === null ? {} : { Platform: { Name: 'swarmd' } }),
-      Components: [own, ...(facts.Components ?? [])],
+      ...(response === null ? {} : { Platform: { Name: 'swarmd' } }),
+      Components: [own, ...(engineInfo.Components ?? [])],
     },
   };
 }
@@ -152,11 +152,11 @@ export async function info(
 ): Promise<DockerResponse> {
   const { signal } = request;
   const own = await swarm.info(signal);
-  const [facts, Swarm] = await Promise.all([
+  const [engineInfo, Swarm] = await Promise.all([
     engine?.json('/info', request.version, signal) ?? null,
     swarmInfo(swarm, own, signal),
   ]);
-  return { status: 200, body: { ...((facts as object | null) ?? machineInfo(own)), Swarm } };
+  return { status: 200, body: { ...((engineInfo as object | null) ?? machineInfo(own)), Swarm } };
 }
 
 async function swarmInfo(swarm: SwarmCalls, own: InfoView, signal: AbortSignal): Promise<object> {

@@ -46,7 +46,7 @@ export async function listTasks(swarm: SwarmCalls, request: DockerRequest): Prom
       (task) =>
         (serviceIds.size === 0 || serviceIds.has(task.serviceId)) &&
         (nodeIds.size === 0 || nodeIds.has(task.nodeId)) &&
-        isWanted(task, filters) &&
+        matchesFilters(task, filters) &&
         isCurrent(task),
     )
     .map((task) => taskText(task, network));
@@ -57,7 +57,7 @@ function nameOf({ serviceAnnotations, slot, nodeId, id }: Task): string {
   return `${serviceAnnotations.name}.${slot === 0 ? nodeId : slot}.${id}`;
 }
 
-function isWanted(task: Task, filters: Filters): boolean {
+function matchesFilters(task: Task, filters: Filters): boolean {
   return (
     matchesPrefix(filters, 'id', task.id) &&
     (!filters.has('name') || matchesPrefix(filters, 'name', nameOf(task))) &&
@@ -74,8 +74,8 @@ async function currentTasks(
   known: readonly ServiceView[],
   signal: AbortSignal,
 ): Promise<(task: Task) => boolean> {
-  const wanted = filters.get('_up-to-date');
-  if (wanted === undefined || !wanted.includes('true')) return () => true;
+  const values = filters.get('_up-to-date');
+  if (values === undefined || !values.includes('true')) return () => true;
   const services = known.length > 0 ? known : await swarm.call('service.list', { stack: null }, signal);
   const versions = new Map<string, ServiceView>(services.map((service) => [service.id, service]));
   return (task) => {

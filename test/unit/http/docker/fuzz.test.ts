@@ -5,7 +5,7 @@ import { request } from 'node:http';
 import { once } from 'node:events';
 import { afterEach, describe, it } from 'node:test';
 import fc from 'fast-check';
-import { answers, lists } from '../../../../src/http/docker/router.ts';
+import { jsonRoutes, listRoutes } from '../../../../src/http/docker/router.ts';
 import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
 
 let node: ApiNode;
@@ -111,8 +111,8 @@ const query = fc
   .map((members) => new URLSearchParams(members).toString());
 const routes = [
   // What makes the node leave or wait for others is no question.
-  ...answers.filter(([, url]) => url !== '/swarm/leave').map(([method, url]) => [method, url] as const),
-  ...lists.map(([url]) => ['GET', url] as const),
+  ...jsonRoutes.filter(([, url]) => url !== '/swarm/leave').map(([method, url]) => [method, url] as const),
+  ...listRoutes.map(([url]) => ['GET', url] as const),
   ['GET', '/networks'],
   ['POST', '/networks/create'],
   ['GET', '/services/:id/logs'],
