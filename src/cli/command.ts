@@ -1,13 +1,13 @@
 /**
- * The command class: commander's, with docker's habits: `--flag=false` for booleans, flags known but not supported
- * yet refused by name, exit code 125 for a bad flag and 1 for a wrong number of arguments.
+ * Extends commander's command with Docker's conventions: `--flag=false` for booleans, unsupported flags rejected by
+ * name, exit code 125 for a bad flag and 1 for a wrong number of arguments.
  */
 import { Command, type CommanderError, Option } from 'commander';
 import { SwarmdError } from '../base/errors.ts';
 import type { CliEnv } from './context.ts';
 import { dockerFlagHint, dockerCommandHint } from './docker-aliases.ts';
 
-/** A mistake in how a command was called. `exitCode` 125: a bad flag or value; 1: wrong arguments. */
+/** An invalid command line. `exitCode` is 125 for a bad flag or value, and 1 for wrong arguments. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
   readonly exitCode: number;
@@ -21,7 +21,7 @@ export class UsageError extends Error {
   }
 }
 
-/** One run of the program: the outside world and the exit code so far. */
+/** State of one invocation: its environment and the exit code so far. */
 export interface Run {
   readonly cli: CliEnv;
   exitCode: number;
@@ -39,10 +39,10 @@ const TRUTHS: Readonly<Record<string, boolean>> = {
 
 /** Help sections of the program, in order. */
 export const helpGroups = {
-  start: 'Start here:',
+  start: 'Getting started:',
   cluster: 'Cluster and nodes:',
   work: 'Services and stacks:',
-  running: 'Into running tasks:',
+  running: 'Running tasks:',
   objects: 'Networks, secrets, configs:',
 } as const;
 
@@ -61,50 +61,51 @@ export class SwarmdCommand extends Command {
     return command.description(description).showFailures();
   }
 
-  /** Turns commander's refusals into UsageErrors that know the command. */
+  /** Converts commander's parse errors into UsageErrors that name the command. */
   showFailures(): this {
     return this.exitOverride((error) => {
       throw toUsageError(error, this);
     });
   }
 
-  /** A true-or-false flag; also takes `--name=false`. */
+  /** Adds a boolean flag, which also accepts `--name=false`. */
   flag(names: string, description: string, byDefault?: boolean): this {
     const long = /--([a-z0-9-]+)/.exec(names)?.[1] ?? '';
     this.#booleans.add(long);
     const option = new Option(names, description);
     this.addOption(option);
-    // Set here rather than as the option's default, which help would print beside the text.
+    // Not set as the option's default, which help would print.
     if (byDefault !== undefined) this.setOptionValueWithSource(option.attributeName(), byDefault, 'default');
     if (!long.startsWith('no-')) this.addOption(new Option(`--no-${long}`).hideHelp());
     return this;
   }
 
-  /** A flag with a value. */
+  /** Adds a flag that takes a value. */
   value(names: string, description: string, byDefault?: string): this {
     return byDefault === undefined
       ? this.option(names, description)
       : this.option(names, description, byDefault);
   }
 
-  /** A flag that may be given several times; its value is always a list. */
+  /** Adds a repeatable flag; its value is always a list. */
   list(names: string, description: string): this {
     const option = new Option(names, description).argParser((value: string, before: string[] | undefined) => [
       ...(before ?? []),
       value,
     ]);
-    // Set here rather than as the option's default, which help would print.
+    // Not set as the option's default, which help would print.
     return this.addOption(option).setOptionValueWithSource(option.attributeName(), [], 'default');
   }
 
-  /** A flag whose value is one of a few words. */
+  /** Adds a flag whose value must be one of `choices`. */
   oneOf(names: string, description: string, choices: readonly string[]): this {
     return this.addOption(new Option(names, description).choices(choices));
   }
 
   /**
-   * Flags of docker's that mean nothing here, each with why: `--name` for a boolean, `--name <value>` otherwise. Values
-   * that change nothing (`false`, and those of `harmless`) are accepted, so that scripts which spell them out go on.
+   * Rejects Docker flags that swarmd does not support. `flags` maps `--name` (boolean) or `--name <value>` to the
+   * reason. Values without effect (`false`, and those in `harmless`) are accepted, so scripts that pass them keep
+   * working.
    */
   refuses(flags: Readonly<Record<string, string>>, harmless: readonly string[] = []): this {
     for (const [flag, reason] of Object.entries(flags)) {
@@ -123,18 +124,18 @@ export class SwarmdCommand extends Command {
     return this;
   }
 
-  /** Flags that are refused, with why. */
+  /** The unsupported flags, each with its reason. */
   get refused(): ReadonlyMap<string, string> {
     return this.#refused;
   }
 
-  /** Flags end at the first argument: what follows belongs to the command to run. */
+  /** Stops parsing flags at the first operand: the rest belongs to the command to run. */
   stopAtOperand(): this {
     this.#stopsAtOperand = true;
     return this.passThroughOptions();
   }
 
-  /** Runs `handler` with the arguments; what it returns becomes the exit code. */
+  /** Sets the command's handler, whose result becomes the exit code. */
   run(run: Run, handler: (args: readonly string[], command: SwarmdCommand) => Promise<number>): this {
     this.action(async () => {
       try {
@@ -146,7 +147,7 @@ export class SwarmdCommand extends Command {
     return this;
   }
 
-  /** The managers name the fields of a spec; who typed a flag looks for that. */
+  /** Replaces spec field names in a manager's validation error with the flags that set them. */
   async #inItsWords(error: unknown): Promise<unknown> {
     if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') return error;
     const { withFlags } = await import('../compose/field-names.ts');
@@ -181,7 +182,7 @@ export class SwarmdCommand extends Command {
     if (match === null || !this.#booleans.has(name)) return token;
     const value = TRUTHS[(match[2] ?? '').toLowerCase()];
     if (value === undefined) {
-      throw new UsageError(`"${match[2]}" is not true or false, for the flag --${name}`, fullName(this));
+      throw new UsageError(`invalid value "${match[2]}" for --${name}: must be true or false`, fullName(this));
     }
     if (value) return `--${name}`;
     return name.startsWith('no-') ? null : `--no-${name}`;
@@ -207,11 +208,11 @@ const ARGUMENT_CODES = new Set([
   'commander.unknownCommand',
 ]);
 
-/** Commands beside which people look for docker's others. */
+/** Commands under which an unknown subcommand may be a Docker command with another name here. */
 const BESIDE_DOCKER = new Set(['swarmd', 'swarmd service', 'swarmd stack']);
 
 function toUsageError(error: CommanderError, at: Command): Error {
-  // Help and version are printed, not failures.
+  // Commander also throws after it has printed help or the version.
   if (error.exitCode === 0 || error.code === 'commander.help') return error;
   const [what = '', near] = error.message.replace(/^error: /, '').split(/\n\(Did you mean (.*)\?\)$/);
   const command = fullName(at);
@@ -222,7 +223,7 @@ function toUsageError(error: CommanderError, at: Command): Error {
     (BESIDE_DOCKER.has(command) ? dockerCommandHint(word) : undefined) ??
     dockerFlagHint(flag, has) ??
     (error.code === 'commander.excessArguments' && has('--compose-file')
-      ? 'Files are given with -c'
+      ? 'Pass compose files with -c'
       : undefined) ??
     (near === undefined ? undefined : `Did you mean ${near}?`);
   const message = hint === undefined ? what : `${what.replace(/\.$/, '')}. ${hint}`;

@@ -1,13 +1,12 @@
 /**
- * What may follow on a command line: commands, flags, their values, and names from the cluster.
- *
- * Arguments and values of flags say by their placeholder (`<service...>`, `<network>`, `<file>`) what they take. Pure
- * but for the names, which the caller gets.
+ * Shell completion: determines what may follow on a command line. The placeholder of an argument or flag
+ * (`<service...>`, `<network>`, `<file>`) determines what it accepts. The caller fetches object names, so this module
+ * does no I/O.
  */
 import type { Option } from 'commander';
 import type { SwarmdCommand } from './command.ts';
 
-/** Kinds of names that the cluster knows, and the user's contexts. */
+/** Kinds of names that can be completed: cluster objects and the user's contexts. */
 export const nameKinds = ['service', 'node', 'network', 'secret', 'config', 'stack', 'context'] as const;
 export type NameKind = (typeof nameKinds)[number];
 
@@ -25,7 +24,7 @@ export type CompletionTarget =
 
 const NOTHING: CompletionTarget = { kind: 'words', candidates: [] };
 
-/** Words that flags take and check themselves. */
+/** Suggestions for flags that validate their values themselves and declare no choices. */
 const flagWords: Readonly<Record<string, readonly string[]>> = {
   'endpoint-mode': ['vip', 'dnsrr'],
   isolation: ['default', 'process', 'hyperv'],
@@ -50,7 +49,7 @@ const plain = (words: readonly string[]): CompletionTarget => ({
   candidates: words.map((value) => ({ value, text: '' })),
 });
 
-/** What `line`, a command line up to the cursor, may go on with. Words are separated by blanks; quotes are not read. */
+/** The completion target at the end of `line`. Words are split at whitespace; quoting is ignored. */
 export function completionTargetAt(program: SwarmdCommand, line: string): CompletionTarget {
   const [, ...words] = line.trimStart().split(/\s+/);
   const current = words.pop() ?? '';
@@ -85,7 +84,7 @@ function subcommand(command: SwarmdCommand, word: string): SwarmdCommand | undef
     | undefined;
 }
 
-/** The option of that name when it takes a value; those of the commands above count, too. */
+/** The option `name` of this command or an ancestor, if it takes a value. */
 function valueFlag(command: SwarmdCommand, name: string): Option | undefined {
   for (let at: SwarmdCommand | null = command; at !== null; at = at.parent as SwarmdCommand | null) {
     const option = at.options.find((one) => one.long === name || one.short === name);
@@ -121,10 +120,10 @@ function valuesOf(option: Option, prefix: string): CompletionTarget {
   );
 }
 
-/** What `<service...>`, `<worker|manager>` and the like take. */
+/** The completion target for a placeholder such as `<service...>` or `<worker|manager>`. */
 function byPlaceholder(placeholder: string, prefix: string): CompletionTarget {
   const name = placeholder.replace(/\.\.\.$/, '');
-  if (['file', 'folder', 'path'].includes(name)) return { kind: 'files' };
+  if (['file', 'dir', 'path'].includes(name)) return { kind: 'files' };
   const of = nameKinds.find(
     (kind) => name === kind || name.startsWith(`${kind}=`) || name.startsWith(`${kind}|`),
   );

@@ -1,7 +1,4 @@
-/**
- * What a command works with. Everything outside the program (terminal, environment, clock, daemon) is injected, so
- * that every command runs in a test against a fake.
- */
+/** The environment of a command. Terminal, variables, clock and daemon are injected, so that tests can replace them. */
 import type { Readable, Writable } from 'node:stream';
 import type { Clock } from '../base/clock.ts';
 import type { ApiClient } from '../model/api.ts';
@@ -19,16 +16,16 @@ export interface Terminal {
   readonly color: boolean;
 }
 
-/** What is typed, or piped in, as bytes. Open from when it is asked for until `close`. */
+/** Standard input as a byte stream, open until `close`. */
 export interface KeyboardInput {
   readonly input: AsyncIterable<Uint8Array>;
-  /** Whether somebody types: then keys come one by one, unechoed, in raw mode. */
+  /** Whether the input is a terminal, which raw mode makes deliver single keys without echo. */
   readonly isTty: boolean;
-  /** The terminal's size now, null where there is none. */
+  /** The terminal's current size; null without a terminal. */
   size(): TerminalSize | null;
   onResize(listener: () => void): void;
   setRaw(isRaw: boolean): void;
-  /** Gives the terminal back as it was. */
+  /** Restores the terminal's mode and stops reading. */
   close(): void;
 }
 
@@ -57,7 +54,7 @@ export interface BackgroundDaemon {
   exitCode(): number | null;
 }
 
-/** The outside world of the command line. */
+/** Everything that a command uses besides its arguments. */
 export interface CliEnv {
   readonly terminal: Terminal;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -73,7 +70,7 @@ export interface CliEnv {
   /** Aborts at SIGINT, SIGTERM or SIGUSR2; the details of its reason name the `signal`. */
   readonly interrupt: AbortSignal;
   connect(endpoint: Endpoint | string): ApiConnection;
-  /** GET of Docker's API, answered by the engine of the daemon at `endpoint`. */
+  /** Sends a Docker API GET request to the engine of the daemon at `endpoint`. */
   askEngine(
     endpoint: Endpoint,
     path: string,
@@ -88,7 +85,7 @@ export interface CliEnv {
   openStdio(): { readonly input: Readable; readonly output: Writable };
   sshSettings(): SshSettings;
   openTyping(): KeyboardInput;
-  /** The next line typed; '' when there is none. */
+  /** Reads one line of standard input; '' at the end of input. */
   readLine(): Promise<string>;
   /** Whether a TCP port of this machine can be listened on. */
   isPortFree(port: number): Promise<boolean>;

@@ -1,4 +1,4 @@
-/** Commands and flags that people know from docker and docker compose, and that have another name here. */
+/** Hints for commands and flags of `docker` and `docker compose` that have another name in swarmd. */
 
 const COMMANDS: Readonly<Record<string, string>> = {
   compose: 'stack deploy -c FILE NAME',
@@ -21,12 +21,12 @@ const COMMANDS: Readonly<Record<string, string>> = {
   version: '--version',
 };
 
-/** What to write here for docker's command `word`, as a sentence; undefined where no command does the same. */
+/** A sentence that names the equivalent of Docker's command `word`; undefined if there is none. */
 export function dockerCommandHint(word: string): string | undefined {
   return Object.hasOwn(COMMANDS, word) ? `Use "swarmd ${COMMANDS[word]}"` : undefined;
 }
 
-/** Flags of `docker run` and of other clusters, and what services have instead. */
+/** Flags of `docker run` and other orchestrators, and their equivalents for services. */
 const FLAGS: Readonly<Record<string, string>> = {
   '--add-host': '--host',
   '--cpus': '--limit-cpu',
@@ -48,8 +48,8 @@ const FLAGS: Readonly<Record<string, string>> = {
 };
 
 /**
- * What to write here for the flag, as a sentence; undefined where nothing does the same. `has` says which flags the command
- * has: on an update that of a list ends with `-add`.
+ * A sentence that names the equivalent of `flag`; undefined if there is none. `has` tests whether the command has a
+ * flag: on `update`, list flags end with `-add`.
  */
 export function dockerFlagHint(flag: string, has: (flag: string) => boolean): string | undefined {
   const [name = '', ...value] = (Object.hasOwn(FLAGS, flag) ? (FLAGS[flag] ?? '') : flag).split(' ');

@@ -1,8 +1,7 @@
 /**
- * What an image's tag means now, so that every node runs the same and a rollback goes back to what ran before, and which platforms
- * the image runs on.
- *
- * The daemon's engine asks the registry, with its own mirrors and certificates, as it does for docker's client.
+ * Resolves image tags to digests and platforms, so that all nodes run the same image and a rollback restores the
+ * previous one. The daemon's engine queries the registry, with its own mirrors and certificates, as it does for the
+ * Docker CLI.
  */
 import { type DistributionInfo, type ImageInfo, imageOrigin } from '../model/image-origin.ts';
 import { repositoryOf } from '../model/image-reference.ts';
@@ -16,19 +15,19 @@ import type { CliEnv } from './context.ts';
 import { endpointOf } from './connection/host.ts';
 import { printError } from './output/format.ts';
 
-/** Longest wait for a registry. */
+/** Timeout for resolving one image. */
 const RESOLVE_TIMEOUT_MS = 15_000;
 
 type Platforms = Placement['platforms'];
 
 export interface ResolvedImage {
-  /** With its digest, where a registry gave one. */
+  /** The reference, with a digest if the registry returned one. */
   readonly image: string;
-  /** Empty: any. Absent where nothing is known about the image. */
+  /** Empty means any platform; absent means unknown. */
   readonly platforms?: Platforms;
 }
 
-/** Resolves `image`. It stays as it is, with a warning, where no registry answers for it. */
+/** Resolves `image`. If the registry lookup fails, prints a warning and returns it unchanged. */
 export async function resolveImage(
   cli: CliEnv,
   command: SwarmdCommand,
@@ -39,7 +38,7 @@ export async function resolveImage(
   if (found !== null) return found;
   printError(
     cli,
-    `warning: no registry answers for ${image}, so its digest is not known; nodes pull it by its tag and may get different versions`,
+    `warning: cannot resolve the digest of ${image}; nodes pull it by its tag and may get different versions`,
   );
   return { image };
 }
@@ -58,13 +57,13 @@ export function withImage(spec: ServiceSpec, resolved: ResolvedImage, before?: S
   return { ...spec, task };
 }
 
-/** When a stack's images are looked up: at every deploy, when the file names another one, or not at all. */
+/** When a stack's images are resolved: at every deployment, only if the file names another image, or never. */
 export const resolveModes = ['always', 'changed', 'never'] as const;
 export type ResolveMode = (typeof resolveModes)[number];
 
 /**
- * The services of a stack with images pinned as `mode` says. A service whose image the file names as before keeps the
- * version it runs where that is not looked up, and where no registry answers.
+ * Pins the images of a stack's services according to `mode`. A service whose image name is unchanged keeps its current
+ * digest if the lookup is skipped or fails.
  */
 export async function pinStack(
   cli: CliEnv,
@@ -81,7 +80,7 @@ export async function pinStack(
     const others = 'others pull it by its tag and may get different ones';
     printError(
       cli,
-      `warning: no registry answers for ${image}: services that run it keep their version, ${others}`,
+      `warning: cannot resolve the digest of ${image}: services that run it keep their version, ${others}`,
     );
     return { image };
   };
@@ -99,7 +98,7 @@ export async function pinStack(
   return await Promise.all(services.map((spec) => pinService(spec, before.get(spec.name), pinImage)));
 }
 
-/** @param running what the service runs now under the same name, if anything. */
+/** `running` is the service's current image, if it has the same name. */
 type PinImage = (image: string, running: ResolvedImage | null) => Promise<ResolvedImage>;
 
 async function pinService(
@@ -135,7 +134,7 @@ function commonPlatforms(lists: readonly Platforms[]): Platforms {
   return common.length > 0 ? common : first;
 }
 
-/** `image` resolved; as it is where a registry has no say; null where none answers. */
+/** Resolves `image`. Returns it unchanged if no registry applies, and null if the lookup fails. */
 async function askRegistry(
   cli: CliEnv,
   command: SwarmdCommand,
@@ -170,7 +169,7 @@ async function resolveWith(
 ): Promise<ResolvedImage | null> {
   const isPinned = image.includes('@');
   const local = await ask(`/images/${image}/json`);
-  // Without an engine at hand nothing can be said.
+  // The daemon has no working engine, so nothing can be resolved.
   if (local.status !== 200 && local.status !== 404) return { image };
   const info = (local.body ?? {}) as ImageInfo;
   const origin = local.status === 404 || isPinned ? 'registry' : imageOrigin(image, info);

@@ -1,4 +1,4 @@
-/** Runs `install` and `uninstall`: checks who calls them and how, and lets one run at a time. */
+/** Runs `install` and `uninstall`: checks privileges and flags, and holds a lock so that only one runs at a time. */
 import { join } from 'node:path';
 import { SwarmdError } from '../base/errors.ts';
 import type { InstallContext } from '../install/host.ts';

@@ -1,4 +1,4 @@
-/** The program: every command, grouped, and the help a newcomer reads first. */
+/** Builds the command tree and the top-level help. */
 import { helpGroups, SwarmdCommand, type Run } from './command.ts';
 import {
   registerDaemon,
@@ -45,14 +45,14 @@ import { styled } from './output/format.ts';
 
 const FIRST_STEPS = `
 First steps:
-  1. swarmd quickstart                          a cluster of one and a sample stack, to look at
-  2. swarmd init                                a real cluster: this machine is its first manager
+  1. swarmd quickstart                          try a single-node cluster with a sample stack
+  2. swarmd init                                create a cluster with this machine as its first manager
      swarmd join --token TOKEN HOST:2377        on every other machine (init prints the command)
-  3. swarmd stack deploy -c compose.yml shop    run what a compose file describes
-     swarmd service ls                          see it; swarmd service logs NAME shows its output
-     swarmd dashboard                           see all of it in a browser, and what is wrong
+  3. swarmd stack deploy -c compose.yml shop    deploy a compose file
+     swarmd service ls                          list services; swarmd service logs NAME shows their output
+     swarmd dashboard                           view the cluster and its problems in a browser
 
-Each command explains itself: swarmd service create --help
+Every command has its own help: swarmd service create --help
 `;
 
 /** The command tree for one run. */
@@ -65,11 +65,11 @@ export function makeProgram(run: Run): SwarmdCommand {
     .version(`swarmd ${run.cli.version}`, '-v, --version', 'print the version')
     .enablePositionalOptions()
     .configureOutput({
-      // As bytes, so that the colors of the help are not escaped.
+      // Written as bytes, so that color sequences are not escaped.
       writeOut: (text) => terminal.stdout.write(Buffer.from(text)),
-      // Help asked for by naming a group of commands alone is help, not an error.
+      // A command group without a subcommand prints its help, which belongs on standard output.
       writeErr: (text) => terminal.stdout.write(Buffer.from(text)),
-      // Refusals are printed once, by main.
+      // Errors are printed once, by main.
       outputError: () => {},
       getOutHelpWidth: () => (terminal.isTty ? terminal.columns : 110),
       getErrHelpWidth: () => (terminal.isTty ? terminal.columns : 110),
@@ -77,7 +77,7 @@ export function makeProgram(run: Run): SwarmdCommand {
       getErrHasColors: () => terminal.color,
     })
     .configureHelp({ styleTitle: (title) => styled(run.cli, 'bold', title) })
-    .helpCommand('help [command...]', 'explain a command')
+    .helpCommand('help [command...]', 'show help for a command')
     .addHelpText('after', FIRST_STEPS)
     .showFailures();
   withConnectionFlags(program);
@@ -118,7 +118,7 @@ export function makeProgram(run: Run): SwarmdCommand {
 function registerService(program: SwarmdCommand, run: Run): void {
   const service = program.sub(
     'service',
-    'services: create, ls, ps, inspect, scale, update, rollback, run, logs, explain, rm',
+    'manage services: create, ls, ps, inspect, scale, update, rollback, run, logs, explain, rm',
   );
   registerServiceCreate(service, run);
   registerServiceList(service, run);

@@ -1,6 +1,6 @@
 /**
- * Credentials of the caller for a registry, where Docker's client finds them: in `DOCKER_AUTH_CONFIG`, with the helper program that
- * its configuration file names, or in that file.
+ * Finds the user's registry credentials where the Docker CLI does: in `DOCKER_AUTH_CONFIG`, from the credential helper
+ * named in Docker's configuration file, or in that file.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -9,17 +9,17 @@ import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import { registryOf } from '../model/image-reference.ts';
 import type { CliEnv } from './context.ts';
 
-/** An object of Docker's configuration. */
+/** A JSON object in Docker's configuration. */
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Docker Hub goes by this name in the file. */
+/** Docker Hub's key in the configuration file. */
 const HUB = 'https://index.docker.io/v1/';
 const HUB_HOSTS = new Set(['docker.io', 'index.docker.io', 'registry-1.docker.io']);
 const HELPER_TIMEOUT_MS = 30_000;
 
 type Caller = Pick<CliEnv, 'env' | 'home'>;
 
-/** What engines take as `X-Registry-Auth` for the image's registry; absent where the caller has none. */
+/** The `X-Registry-Auth` value for the image's registry; absent if the user has no credentials for it. */
 export function registryAuthFor(cli: Caller, image: string): { readonly registryAuth?: string } {
   if (image === '') return {};
   const registry = registryOf(image);
@@ -28,7 +28,7 @@ export function registryAuthFor(cli: Caller, image: string): { readonly registry
   const found = loginOf(cli, fromEnvironment, key) ?? loginOf(cli, readConfig(cli), key);
   if (found === null) return {};
   const text = JSON.stringify({ ...found, serveraddress: key });
-  // With the padding that Node leaves out and engines ask for.
+  // Engines require padded base64url, and Node's 'base64url' omits the padding.
   const registryAuth = Buffer.from(text).toString('base64').replaceAll('+', '-').replaceAll('/', '_');
   return { registryAuth };
 }
@@ -113,7 +113,7 @@ function ofHelper({ env }: Caller, helper: string, key: string): object | null {
     const options = { input: key, encoding: 'utf8', timeout: HELPER_TIMEOUT_MS, env } as const;
     const answer = execFileSync(`docker-credential-${helper}`, ['get'], { ...options, stdio: 'pipe' });
     const { Username = '', Secret = '' } = JSON.parse(answer) as { Username?: string; Secret?: string };
-    // The helpers' word for a token that stands for a login.
+    // In the credential helper protocol, this user name marks an identity token.
     if (Username === '<token>') return { identitytoken: Secret };
     return { username: Username, password: Secret };
   } catch (error) {
@@ -121,7 +121,7 @@ function ofHelper({ env }: Caller, helper: string, key: string): object | null {
     if (said.includes('credentials not found')) return null;
     throw new SwarmdError(
       'UNAVAILABLE',
-      `docker-credential-${helper} gives no credentials: ${errorMessage(error)}`,
+      `docker-credential-${helper} failed to return credentials: ${errorMessage(error)}`,
     );
   }
 }

@@ -1,4 +1,4 @@
-/** The web server of `quickstart` in the executable, which finds no Node to run the script of examples/hello. */
+/** The sample web server of `quickstart` for the single executable, which cannot rely on Node to run examples/hello. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { CliEnv } from './context.ts';
@@ -9,7 +9,7 @@ export async function serveSample(cli: CliEnv): Promise<number> {
   const { PORT, GREETING, SWARMD_SLOT, SWARMD_TASK_ID } = cli.env;
   const server = createServer((request, response) => {
     printLine(cli, `${request.method} ${request.url}`);
-    // One request a connection, so that a reload reaches another task.
+    // One request per connection, so that a reload reaches another task.
     response.setHeader('connection', 'close');
     response.end(`${GREETING} from task slot ${SWARMD_SLOT} (${SWARMD_TASK_ID})\n`);
   });

@@ -1,4 +1,4 @@
-/** The real outside world: terminal, environment, signals, processes. The only file of the CLI that reads `process`. */
+/** The real `CliEnv`: terminal, environment, signals and child processes. */
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -15,7 +15,7 @@ import { Connections } from './connection/connections.ts';
 import type { BackgroundDaemon, CliEnv, Terminal, KeyboardInput } from './context.ts';
 import { BACKGROUND, RESTART_SIGNAL } from './daemon/run.ts';
 
-/** The process's own surroundings. `close` removes the signal handlers and ends ssh connections. */
+/** Creates the environment of this process. `close` removes the signal handlers and closes ssh connections. */
 export function systemEnv(): { readonly cli: CliEnv; close(): void } {
   const interrupt = new AbortController();
   const signals = ['SIGINT', 'SIGTERM', RESTART_SIGNAL] as const;
@@ -26,7 +26,7 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
     connections.close();
   };
   const onSignal = (signal: NodeJS.Signals): void => {
-    // A second signal is for the impatient: the default handler ends the process.
+    // A second signal reaches the default handler, which terminates the process.
     for (const one of signals) process.off(one, onSignal);
     interrupt.abort(new SwarmdError('CANCELLED', 'interrupted', { details: { signal } }));
   };
@@ -47,7 +47,7 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
     sshSettings,
     openStdio: () => ({ input: process.stdin, output: process.stdout }),
     startNode: async (options, mode) => {
-      // The daemon is most of the program: commands that only talk to one start faster without it.
+      // Loaded lazily: the daemon is most of the program, and client commands start faster without it.
       const { startNode } = await import('../daemon/daemon.ts');
       return startNode(options, mode);
     },
@@ -61,14 +61,14 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
   return { cli, close };
 }
 
-/** `swarmd … | head` closes our output early; that is no failure. */
+/** Ignores EPIPE, which `swarmd … | head` causes by closing the pipe early. */
 function ignoreClosedPipe(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') throw error;
   });
 }
 
-/** Whether to print in colour: only on a terminal that has it, and not against the user's wish (no-color.org). */
+/** Whether to use color: only on a capable terminal, and not if NO_COLOR is set (no-color.org). */
 export function wantsColor(isTty: boolean, env: Readonly<Record<string, string | undefined>>): boolean {
   return isTty && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb';
 }
@@ -130,14 +130,14 @@ function openTyping(): KeyboardInput {
     close: () => {
       if (stdin.isTTY) stdin.setRawMode(false);
       for (const listener of listeners) stdout.off('resize', listener);
-      // Waiting for more keys would keep the program alive.
+      // An open stdin would keep the process alive.
       stdin.destroy();
     },
   };
 }
 
 async function readStdin(): Promise<Uint8Array> {
-  if (process.stdin.isTTY) process.stderr.write('Reading what is typed; Ctrl-D ends it.\n');
+  if (process.stdin.isTTY) process.stderr.write('Reading from standard input; press Ctrl-D to finish.\n');
   const chunks: Uint8Array[] = [];
   for await (const chunk of process.stdin) chunks.push(chunk as Uint8Array);
   return Buffer.concat(chunks);

@@ -1,20 +1,20 @@
-/** Joins this terminal with a command or a task: keys one way, output the other. */
+/** Connects the local terminal to a remote command or task: forwards input and prints output. */
 import type { TaskChannel, TerminalSize } from '../model/task-io.ts';
 import type { CliEnv, KeyboardInput } from './context.ts';
 import { DetachKeyScanner } from './flags/detach-keys.ts';
 import { printError } from './output/format.ts';
 
 export interface TerminalSessionOptions {
-  /** Send what is typed or piped in. */
+  /** Forward standard input. */
   readonly stdin: boolean;
-  /** The other side has a terminal, too: keys go there as they are. */
+  /** The remote side has a terminal, so keys are forwarded in raw mode. */
   readonly tty: boolean;
   readonly detachKeys: Uint8Array;
 }
 
 /**
- * Talks until the other side has ended; answers with its exit code, 0 when it was left. `open` is told the size of the
- * terminal where the other side is to have one.
+ * Runs until the remote side exits and returns its exit code, or 0 after detaching. `open` receives the terminal's size
+ * if the remote side gets a terminal.
  */
 export async function runTerminalSession(
   cli: CliEnv,
@@ -34,14 +34,14 @@ export async function runTerminalSession(
     return await print(cli, channel);
   } catch (error) {
     if (!state.detached) throw error;
-    printError(cli, 'detached; it goes on running');
+    printError(cli, 'detached; the process keeps running');
     return 0;
   } finally {
     typing?.close();
   }
 }
 
-/** Terminals that nobody looks at (`script`, some CI runners) say that they have no rows and columns. */
+/** Headless terminals (`script`, some CI runners) report zero rows and columns. */
 function sizeOf(typing: KeyboardInput): TerminalSize | null {
   const size = typing.size();
   return size === null || size.columns < 1 || size.rows < 1 ? null : size;
@@ -50,7 +50,7 @@ function sizeOf(typing: KeyboardInput): TerminalSize | null {
 function followSize(typing: KeyboardInput, channel: TaskChannel): void {
   typing.onResize(() => {
     const size = sizeOf(typing);
-    // The end of the channel is told where its output is read.
+    // Channel errors surface where its output is read.
     if (size !== null) channel.write({ kind: 'resize', size }).catch(() => {});
   });
 }
@@ -74,7 +74,7 @@ async function send(
     }
     channel.end();
   } catch {
-    // The other side has ended: its output says how.
+    // The remote side has ended; its output reports how.
   }
 }
 

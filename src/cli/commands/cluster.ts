@@ -1,4 +1,4 @@
-/** `init`, `join`, `daemon`, `leave`, `info` and `join-token`: making, entering and leaving a cluster. */
+/** `init`, `join`, `daemon`, `leave`, `info` and `join-token`: creating, joining and leaving a cluster. */
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { InfoView } from '../../model/api.ts';
@@ -16,7 +16,7 @@ import { printUnlockKey } from '../daemon/unlock-key.ts';
 export function registerInit(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
-    .sub('init', 'make a new cluster with this machine as its first manager')
+    .sub('init', 'initialize a cluster with this machine as its first manager')
     .helpGroup(helpGroups.cluster);
   withClusterFlags(withDaemonFlags(command as SwarmdCommand)).run(run, (_args, self) => {
     const isForced = self.opts<{ forceNewCluster?: boolean }>().forceNewCluster === true;
@@ -26,25 +26,25 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
       printLine(
         cli,
         isForced
-          ? `Cluster forced: this machine (${node.nodeId}) is its only manager now, with everything it knew.\nThe managers that were lost are listed as workers that are down; should one return, let it leave and join again.\n`
-          : `Cluster made: this machine (${node.nodeId}) is its first manager.\n`,
+          ? `Cluster forced: this machine (${node.nodeId}) is now its only manager, with the state it had.\nThe lost managers are listed as workers that are down. If one returns, it must leave and join again.\n`
+          : `Cluster initialized: this machine (${node.nodeId}) is its first manager.\n`,
       );
       await printJoinCommand(cli, api, 'worker', node.advertised);
       printLine(cli, '');
-      printLine(cli, `To add a manager, run \`swarmd join-token manager\` and follow what it says.\n`);
+      printLine(cli, `To add a manager, run \`swarmd join-token manager\` and follow the instructions.\n`);
       await printUnlockKey(cli, api);
     });
   });
 }
 
-/** A cluster that is forced keeps its settings: those of a new one would be lost without a word. */
+/** Rejects cluster settings together with `--force-new-cluster`, which would silently ignore them. */
 function refuseClusterSettings(command: SwarmdCommand): void {
   const pool = ['default-addr-pool', 'default-addr-pool-mask-length'];
   for (const name of [...pool, 'task-history-limit', 'dispatcher-heartbeat', 'cert-expiry']) {
     const option = command.options.find((one) => one.name() === name);
     if (option === undefined || command.getOptionValueSource(option.attributeName()) !== 'cli') continue;
     throw new UsageError(
-      `--${name} sets up a new cluster; one that is forced keeps its settings`,
+      `--${name} cannot be used with --force-new-cluster, which keeps the existing settings`,
       fullName(command),
     );
   }
@@ -53,14 +53,14 @@ function refuseClusterSettings(command: SwarmdCommand): void {
 export function registerJoin(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
-    .sub('join', 'enter a cluster; the token says whether as manager or worker')
+    .sub('join', 'join a cluster; the token determines the role')
     .argument('<host:port>', 'address of a manager')
     .value('--token <token>', 'token from `swarmd join-token`')
     .helpGroup(helpGroups.cluster);
   withDaemonFlags(command as SwarmdCommand).run(run, (args, self) => {
     const { token } = self.opts<{ token?: string }>();
     if (token === undefined)
-      throw new UsageError('give the token of the cluster with --token', fullName(self), 1);
+      throw new UsageError('a join token is required; pass it with --token', fullName(self), 1);
     if (self.getOptionValueSource('label') === 'cli') {
       throw new UsageError(
         'a node that joins cannot label itself; run `swarmd node update --label-add` on a manager',
@@ -81,44 +81,44 @@ export function registerJoin(program: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Also gives the program the daemon's configuration file, by which every command finds the daemon. */
+/** Also registers the global `--config` flag, through which every command can find the daemon. */
 export function registerDaemon(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   withConfigFile(program, cli);
   const command = program
-    .sub('daemon', 'run this node again from its data folder, or without a cluster')
+    .sub('daemon', 'run the daemon: resume the node in the data directory, or wait to init or join')
     .helpGroup(helpGroups.cluster);
   withDaemonFlags(command as SwarmdCommand).run(run, (_args, self) =>
     runDaemon(cli, self, { kind: 'resume' }, async (api, node) => {
       if (node.nodeId !== '') {
-        printLine(cli, `Node ${node.nodeId} runs again at ${node.advertised}.`);
+        printLine(cli, `Node ${node.nodeId} resumed at ${node.advertised}.`);
         return;
       }
       const { isLocked } = await api.call('info', {}, { signal: cli.interrupt });
       if (isLocked === true) {
         printLine(
           cli,
-          'The keys of this manager are locked: run `swarmd swarm unlock` and give the unlock key.\n',
+          'The keys of this manager are locked: run `swarmd swarm unlock` and enter the unlock key.\n',
         );
         return;
       }
-      printLine(cli, 'This machine is in no cluster yet. Make one, or enter one:\n');
+      printLine(cli, 'This machine is not part of a cluster yet. Create or join one:\n');
       const { dataDir, config } = inheritedFlags(self);
       const where = (dataDir ? ` --data-dir ${dataDir}` : '') + (config ? ` --config ${config}` : '');
       printLine(cli, `    swarmd init${where}`);
       printLine(cli, `    swarmd join${where} --token TOKEN HOST:PORT\n`);
-      printLine(cli, `Docker's commands do it too: docker -H unix://${node.socketPath} swarm init\n`);
+      printLine(cli, `The Docker CLI works too: docker -H unix://${node.socketPath} swarm init\n`);
     }),
   );
 }
 
 const POLL_MS = 100;
 
-/** Waits until the daemon has stopped its tasks and ended: what comes next may need its folder and its port. */
+/** Waits until the daemon has stopped its tasks and exited: the next command may need its data directory and port. */
 async function untilGone(api: ApiConnection, nodeId: string, cli: CliEnv): Promise<void> {
   const signal = cli.interrupt;
   try {
-    // One that something started again is another: it is in no cluster.
+    // A daemon that a supervisor has restarted in the meantime reports no node id.
     while ((await api.call('info', {}, { signal })).nodeId === nodeId && nodeId !== '') {
       await sleep(cli.clock, POLL_MS, signal);
     }
@@ -131,7 +131,7 @@ export function registerLeave(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
     .sub('leave', 'leave the cluster and stop the daemon')
-    .flag('-f, --force', 'also as a manager, as the last one, and when the daemon does not run')
+    .flag('-f, --force', 'leave even as a manager, as the last manager, or while the daemon is stopped')
     .helpGroup(helpGroups.cluster);
   withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
     withApi(self, cli, async (api) => {
@@ -155,7 +155,7 @@ export function registerLeave(program: SwarmdCommand, run: Run): void {
 export function registerInfo(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
-    .sub('info', 'what this daemon is and sees')
+    .sub('info', 'show the status of the daemon and its cluster')
     .value('-f, --format <format>', 'json or a template such as "{{.NodeId}}"')
     .helpGroup(helpGroups.cluster);
   withConnectionFlags(command as SwarmdCommand).run(run, (_args, self) =>
@@ -177,7 +177,7 @@ function infoText(info: InfoView): string {
     ['Role:', info.isLocked === true ? 'none (its keys are locked)' : info.role],
     ['Cluster:', info.clusterId],
     ['Version:', info.version],
-    ['Data folder:', info.dataDir],
+    ['Data dir:', info.dataDir],
     ['Address:', info.advertiseAddress],
     ['DNS:', info.dnsAddress],
     ['Metrics:', info.metricsAddress ?? ''],
@@ -201,7 +201,7 @@ function infoText(info: InfoView): string {
   if (connections + violations + frames > 0)
     lines.push([
       'Refused:',
-      `${connections} connections, ${violations} for breaking the protocol, ${frames} frames`,
+      `${connections} connections, ${violations} for protocol violations, ${frames} frames`,
     ]);
   return lines.map(([label, value]) => `${label.padEnd(13)} ${value === '' ? '-' : value}\n`).join('');
 }
@@ -210,14 +210,14 @@ export function registerJoinToken(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = program
     .sub('join-token', 'show the command that adds a worker or manager')
-    .argument('<worker|manager>', 'what to add')
-    .flag('--rotate', 'make a new token; the old one no longer works')
-    .flag('-q, --quiet', 'the token only')
+    .argument('<worker|manager>', 'role of the new node')
+    .flag('--rotate', 'replace the token; the old one stops working')
+    .flag('-q, --quiet', 'print only the token')
     .helpGroup(helpGroups.cluster);
   withConnectionFlags(command as SwarmdCommand).run(run, (args, self) => {
     const [role] = args;
     if (role !== 'worker' && role !== 'manager') {
-      throw new UsageError(`"${role ?? ''}" is neither worker nor manager`, fullName(self), 1);
+      throw new UsageError(`invalid role "${role ?? ''}": must be worker or manager`, fullName(self), 1);
     }
     const { rotate, quiet } = self.opts<{ rotate?: boolean; quiet?: boolean }>();
     return withApi(self, cli, async (api) => {
@@ -227,7 +227,7 @@ export function registerJoinToken(program: SwarmdCommand, run: Run): void {
         printLine(cli, tokens[role]);
         return 0;
       }
-      if (rotate === true) printLine(cli, `The ${role} token was changed; the old one no longer works.\n`);
+      if (rotate === true) printLine(cli, `The ${role} token was rotated; the old one no longer works.\n`);
       const info = await api.call('info', {}, options);
       await printJoinCommand(cli, api, role, info.advertiseAddress);
       return 0;
@@ -246,13 +246,13 @@ async function printJoinCommand(
   printLine(cli, `    swarmd join --token ${tokens[role]} ${address}`);
 }
 
-/** The tokens, once the new manager leads. */
+/** Reads the join tokens, which requires a leader. */
 async function tokensOf(cli: CliEnv, api: ApiConnection): Promise<{ worker: string; manager: string }> {
   try {
     return await api.call('cluster.tokens', { rotate: null }, { signal: cli.interrupt });
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NO_LEADER') throw error;
-    throw new SwarmdError('NO_LEADER', `the join tokens cannot be read yet: ${error.message}`, {
+    throw new SwarmdError('NO_LEADER', `cannot read the join tokens yet: ${error.message}`, {
       cause: error,
     });
   }

@@ -1,4 +1,4 @@
-/** `completion`, and the hidden command that the shells ask. */
+/** `completion`, and the hidden `__complete` command that the completion scripts call. */
 import { readProgramFile } from '../../system/program.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { fullName, helpGroups, UsageError, type Run, type SwarmdCommand } from '../command.ts';
@@ -18,13 +18,13 @@ To install it:
   swarmd completion fish > ~/.config/fish/completions/swarmd.fish
 `;
 
-/** Time the cluster is given to name its objects: somebody waits at a prompt. */
+/** Timeout for listing object names; short, because a user is waiting at the prompt. */
 const NAMES_MS = 1_000;
 
 export function registerCompletion(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   program
-    .sub('completion', 'print a script that completes swarmd commands in your shell')
+    .sub('completion', 'print a shell completion script')
     .argument(`<${shells.join('|')}>`, 'your shell')
     .helpGroup(helpGroups.start)
     .addHelpText('after', INSTALL);
@@ -32,7 +32,7 @@ export function registerCompletion(program: SwarmdCommand, run: Run): void {
   command.run(run, async ([name], self) => {
     const shell = shells.find((one) => one === name);
     if (shell === undefined)
-      throw new UsageError(`"${name ?? ''}" is none of ${shells.join(', ')}`, fullName(self), 1);
+      throw new UsageError(`invalid shell "${name ?? ''}": must be one of ${shells.join(', ')}`, fullName(self), 1);
     cli.terminal.stdout.write(readProgramFile(`completions/swarmd.${shell}`));
     return 0;
   });
@@ -58,12 +58,12 @@ async function candidatesAt(
   return candidates.filter(({ value }) => value.startsWith(current));
 }
 
-/** The daemon that the line names is the one to ask. */
+/** Applies the connection flags in `line`, so that names come from the daemon that it addresses. */
 function takeConnection(program: SwarmdCommand, line: string): void {
   for (const [, flag, value] of line.matchAll(/\s(-H|--host|--context|--data-dir)[ =](\S+)(?=\s)/g)) {
     if (flag === '--data-dir') program.setOptionValue('dataDir', value);
     else if (flag === '--context') program.setOptionValue('context', value);
-    // `service create --host` is a line of a hosts file.
+    // `service create --host` is a hosts file entry, not a daemon address.
     else if (flag === '-H' || !/\sservice\s+create\s/.test(line)) program.setOptionValue('host', value);
   }
 }
@@ -82,7 +82,7 @@ async function namesOf(
       .sort(naturalCompare)
       .map((name) => ({ value: `${prefix}${name}${suffix}`, text: of }));
   } catch {
-    // No cluster, or a slow one: a prompt is no place for its errors.
+    // The cluster is unreachable or slow. Errors must not be printed into the prompt.
     return [];
   } finally {
     timer.cancel();

@@ -1,4 +1,4 @@
-/** What the `context` commands do. Each returns its exit code. */
+/** Handlers of the `context` commands. Each returns its exit code. */
 import { resolve } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
 import { parseTarget } from '../../http/client.ts';
@@ -52,7 +52,7 @@ export function create(cli: CliEnv, command: SwarmdCommand, [name = '']: readonl
   const { from, ...fields } = command.opts<Fields & { from?: string }>();
   if (from === undefined && fields.host === undefined)
     throw new UsageError(
-      'give the address of the daemon, such as --host ssh://user@host',
+      'a daemon address is required, such as --host ssh://user@host',
       fullName(command),
       1,
     );
@@ -68,7 +68,7 @@ export function update(cli: CliEnv, command: SwarmdCommand, [name = '']: readonl
   const fields = command.opts<Fields>();
   if ((fields.host ?? fields.certPath ?? fields.description) === undefined)
     throw new UsageError(
-      'nothing to change; give --host, --cert-path or --description',
+      'nothing to change; specify --host, --cert-path or --description',
       fullName(command),
       1,
     );
@@ -135,7 +135,7 @@ export function remove(cli: CliEnv, command: SwarmdCommand, names: readonly stri
     if (isCurrent && command.opts<{ force?: boolean }>().force !== true)
       throw new SwarmdError(
         'FAILED_PRECONDITION',
-        `context "${name}" is in use; select another, or give --force`,
+        `context "${name}" is in use; select another, or use --force`,
       );
     const contexts = store.contexts.filter((context) => context !== removed);
     writeContexts(cli, { current: isCurrent ? DEFAULT_CONTEXT : store.current, contexts });

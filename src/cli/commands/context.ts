@@ -1,4 +1,4 @@
-/** `context`: names for daemons, and the hidden command that serves `ssh://` addresses on the far side. */
+/** `context`: named daemon addresses. Also registers `dial-stdio`, the remote end of `ssh://` connections. */
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import { rejectRemoteDaemon } from '../connection/local-only.ts';
 import type * as actions from './context-actions.ts';
@@ -8,7 +8,7 @@ type Action = keyof typeof actions;
 export function registerContext(program: SwarmdCommand, run: Run): void {
   const group = program.sub(
     'context',
-    'names for daemons on other machines: create, ls, use, show, inspect, update, rm',
+    'manage named daemon addresses: create, ls, use, show, inspect, update, rm',
   );
   group.helpGroup(helpGroups.cluster);
   const does = (action: Action, command: SwarmdCommand): void => {
@@ -26,23 +26,23 @@ export function registerContext(program: SwarmdCommand, run: Run): void {
       .sub('ls', 'list contexts')
       .alias('list')
       .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
-      .flag('-q, --quiet', 'names only'),
+      .flag('-q, --quiet', 'print only names'),
   );
   does('use', group.sub('use <context>', 'select the context for later commands; "default" is this machine'));
   does('show', group.sub('show', 'print the name of the context in effect'));
   does(
     'inspect',
     group
-      .sub('inspect [context...]', 'show contexts in full')
+      .sub('inspect [context...]', 'show details of contexts')
       .value('-f, --format <format>', 'json or a template such as "{{.Host}}"'),
   );
-  does('update', withFields(group.sub('update <context>', 'change a context')));
+  does('update', withFields(group.sub('update <context>', 'update a context')));
   does(
     'remove',
     group
       .sub('rm <context...>', 'remove contexts')
       .alias('remove')
-      .flag('-f, --force', 'even the current one'),
+      .flag('-f, --force', 'remove a context even if it is the current one'),
   );
   registerDialStdio(program, run);
   program.hook('preAction', (_program, command) => rejectRemoteDaemon(command as SwarmdCommand, run.cli));

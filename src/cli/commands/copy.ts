@@ -1,4 +1,4 @@
-/** `cp`: files between this machine and a running task, as docker copies them. */
+/** `cp`: copies files between this machine and a running task, with the semantics of `docker cp`. */
 import { stat } from 'node:fs/promises';
 import { basename, dirname, posix, resolve } from 'node:path';
 import { Readable } from 'node:stream';
@@ -10,13 +10,13 @@ import { fullName, type Run, type SwarmdCommand, UsageError } from '../command.t
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { withApi, withConnectionFlags } from '../connection/host.ts';
 
-/** One end of a copy: a path of a task, or of this machine. `-` is an archive on standard input or output. */
+/** Source or target of a copy: a path in a task, or a local one. `-` is a tar archive on standard input or output. */
 export interface CopyEnd {
   readonly ref: string | null;
   readonly path: string;
 }
 
-/** `web.1:/etc/hosts`, `./file`. A path of this machine with a colon needs a `/` before it. */
+/** Parses `web.1:/etc/hosts` or `./file`. A local path that contains a colon needs a `/` before it. */
 export function parseCopyEnd(text: string): CopyEnd {
   const colon = text.indexOf(':');
   if (colon <= 0 || text.startsWith('.') || text.slice(0, colon).includes('/'))
@@ -33,7 +33,7 @@ export function registerCopy(program: SwarmdCommand, run: Run): void {
     const [from, to] = [parseCopyEnd(source), parseCopyEnd(target)];
     if ((from.ref === null) === (to.ref === null)) {
       throw new UsageError(
-        'one of the two must be in a task (TASK:PATH), the other on this machine',
+        'one path must be in a task (TASK:PATH) and the other on this machine',
         fullName(self),
         1,
       );
@@ -47,7 +47,7 @@ export function registerCopy(program: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Bytes of a channel after its first frame, which says what they are. */
+/** Splits a channel into its first frame, which describes the file, and the archive's bytes. */
 async function openArchive(channel: TaskChannel): Promise<{
   readonly file: Extract<ChannelFrame, { kind: 'file' }>;
   readonly bytes: AsyncIterable<Uint8Array>;
@@ -63,11 +63,11 @@ async function openArchive(channel: TaskChannel): Promise<{
   return { file, bytes: bytes() };
 }
 
-/** Puts the archive's top entry under another name, and what links to it inside the archive. */
+/** Renames the archive's top-level entry, also in the targets of hard links. */
 function renamed(header: Headers, name: string): Headers {
   const rename = (path: string): string => path.replace(/^(?:\.\/)?[^/]+/, () => name);
   header.name = rename(header.name);
-  // Known to tar-stream, not to the types of tar-fs.
+  // tar-stream sets `linkname`, but the types of tar-fs omit it.
   const linked = header as Headers & { linkname?: string | null };
   if (header.type === 'link' && typeof linked.linkname === 'string')
     linked.linkname = rename(linked.linkname);
@@ -101,12 +101,12 @@ async function copyOut(
     channel.destroy();
     throw new SwarmdError(
       'NOT_FOUND',
-      `there is no folder ${exists === null ? dirname(here) : here} on this machine`,
+      `no such directory on this machine: ${dirname(here)}`,
     );
   }
   if (exists === false && file.isFolder) {
     channel.destroy();
-    throw new SwarmdError('INVALID_ARGUMENT', `${target} is a file; a folder cannot be copied over it`);
+    throw new SwarmdError('INVALID_ARGUMENT', `cannot overwrite file ${target} with a directory`);
   }
   const { extract } = await import('tar-fs');
   const [folder, name] = exists === true ? [here, file.name] : [dirname(here), basename(here)];
@@ -122,7 +122,7 @@ async function copyIn(
 ): Promise<void> {
   const here = source === '-' ? null : resolve(cli.cwd, source);
   if (here !== null && (await isFolder(here)) === null)
-    throw new SwarmdError('NOT_FOUND', `there is no ${source} on this machine`);
+    throw new SwarmdError('NOT_FOUND', `no such file or directory on this machine: ${source}`);
   const target =
     here === null ? { folder: path, name: '' } : await targetIn(cli, api, ref, path, basename(here));
   const purpose = { kind: 'copy-in', path: target.folder } as const;
@@ -133,19 +133,19 @@ async function copyIn(
       ? (cli.openTyping().input as AsyncIterable<Uint8Array>)
       : pack(dirname(here), {
           entries: [basename(here)],
-          // Whoever runs the task owns it there: the users of this machine are not those of the task.
+          // Local user ids mean nothing inside the task, so ownership is reset.
           map: (header) => Object.assign(renamed(header, target.name), { uid: 0, gid: 0 }),
         });
   const sending = async (): Promise<void> => {
     for await (const bytes of archive) await channel.write({ kind: 'data', bytes: bytes as Uint8Array });
     channel.end();
   };
-  // What the task says of it comes as the channel's end.
+  // Errors from the task surface below, when the channel ends.
   sending().catch(() => channel.destroy());
   for await (const _ of channel);
 }
 
-/** Into a folder that is there, or under a new name in the folder above. */
+/** Where the copy goes: into `path` if that is a directory, otherwise into its parent under its base name. */
 async function targetIn(
   cli: CliEnv,
   api: ApiConnection,

@@ -1,4 +1,4 @@
-/** `dial-stdio`: what ssh runs on the host of an `ssh://` address. */
+/** `dial-stdio`: the command that ssh runs on the remote host of an `ssh://` address. */
 import { existsSync } from 'node:fs';
 import { CONFIG_FILE, DEFAULT_DATA_DIR } from '../../install/paths.ts';
 import { NO_PERMISSION, probeSocket, serveTunnel } from '../../remote/tunnel-server.ts';
@@ -7,8 +7,8 @@ import type { CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 
 /**
- * Serves the socket at `path`, or else that of the user's daemon; contexts on this host play no part. Exits with
- * NO_PERMISSION where only root can reach the daemon, so that the caller can try sudo.
+ * Tunnels standard input and output to the socket at `path`, or else to the user's daemon; contexts on this host are
+ * ignored. Exits with NO_PERMISSION if only root can reach the daemon, so that the caller can retry with sudo.
  */
 export async function dialStdio(
   cli: CliEnv,

@@ -1,4 +1,4 @@
-/** `exec`, `attach` and `port-forward`: into a running task, on whatever node it is. */
+/** `exec`, `attach` and `port-forward`: access to a running task on any node. */
 import { createServer, type Server, type Socket } from 'node:net';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { TaskChannel } from '../../model/task-io.ts';
@@ -27,18 +27,18 @@ export function registerExec(program: SwarmdCommand, run: Run): void {
   const command = program
     .sub('exec', 'run a command inside a running task')
     .argument('<task>', TASK_ARGUMENT)
-    .argument('<command...>', 'what to run, with its arguments')
-    .flag('-i, --interactive', 'send what is typed or piped in')
-    .flag('-t, --tty', 'give the command a terminal')
-    .flag('-d, --detach', 'only start it')
-    .list('-e, --env <NAME=VALUE>', 'set a variable for the command')
-    .value('-u, --user <user[:group]>', 'run it as this user')
-    .value('-w, --workdir <folder>', 'run it in this folder of the task')
-    .value('-c, --container <name>', 'run it in this sidecar or init container')
-    .value('--detach-keys <keys>', 'keys that leave the command running', DETACH_KEYS)
+    .argument('<command...>', 'command and arguments')
+    .flag('-i, --interactive', 'forward standard input')
+    .flag('-t, --tty', 'allocate a pseudo-terminal')
+    .flag('-d, --detach', 'start the command in the background')
+    .list('-e, --env <NAME=VALUE>', 'set an environment variable')
+    .value('-u, --user <user[:group]>', 'user to run as')
+    .value('-w, --workdir <dir>', 'working directory inside the task')
+    .value('-c, --container <name>', 'sidecar or init container to run in')
+    .value('--detach-keys <keys>', 'key sequence that detaches and leaves the command running', DETACH_KEYS)
     .stopAtOperand();
   withConnectionFlags(command).run(run, ([ref = '', ...words], self) =>
-    // As kubectl has it: `exec TASK -- COMMAND`.
+    // Also accept `exec TASK -- COMMAND`, as kubectl does.
     exec(run.cli, self, ref, words[0] === '--' && words.length > 1 ? words.slice(1) : words),
   );
 }
@@ -95,11 +95,11 @@ async function exec(
 
 export function registerAttach(program: SwarmdCommand, run: Run): void {
   const command = program
-    .sub('attach', 'join the output (and input) of a running task')
+    .sub('attach', 'attach to the output, and optionally the input, of a running task')
     .argument('<task>', TASK_ARGUMENT)
-    .flag('-i, --interactive', 'send what is typed; the service must keep its input open')
-    .flag('-t, --tty', 'the task has a terminal: send keys as they are')
-    .value('--detach-keys <keys>', 'keys that leave the task', DETACH_KEYS);
+    .flag('-i, --interactive', 'forward standard input; the service must keep stdin open')
+    .flag('-t, --tty', 'use raw mode, for a task that has a terminal')
+    .value('--detach-keys <keys>', 'key sequence that detaches from the task', DETACH_KEYS);
   withConnectionFlags(command).run(run, async ([ref = ''], self) => {
     const { interactive = false, tty = false, detachKeys } = self.opts<ExecFlags>();
     const options = { stdin: interactive, tty, detachKeys: detachKeysOf(self, detachKeys) };
@@ -110,7 +110,7 @@ export function registerAttach(program: SwarmdCommand, run: Run): void {
         const open = (): TaskChannel => api.openChannel({ ref, purpose }, { signal: cli.interrupt });
         return await runTerminalSession(cli, open, options);
       } catch (error) {
-        // Ctrl-C is how one leaves a task that is only listened to.
+        // Ctrl-C is the normal way to stop following a task's output.
         if (cli.interrupt.aborted) return 0;
         throw error;
       }
@@ -118,14 +118,14 @@ export function registerAttach(program: SwarmdCommand, run: Run): void {
   });
 }
 
-/** A local port and the task's port it stands for. */
+/** A local address and the task port that it forwards to. */
 interface Forward {
   readonly host: string;
   readonly localPort: number;
   readonly port: number;
 }
 
-/** `8080:80`, `80` (the same port here), `0.0.0.0:8080:80`. */
+/** Parses `8080:80`, `80` (the same port locally) or `0.0.0.0:8080:80`; null if invalid. */
 export function parseForward(text: string): Forward | null {
   const match = /^(?:(?:(\[[^\]]+\]|[^:]+):)?(\d{0,5}):)?(\d{1,5})$/.exec(text);
   if (match === null) return null;
@@ -137,20 +137,20 @@ export function parseForward(text: string): Forward | null {
 
 export function registerPortForward(program: SwarmdCommand, run: Run): void {
   const command = program
-    .sub('port-forward', "reach a task's ports through ports of this machine")
+    .sub('port-forward', 'forward local ports to a task')
     .argument('<task>', TASK_ARGUMENT)
-    .argument('<[address:]local:port...>', 'a port here and the port of the task, such as 8080:80');
+    .argument('<[address:]local:port...>', 'local port and task port, such as 8080:80');
   withConnectionFlags(command).run(run, async ([ref = '', ...texts], self) => {
     const forwards = texts.map((text) => {
       const forward = parseForward(text);
       if (forward !== null) return forward;
-      throw new UsageError(`"${text}" is no pair of ports such as 8080:80`, fullName(self));
+      throw new UsageError(`invalid port mapping "${text}": expected LOCAL:PORT, such as 8080:80`, fullName(self));
     });
     return await withApi(self, run.cli, (api) => forwardPorts(run.cli, api, ref, forwards));
   });
 }
 
-/** Listens until it is interrupted. */
+/** Forwards connections until interrupted. */
 async function forwardPorts(
   cli: CliEnv,
   api: ApiConnection,
@@ -170,7 +170,7 @@ async function forwardPorts(
       });
       servers.push(server);
       const port = await listen(server, forward);
-      printLine(cli, `${forward.host}:${port} leads to port ${forward.port} of ${ref}`);
+      printLine(cli, `${forward.host}:${port} forwards to port ${forward.port} of ${ref}`);
     }
     if (!cli.interrupt.aborted) {
       await new Promise((resolve) => cli.interrupt.addEventListener('abort', resolve, { once: true }));
@@ -185,7 +185,7 @@ async function forwardPorts(
 function listen(server: Server, { host, localPort }: Forward): Promise<number> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause) => {
-      const message = `port ${localPort} of this machine cannot be used: ${cause.message}; choose another`;
+      const message = `cannot listen on local port ${localPort}: ${cause.message}; choose another`;
       reject(new SwarmdError('PORT_IN_USE', message, { cause }));
     });
     server.listen(localPort, host, () => {
@@ -195,7 +195,7 @@ function listen(server: Server, { host, localPort }: Forward): Promise<number> {
   });
 }
 
-/** One connection: each direction ends by itself. */
+/** Proxies one connection, with half-close in each direction. */
 async function carry(
   socket: Socket,
   api: ApiConnection,
@@ -206,7 +206,7 @@ async function carry(
   const channel = api.openChannel({ ref, purpose: { kind: 'dial', port } }, { signal });
   socket.on('error', () => channel.destroy());
   const sending = async (): Promise<void> => {
-    // The socket stays open for the answer.
+    // Keep the socket open for the response after the client has finished sending.
     for await (const bytes of socket.iterator({ destroyOnReturn: false }))
       await channel.write({ kind: 'data', bytes: bytes as Buffer });
     channel.end();

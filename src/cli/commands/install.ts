@@ -1,4 +1,4 @@
-/** `install` and `uninstall`: swarmd as a service of this machine. */
+/** `install` and `uninstall`: swarmd as a systemd service on this machine. */
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 
 export function registerInstall(program: SwarmdCommand, run: Run): void {

@@ -33,9 +33,8 @@ const columns: readonly Column[] = [
   ['SCOPE', 'Scope'],
 ];
 
-/** The `network` commands. */
 export function registerNetwork(program: SwarmdCommand, run: Run): void {
-  const network = program.sub('network', 'networks of the cluster: create, ls, inspect, prune, rm');
+  const network = program.sub('network', 'manage networks: create, ls, inspect, prune, rm');
   registerCreate(network, run);
   registerList(network, run);
   registerInspect(network, run);
@@ -46,27 +45,27 @@ export function registerNetwork(program: SwarmdCommand, run: Run): void {
 
 function registerCreate(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('create', 'make a network')
+    .sub('create', 'create a network')
     .argument('<name>', 'name')
     .value('-d, --driver <driver>', drivers.join(', '), 'overlay')
-    .list('--subnet <cidr>', 'subnet such as 10.5.0.0/24 (default: from the pool), one a version of IP')
-    .value('--gateway <address>', 'address of the gateway in the IPv4 subnet')
-    .value('--ip-range <cidr>', 'part of the IPv4 subnet that tasks get addresses from')
-    .flag('--ipv6', 'tasks get IPv6 addresses, too')
-    .flag('--attachable', 'other containers may join')
-    .flag('--internal', 'no way to the outside')
-    .flag('--ingress', 'the routing mesh of published ports')
+    .list('--subnet <cidr>', 'subnet such as 10.5.0.0/24 (default: from the pool), one per IP version')
+    .value('--gateway <address>', 'gateway address in the IPv4 subnet')
+    .value('--ip-range <cidr>', 'allocate task addresses from this part of the IPv4 subnet')
+    .flag('--ipv6', 'also assign IPv6 addresses')
+    .flag('--attachable', 'allow standalone containers to attach')
+    .flag('--internal', 'block external traffic')
+    .flag('--ingress', 'use as the routing mesh network for published ports')
     .list('--label <name=value>', 'label')
     .list('-o, --opt <name=value>', 'driver option')
-    .oneOf('--scope <scope>', 'swarm: networks here are of the whole cluster', ['swarm'])
-    .flag('--ipv4', 'accepted: tasks always get IPv4 addresses')
+    .oneOf('--scope <scope>', 'scope of the network; always cluster-wide', ['swarm'])
+    .flag('--ipv4', 'no effect: tasks always get IPv4 addresses')
     .refuses(
       {
-        '--aux-address <name=address>': 'the managers give the addresses; keep some back with --ip-range',
-        '--config-only': 'a network is the same on every node and needs no parts made before',
-        '--config-from <network>': 'a network is the same on every node and needs no parts made before',
-        '--ipam-driver <driver>': 'the managers give the addresses',
-        '--ipam-opt <name=value>': 'the managers give the addresses',
+        '--aux-address <name=address>': 'the managers allocate addresses; reserve some with --ip-range',
+        '--config-only': 'networks have no per-node configuration',
+        '--config-from <network>': 'networks have no per-node configuration',
+        '--ipam-driver <driver>': 'the managers allocate addresses',
+        '--ipam-opt <name=value>': 'the managers allocate addresses',
       },
       ['default'],
     );
@@ -90,7 +89,7 @@ function networkSpecOf(name: string, flags: FlagReader): NetworkSpec {
   if (more.length + more6.length > 0)
     throw new UsageError('--subnet: a network has one subnet for IPv4 and one for IPv6');
   if (subnet === undefined && (flags.has('gateway') || flags.has('ip-range')))
-    throw new UsageError('--gateway and --ip-range need the --subnet that they are in', '', 1);
+    throw new UsageError('--gateway and --ip-range require --subnet', '', 1);
   if (flags.bool('ipv4') === false) throw new UsageError('--ipv4: tasks always get IPv4 addresses');
   return {
     name,
@@ -113,7 +112,7 @@ function networkSpecOf(name: string, flags: FlagReader): NetworkSpec {
 function registerList(parent: SwarmdCommand, run: Run): void {
   const command = withListFlags(parent.sub('ls', 'list networks').alias('list')).flag(
     '--no-trunc',
-    'full ids',
+    'do not truncate ids',
   );
   command.run(run, (_args, self) => {
     const { cli } = run;
@@ -149,10 +148,10 @@ function registerList(parent: SwarmdCommand, run: Run): void {
 function registerInspect(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = parent
-    .sub('inspect', 'show everything about networks')
+    .sub('inspect', 'show details of networks')
     .argument('<network...>', 'names or ids')
     .value('-f, --format <format>', 'json or a template')
-    .flag('-v, --verbose', 'with the services and tasks on it');
+    .flag('-v, --verbose', 'include attached services and tasks');
   withConnectionFlags(command).run(run, (refs, self) =>
     withApi(self, cli, async (api) => {
       const { format, verbose } = self.opts<{ format?: string; verbose?: boolean }>();
@@ -184,7 +183,7 @@ async function inspectNetwork(cli: CliEnv, api: ApiConnection, ref: string): Pro
   }
 }
 
-/** The services on a network, each with the addresses of its tasks there. */
+/** The services attached to a network, each with its virtual IP and task addresses there. */
 async function usersOf(cli: CliEnv, api: ApiConnection, network: Network): Promise<object> {
   const options = { signal: cli.interrupt };
   const [services, tasks] = await Promise.all([
@@ -216,7 +215,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .sub('rm', 'remove networks')
     .alias('remove')
     .argument('<network...>', 'names or ids')
-    .flag('-f, --force', 'a network that is not there is no error');
+    .flag('-f, --force', 'ignore networks that do not exist');
   withConnectionFlags(command).run(run, (refs, self) =>
     withApi(self, cli, (api) =>
       forEachRef(
@@ -241,9 +240,9 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
 function registerPrune(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = parent
-    .sub('prune', 'remove the networks that no service uses')
+    .sub('prune', 'remove unused networks')
     .list('--filter <key=value>', 'label=NAME[=VALUE], label!=NAME[=VALUE], or until=AGE such as 24h')
-    .flag('-f, --force', 'do not ask');
+    .flag('-f, --force', 'do not ask for confirmation');
   withConnectionFlags(command).run(run, (_args, self) =>
     withApi(self, cli, async (api) => {
       const options = { signal: cli.interrupt };
@@ -271,7 +270,7 @@ function registerPrune(parent: SwarmdCommand, run: Run): void {
   );
 }
 
-/** What `--filter` of `network prune` asks for. */
+/** The predicate for the `--filter` values of `network prune`. */
 function pruneFilter(values: readonly string[], nowMs: number): (network: Network) => boolean {
   const without = values.filter((value) => value.startsWith('label!='));
   const filters = parseFilters(
@@ -294,11 +293,11 @@ async function confirmed(cli: CliEnv, question: string): Promise<boolean> {
   return /^y(es)?$/i.test((await cli.readLine()).trim());
 }
 
-/** Docker's commands for single containers: services are attached to networks by their spec. */
+/** `connect` and `disconnect` act on standalone containers; services are attached through their spec. */
 function registerConnect(parent: SwarmdCommand, run: Run): void {
   for (const [verb, what] of [
-    ['connect', 'put a container of this node on an attachable network'],
-    ['disconnect', 'take a container of this node off a network'],
+    ['connect', 'connect a container on this node to an attachable network'],
+    ['disconnect', 'disconnect a container on this node from a network'],
   ] as const) {
     const command = parent
       .sub(verb, what)
@@ -306,15 +305,15 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
       .argument('<container>', 'name or id on this node');
     if (verb === 'connect') {
       command.value('--ip <address>', 'IPv4 address in the network (default: any)').refuses({
-        '--ip6 <address>': 'the IPv6 address follows from the IPv4 one',
-        '--alias <name>': 'names are for services; use the address',
-        '--driver-opt <name=value>': 'the network is built by swarmd',
-        '--gw-priority <number>': 'the default route stays as it is',
-        '--link <container>': 'names are for services; use the address',
-        '--link-local-ip <address>': 'the managers give the addresses',
+        '--ip6 <address>': 'the IPv6 address is derived from the IPv4 address',
+        '--alias <name>': 'only services have aliases; use the address',
+        '--driver-opt <name=value>': 'swarmd manages the network itself',
+        '--gw-priority <number>': 'the default route is not changed',
+        '--link <container>': 'only services have aliases; use the address',
+        '--link-local-ip <address>': 'the managers allocate addresses',
       });
     } else {
-      command.flag('-f, --force', 'accepted: it is always taken off');
+      command.flag('-f, --force', 'no effect: the container is always disconnected');
     }
     withConnectionFlags(command).run(run, ([ref = '', container = ''], self) =>
       withApi(self, run.cli, async (api) => {
@@ -338,12 +337,12 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
   }
 }
 
-/** A container of the daemon's engine, by name or the beginning of its id. */
+/** Inspects a container on the daemon's engine, by name or id prefix. */
 async function inspectContainer(cli: CliEnv, endpoint: Endpoint, ref: string): Promise<InspectedContainer> {
   const path = `/containers/${encodeURIComponent(ref)}/json`;
   const { status, body } = await cli.askEngine(endpoint, path, {}, cli.interrupt);
   const { Id: id, message } = (body ?? {}) as { Id?: string; message?: string };
   if (status === 200 && id !== undefined) return body as InspectedContainer;
   if (status === 404) throw new SwarmdError('NOT_FOUND', `No such container: ${ref} on this node`);
-  throw new SwarmdError('UNAVAILABLE', message ?? `the node's container engine does not answer (${status})`);
+  throw new SwarmdError('UNAVAILABLE', message ?? `the node's container engine is not responding (${status})`);
 }

@@ -1,8 +1,8 @@
 /**
- * `quickstart` (npm start): a cluster of one in a folder, a sample stack on it, and what to try next.
+ * `quickstart` (`npm start`): runs a single-node cluster with a sample stack and suggests next steps.
  *
- * Invariants: it listens on loopback only, resumes what it finds, and leaves nothing running after Ctrl-C: the
- * stack's tasks stop with it, while the services stay in the state and come back at the next start.
+ * - The daemon listens on loopback only and resumes an existing data directory.
+ * - Ctrl-C leaves nothing running: the tasks stop, and the services stay in the state for the next start.
  */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
@@ -25,20 +25,20 @@ import { reportOutcome, waitForService } from '../wait.ts';
 const STACK = 'hello';
 const SAMPLE_COMMAND = '__sample';
 const SAMPLE_FILE = 'examples/hello/compose.yml';
-/** Digest of the file a service was made from. */
+/** Service label with the digest of the compose file that it was created from. */
 const FILE_LABEL = 'swarmd.quickstart.file';
 const PORTS_TRIED = 100;
-/** Times given to the tasks to run, and to the published port to open. */
+/** Timeouts for the tasks to run and for the published port to open. */
 const READY_MS = 120_000;
 const OPEN_MS = 10_000;
 const POLL_MS = 50;
 
 export function registerQuickstart(program: SwarmdCommand, run: Run): void {
   const command = program
-    .sub('quickstart', 'a cluster of one with a sample stack, to look around in')
-    .value('--data-dir <folder>', 'where to keep it', '.swarmd')
-    .flag('--exit', 'end once everything runs (stops it again)')
-    .value('--log-level <level>', 'how much is logged', 'warn')
+    .sub('quickstart', 'run a single-node cluster with a sample stack')
+    .value('--data-dir <dir>', 'data directory', '.swarmd')
+    .flag('--exit', 'stop and exit as soon as everything is running')
+    .value('--log-level <level>', 'log level', 'warn')
     .helpGroup(helpGroups.start) as SwarmdCommand;
   command.run(run, (_args, self) => quickstart(run.cli, self));
   const sample = program.command(SAMPLE_COMMAND, { hidden: true }) as SwarmdCommand;
@@ -59,7 +59,7 @@ async function quickstart(cli: CliEnv, command: SwarmdCommand): Promise<number> 
   const foreign = await foreignPorts(cli, plan);
   printLine(
     cli,
-    isNew ? `Making a cluster of one in ${dataDir} …` : `Starting the cluster in ${dataDir} again …`,
+    isNew ? `Creating a single-node cluster in ${dataDir} …` : `Starting the cluster in ${dataDir} again …`,
   );
   const node = await cli.startNode(optionsOf(cli, dataDir, flags.logLevel), {
     kind: isNew ? 'init' : 'resume',
@@ -70,7 +70,7 @@ async function quickstart(cli: CliEnv, command: SwarmdCommand): Promise<number> 
     await deploySample(cli, api, plan, foreign);
     exitCode = await waitAndShow(cli, api, node, dataDir);
     if (exitCode === 0 && flags.exit !== true && !cli.interrupt.aborted) {
-      printLine(cli, '\nStop with Ctrl-C. The next start finds everything again.');
+      printLine(cli, '\nPress Ctrl-C to stop. The next start resumes this cluster.');
       exitCode = await waitForExit(cli, node, { stopTasks: true });
     }
   } finally {
@@ -98,7 +98,7 @@ function optionsOf(cli: CliEnv, dataDir: string, logLevel: NodeOptions['logLevel
   };
 }
 
-/** The sample runs without an engine, so one that is not installed is not worth a warning. */
+/** The engine's address, or null if its socket is missing: the sample needs no engine, so that deserves no warning. */
 function engineThatIsThere(cli: CliEnv): string | null {
   const host = engineHostFrom(undefined, cli);
   const socket = host?.startsWith('unix://') === true ? host.slice('unix://'.length) : null;
@@ -113,7 +113,7 @@ async function deploySample(
 ): Promise<void> {
   const call = { signal: cli.interrupt };
   const existing = await api.call('service.list', { stack: STACK }, call);
-  // What was scaled or changed by hand stays so, as long as the file is the one it was made from.
+  // Manual changes such as scaling are kept as long as the compose file is unchanged.
   if (isDeployed(plan, existing)) {
     for (const service of existing) await leaveForeignPorts(cli, api, service, foreign);
     return;
@@ -137,7 +137,7 @@ async function deploySample(
   );
 }
 
-/** Publishes a service that runs already at other ports where programs took its own. */
+/** Moves the published ports of an existing service that other programs have taken. */
 async function leaveForeignPorts(
   cli: CliEnv,
   api: ApiConnection,
@@ -169,7 +169,7 @@ async function waitAndShow(
     const outcome = await waitForService(cli, api, id, wait);
     if (outcome.kind !== 'converged') return reportOutcome(cli, outcome, true, spec.name);
   }
-  // Read again: ports that the managers choose are given a moment after the service was made.
+  // List again: the managers allocate dynamic ports shortly after a service is created.
   const ready = await api.call('service.list', { stack: STACK }, { signal });
   const [port] = ready.flatMap(({ spec, endpoint }) =>
     spec.endpoint.ports.map(({ publishedPort }, i) => publishedPort || endpoint.ports[i]?.publishedPort),
@@ -216,22 +216,19 @@ function isDeployed(plan: StackPlan, existing: readonly ServiceView[]): boolean 
   });
 }
 
-/** Waits until the published port takes connections: the tasks run a moment before the way to them is open. */
+/** Waits until the published port accepts connections, which is shortly after the tasks run. */
 async function untilOpen(cli: CliEnv, port: number): Promise<void> {
   const deadline = cli.clock.monotonicMs() + OPEN_MS;
   while (!(await cli.isPortOpen(port))) {
     if (cli.clock.monotonicMs() > deadline) {
-      printError(cli, `warning: nothing answers on port ${port} yet; is another program using it?`);
+      printError(cli, `warning: port ${port} does not accept connections yet; is another program using it?`);
       return;
     }
     await sleep(cli.clock, POLL_MS, cli.interrupt);
   }
 }
 
-/**
- * Ports that the sample may come to and other programs hold. To be asked before the node starts: later its own are among
- * them.
- */
+/** Candidate ports of the sample that other programs hold. Call this before the node starts and binds its own. */
 async function foreignPorts(cli: CliEnv, plan: StackPlan): Promise<ReadonlySet<number>> {
   const foreign = new Set<number>();
   for (const { publishedPort: first } of plan.services.flatMap((spec) => spec.endpoint.ports)) {
@@ -241,10 +238,7 @@ async function foreignPorts(cli: CliEnv, plan: StackPlan): Promise<ReadonlySet<n
   return foreign;
 }
 
-/**
- * The ports as this cluster published them `before`; each that another program holds, and each new one, is replaced by the
- * next free one.
- */
+/** Keeps the ports published `before`; a new port, or one that another program holds, gets the next free number. */
 async function withFreePorts(
   cli: CliEnv,
   ports: readonly PortConfig[],
@@ -263,7 +257,7 @@ async function withFreePorts(
   return found;
 }
 
-/** `first` or the next port that can be listened on. */
+/** The first free port from `first` on; `first` if none is found. */
 async function freePort(cli: CliEnv, first: number): Promise<number> {
   for (let port = first; port < first + PORTS_TRIED; port++) {
     if (await cli.isPortFree(port)) return port;
@@ -284,8 +278,8 @@ function printNext(cli: CliEnv, port: number | undefined, node: RunningNode, dat
   say('');
   say('Everything runs.');
   if (port !== undefined)
-    say(`\n  Open http://127.0.0.1:${port} (again and again: every task answers in turn)\n`);
-  say('Try in another terminal, in this folder:');
+    say(`\n  Open http://127.0.0.1:${port} (reload it: the tasks respond in turn)\n`);
+  say('Try in another terminal, in this directory:');
   say(`  ${swarmd} dashboard`);
   say(`  ${swarmd} service ls`);
   say(`  ${swarmd} stack ps ${STACK}`);

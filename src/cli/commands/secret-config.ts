@@ -1,4 +1,4 @@
-/** `secret …` and `config …`: create, ls, inspect and rm. The two differ in name and in that secrets never show. */
+/** `secret` and `config`: create, ls, inspect and rm. They differ only in that a secret's data is never shown. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { escapeValue } from '../../base/control-characters.ts';
@@ -35,7 +35,7 @@ const columns: readonly Column[] = [
 
 /** The `secret` or `config` commands. */
 export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind): void {
-  const what = kind === 'secret' ? 'confidential files for services' : 'plain files for services';
+  const what = kind === 'secret' ? 'manage confidential files of services' : 'manage configuration files of services';
   const parent = program.sub(kind, `${what}: create, ls, inspect, rm`);
   registerCreate(parent, run, kind);
   registerList(parent, run, kind);
@@ -48,7 +48,7 @@ async function readContent(cli: CliEnv, file: string, kind: Kind): Promise<Uint8
   try {
     return readFileSync(resolve(cli.cwd, file));
   } catch (error) {
-    const ofText = `; a text goes through a pipe: printf %s TEXT | swarmd ${kind} create NAME -`;
+    const ofText = `; to pass text, use a pipe: printf %s TEXT | swarmd ${kind} create NAME -`;
     const isText = systemErrorCode(error) === 'ENOENT';
     throw new UsageError(`${fileProblem(file, error)}${isText ? ofText : ''}`, '', 1);
   }
@@ -57,13 +57,13 @@ async function readContent(cli: CliEnv, file: string, kind: Kind): Promise<Uint8
 function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
   const { cli } = run;
   const command = parent
-    .sub('create', `make a ${kind} from a file`)
+    .sub('create', `create a ${kind} from a file`)
     .argument('<name>', 'name')
     .argument('[file]', 'file, or "-" for standard input', '-')
     .list('-l, --label <name=value>', 'label')
-    .value('--template-driver <driver>', 'golang: fill in templates for each task');
+    .value('--template-driver <driver>', 'golang: expand the content as a template for each task');
   if (kind === 'secret')
-    command.refuses({ '-d, --driver <driver>': 'secrets are kept by the managers, not by a plugin' });
+    command.refuses({ '-d, --driver <driver>': 'the managers store secrets; plugins are not supported' });
   withConnectionFlags(command).run(run, async (args, self) => {
     const content = await readContent(cli, args[1] ?? '-', kind);
     const limit = kind === 'secret' ? SECRET_BYTES_MAX : CONFIG_BYTES_MAX;
@@ -134,10 +134,10 @@ function registerList(parent: SwarmdCommand, run: Run, kind: Kind): void {
 function registerInspect(parent: SwarmdCommand, run: Run, kind: Kind): void {
   const { cli } = run;
   const command = parent
-    .sub('inspect', `show everything about ${kind}s`)
+    .sub('inspect', `show details of ${kind}s`)
     .argument(`<${kind}...>`, 'names or ids')
     .value('-f, --format <format>', 'json or a template')
-    .flag('--pretty', 'for people');
+    .flag('--pretty', 'print in a human-readable format');
   withConnectionFlags(command).run(run, (refs, self) =>
     withApi(self, cli, async (api) => {
       const { format, pretty } = self.opts<{ format?: string; pretty?: boolean }>();
@@ -161,7 +161,7 @@ function registerInspect(parent: SwarmdCommand, run: Run, kind: Kind): void {
   );
 }
 
-/** A secret as it may be shown, whatever the daemon sent. */
+/** Strips a secret's data, even if the daemon sent it. */
 function withoutData(secret: Secret): Secret {
   return { ...secret, spec: { ...secret.spec, data: '' } };
 }

@@ -1,4 +1,4 @@
-/** `snapshot save|inspect|restore` and `log inspect`: backups, and what support looks at. */
+/** `snapshot save|inspect|restore` for backups, and `log inspect` for offline diagnosis of the Raft log. */
 import { resolve } from 'node:path';
 import { systemRandom } from '../../base/random.ts';
 import type { LogReport, SnapshotReport } from '../../daemon/recovery/inspect.ts';
@@ -12,7 +12,7 @@ import { formatTable, printInspect, printLine } from '../output/format.ts';
 const FORMAT = 'json or a template such as "{{.index}}"';
 
 export function registerSnapshot(program: SwarmdCommand, run: Run): void {
-  const group = program.sub('snapshot', 'backups of the cluster state: save, inspect, restore');
+  const group = program.sub('snapshot', 'manage backups of the cluster state: save, inspect, restore');
   group.helpGroup(helpGroups.cluster);
   registerSave(group, run);
   registerInspect(group, run);
@@ -23,7 +23,7 @@ function registerSave(group: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = group
     .sub('save', 'write the state of the running cluster to a file')
-    .argument('<file>', 'where to');
+    .argument('<file>', 'output file');
   withConnectionFlags(command as SwarmdCommand).run(run, (args, self) =>
     withApi(self, cli, async (api) => {
       const path = resolve(cli.cwd, args[0] ?? '');
@@ -45,7 +45,7 @@ function registerSave(group: SwarmdCommand, run: Run): void {
       );
       printLine(
         cli,
-        'The file holds the root key and every secret of the cluster: keep it as safe as those.',
+        'The file contains the root key and every secret of the cluster: store it securely.',
       );
       return 0;
     }),
@@ -55,8 +55,8 @@ function registerSave(group: SwarmdCommand, run: Run): void {
 function registerInspect(group: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = group
-    .sub('inspect', 'show what a saved file holds, and whether it is whole')
-    .argument('<file>', 'a file of `snapshot save`') as SwarmdCommand;
+    .sub('inspect', 'summarize a backup and verify its checksum')
+    .argument('<file>', 'a file written by `snapshot save`') as SwarmdCommand;
   command.value('-f, --format <format>', FORMAT).run(run, async (args, self) => {
     const { inspectSnapshot } = await import('../../daemon/recovery/inspect.ts');
     const report = await inspectSnapshot(resolve(cli.cwd, args[0] ?? ''));
@@ -95,11 +95,11 @@ function pairs(lines: readonly (readonly [string, string])[]): string {
 function registerRestore(group: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = group
-    .sub('restore', 'make the folder of a new one-manager cluster from a saved file')
-    .argument('<file>', 'a file of `snapshot save`');
+    .sub('restore', 'restore a backup into the data directory of a new single-manager cluster')
+    .argument('<file>', 'a file written by `snapshot save`');
   const placed = withLocationFlags(command as SwarmdCommand)
     .list('--label <name=value>', 'label of the manager')
-    .oneOf('--availability <state>', 'may the manager run tasks?', ['active', 'pause', 'drain']);
+    .oneOf('--availability <state>', 'availability of the manager', ['active', 'pause', 'drain']);
   placed.run(run, async (args, self) => {
     const options = nodeOptionsOf(self, cli);
     const { readSnapshotFile } = await import('../../daemon/recovery/snapshot-file.ts');
@@ -121,11 +121,11 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
 
 export function registerLog(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
-  const group = program.sub('log', "the log of a manager's state: inspect");
+  const group = program.sub('log', "examine a manager's Raft log: inspect");
   group.helpGroup(helpGroups.cluster);
-  const command = group.sub('inspect', 'show what the log in a data folder holds; its daemon must not run');
+  const command = group.sub('inspect', 'summarize the Raft log in a data directory; its daemon must be stopped');
   command
-    .value('--data-dir <folder>', "the manager's data folder (env SWARMD_DATA_DIR)")
+    .value('--data-dir <dir>', "the manager's data directory (env SWARMD_DATA_DIR)")
     .value('--entries <from..to>', 'also list these entries: 100..200, 100.. or ..200')
     .value('-f, --format <format>', FORMAT)
     .run(run, async (_args, self) => {
@@ -141,7 +141,7 @@ export function registerLog(program: SwarmdCommand, run: Run): void {
 
 function rangeOf(command: SwarmdCommand, text: string): { from: number; to: number } {
   const match = /^(\d{0,15})\.\.(\d{0,15})$/.exec(text) ?? /^(\d{1,15})$/.exec(text);
-  if (match === null) throw new UsageError(`--entries: "${text}" is not FROM..TO`, fullName(command));
+  if (match === null) throw new UsageError(`--entries: invalid range "${text}": expected FROM..TO`, fullName(command));
   const from = match[1] === '' ? 1 : Number(match[1]);
   const last = match[2] ?? match[1];
   const to = last === '' ? from + OPEN_RANGE - 1 : Number(last);
@@ -149,7 +149,7 @@ function rangeOf(command: SwarmdCommand, text: string): { from: number; to: numb
   return { from, to };
 }
 
-/** Entries listed when the range has no end. */
+/** Entries listed for an open-ended range. */
 const OPEN_RANGE = 1_000;
 
 function printLog(cli: CliEnv, report: LogReport): void {
@@ -157,7 +157,7 @@ function printLog(cli: CliEnv, report: LogReport): void {
   const total = counts.normal + counts.config + counts.empty + counts.damaged;
   cli.terminal.stdout.write(
     pairs([
-      ['Folder:', report.dataDir],
+      ['Directory:', report.dataDir],
       ['Cluster:', report.clusterId ?? ''],
       ['Node:', report.nodeId ?? ''],
       ['Member:', report.memberId === null ? '' : String(report.memberId)],

@@ -1,4 +1,4 @@
-/** `stats` (or `top`): what running tasks use, wherever they are. */
+/** `stats` (or `top`): resource usage of running tasks on all nodes. */
 import { sleep } from '../../base/clock.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { Run, SwarmdCommand } from '../command.ts';
@@ -20,9 +20,9 @@ interface StatsFlags {
   readonly trunc?: boolean;
 }
 
-/** Time between two looks, from which the use of processors is told, milliseconds. */
+/** Interval between the two samples from which CPU usage is computed. */
 export const STATS_INTERVAL_MS = 2_000;
-/** Cursor to the top left, and nothing after what is printed. */
+/** ANSI sequences: move home and clear the screen; clear from the cursor on. */
 const [HOME, CLEAR_REST] = ['\u001b[H\u001b[2J', '\u001b[J'];
 
 const COLUMNS: readonly Column[] = [
@@ -37,11 +37,11 @@ const COLUMNS: readonly Column[] = [
 
 export function registerStats(program: SwarmdCommand, run: Run): void {
   const command = program
-    .sub('stats', 'show what running tasks use, as it changes')
+    .sub('stats', 'show live resource usage of running tasks')
     .alias('top')
-    .argument('[service|task]', 'only these')
-    .flag('--no-stream', 'once only')
-    .flag('--no-trunc', 'full ids')
+    .argument('[service|task]', 'show only this service or task')
+    .flag('--no-stream', 'print one sample and exit')
+    .flag('--no-trunc', 'do not truncate ids')
     .value('--format <format>', '"table", "json" or a template with fields such as {{.Name}}');
   withConnectionFlags(command).run(run, (args, self) => stats(run.cli, self, args[0] ?? null));
 }
@@ -65,7 +65,7 @@ async function stats(cli: CliEnv, command: SwarmdCommand, service: string | null
         before = now;
       }
     } catch (error) {
-      // Ctrl-C is how it ends.
+      // Ctrl-C is the normal way to stop.
       if (!interrupt.aborted) throw error;
       return 0;
     }
@@ -76,7 +76,7 @@ function look(api: ApiConnection, service: string | null, signal: AbortSignal): 
   return api.call('task.stats', { service }, { signal });
 }
 
-/** A row a task; the use of processors is the difference of two looks. */
+/** One row per task; CPU usage is the difference between the two samples. */
 export function statsRows(before: TaskStatsView, now: TaskStatsView, full = false): Row[] {
   const earlier = new Map(before.tasks.map((task) => [task.taskId, task]));
   return now.tasks.map((task) => {

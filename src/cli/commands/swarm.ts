@@ -1,4 +1,7 @@
-/** `swarm …`: the commands of the cluster under docker's names; `init`, `join`, `leave` and `join-token` also stand alone. */
+/**
+ * `swarm`: the cluster commands under Docker's names. `init`, `join`, `leave` and `join-token` also exist at the top
+ * level.
+ */
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import { compact } from '../../compose/yaml/reader.ts';
@@ -13,9 +16,8 @@ import { readGiven } from './stack/compose-files.ts';
 import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
 import { registerInit, registerJoin, registerJoinToken, registerLeave } from './cluster.ts';
 
-/** The `swarm` commands. */
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
-  const swarm = program.sub('swarm', 'the cluster: init, join, leave, join-token, update, ca, unlock-key');
+  const swarm = program.sub('swarm', 'manage the cluster: init, join, leave, join-token, update, ca, unlock-key');
   swarm.helpGroup(helpGroups.cluster);
   registerInit(swarm, run);
   registerJoin(swarm, run);
@@ -29,10 +31,10 @@ export function registerSwarm(program: SwarmdCommand, run: Run): void {
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = parent
-    .sub('update', 'change the settings of the cluster')
+    .sub('update', 'update cluster settings')
     .value(
       '--default-process-user <user>',
-      'user (and group) of process tasks whose service names none; "" removes it',
+      'user (and group) of process tasks whose service sets none; "" removes it',
     );
   withSettingsFlags(withConnectionFlags(command)).run(run, (_args, self) => {
     const flags = new FlagReader(self.opts());
@@ -40,7 +42,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     const user = flags.text('default-process-user');
     if (Object.keys(settings).length === 0 && user === undefined) {
       throw new UsageError(
-        'nothing to change; give --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user or --autolock',
+        'nothing to change; specify --task-history-limit, --dispatcher-heartbeat, --cert-expiry, --placement-strategy, --default-process-user or --autolock',
         fullName(self),
         1,
       );
@@ -66,7 +68,7 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Time between two looks at a rotation, milliseconds. */
+/** Poll interval while waiting for a root rotation. */
 const POLL_MS = 200;
 
 interface AuthorityFlags {
@@ -80,24 +82,24 @@ interface AuthorityFlags {
 function registerCertificateAuthority(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = parent
-    .sub('ca', "show or replace the cluster's root certificate")
+    .sub('ca', "show or rotate the cluster's root certificate")
     .flag(
       '--rotate',
-      'replace the root certificate; nodes renew theirs, join tokens change, API certificates end',
+      'replace the root certificate; nodes renew theirs, join tokens change, API certificates become invalid',
     )
-    .flag('--ca-cert <file>', 'with --rotate: the new root certificate, PEM; a new one is made without it')
+    .flag('--ca-cert <file>', 'with --rotate: the new root certificate, PEM (default: generated)')
     .flag('--ca-key <file>', 'with --ca-cert: its private key, PEM')
     .flag('-d, --detach', 'do not wait until every node has renewed')
-    .flag('-q, --quiet', 'no progress')
+    .flag('-q, --quiet', 'suppress progress output')
     .refuses({
-      '--external-ca <url>': 'the managers sign the certificates of the nodes themselves',
+      '--external-ca <url>': 'the managers always sign node certificates',
       '--cert-expiry <duration>': 'use `swarmd swarm update --cert-expiry`',
     });
   withConnectionFlags(command).run(run, (_args, self) =>
     withApi(self, cli, async (api) => {
       const flags = self.opts<AuthorityFlags>();
       if (flags.rotate !== true && (flags.caCert ?? flags.caKey) !== undefined) {
-        throw new UsageError('--ca-cert and --ca-key are for --rotate', fullName(self), 1);
+        throw new UsageError('--ca-cert and --ca-key require --rotate', fullName(self), 1);
       }
       const options = { signal: cli.interrupt };
       if (flags.rotate === true) {
@@ -125,7 +127,7 @@ function newRoot(
   };
 }
 
-/** Waits until no node needs the old root any more; false when interrupted. */
+/** Waits until every node has a certificate from the new root; false if interrupted. */
 async function waitForRenewal(cli: CliEnv, api: ApiConnection, quiet: boolean): Promise<boolean> {
   let told = '';
   while (!cli.interrupt.aborted) {
@@ -136,11 +138,14 @@ async function waitForRenewal(cli: CliEnv, api: ApiConnection, quiet: boolean): 
     told = line;
     await sleep(cli.clock, POLL_MS, cli.interrupt).catch(() => {});
   }
-  printError(cli, 'the rotation goes on; "swarmd swarm ca" says whom it waits for');
+  printError(cli, 'the rotation continues; "swarmd swarm ca" lists the pending nodes');
   return false;
 }
 
-/** A client with a certificate of the old root never sees the rotation finish: it is disconnected at that moment. */
+/**
+ * Treats a disconnect as expected: a client with a certificate from the old root loses its connection when the rotation
+ * completes.
+ */
 async function untilDisconnected(cli: CliEnv, waiting: Promise<boolean>): Promise<boolean> {
   try {
     return await waiting;
@@ -157,12 +162,12 @@ async function untilDisconnected(cli: CliEnv, waiting: Promise<boolean>): Promis
 }
 
 function waitingLine(nodes: readonly string[]): string {
-  return `the root certificate is being rotated; it waits for new certificates of: ${nodes.join(', ') || 'nobody'}`;
+  return `the root certificate is being rotated; nodes yet to renew: ${nodes.join(', ') || 'none'}`;
 }
 
 function registerUnlock(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
-  const unlock = parent.sub('unlock', 'give a manager that was started again its key, from standard input');
+  const unlock = parent.sub('unlock', 'unlock a restarted manager; reads the key from standard input');
   withConnectionFlags(unlock).run(run, (_args, self) =>
     withApi(self, cli, async (api) => {
       const key = await readUnlockKey(cli);
@@ -171,9 +176,9 @@ function registerUnlock(parent: SwarmdCommand, run: Run): void {
     }),
   );
   const key = parent
-    .sub('unlock-key', 'show or replace the key of locked managers')
-    .flag('-q, --quiet', 'the key only')
-    .flag('--rotate', 'make a new key');
+    .sub('unlock-key', 'show or rotate the unlock key')
+    .flag('-q, --quiet', 'print only the key')
+    .flag('--rotate', 'replace the key');
   withConnectionFlags(key).run(run, (_args, self) => {
     const { quiet, rotate } = self.opts<{ quiet?: boolean; rotate?: boolean }>();
     return withApi(self, cli, async (api) => {
@@ -189,7 +194,7 @@ function registerUnlock(parent: SwarmdCommand, run: Run): void {
         printLine(cli, unlockKey);
         return 0;
       }
-      if (rotate === true) printLine(cli, 'The unlock key was changed.\n');
+      if (rotate === true) printLine(cli, 'The unlock key was rotated.\n');
       await printUnlockKey(cli, api);
       return 0;
     });

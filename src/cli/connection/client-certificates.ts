@@ -11,7 +11,7 @@ export function readClientCertificates(directory: string, source: string): Clien
     try {
       return readFileSync(path, 'utf8');
     } catch (cause) {
-      throw new SwarmdError('INVALID_ARGUMENT', `${source}: ${path} cannot be read`, { cause });
+      throw new SwarmdError('INVALID_ARGUMENT', `${source}: cannot read ${path}`, { cause });
     }
   };
   return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') };

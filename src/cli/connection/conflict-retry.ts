@@ -1,10 +1,9 @@
-/** Changes that were overtaken: what is changed moved on between the reading and the writing of it. */
+/** Optimistic concurrency: retries a read-modify-write whose object changed between the read and the write. */
 import { SwarmdError } from '../../base/errors.ts';
 
-/** Times a change is made anew at most when each time somebody else was faster. */
 export const CONFLICT_RETRIES_MAX = 10;
 
-/** Runs `change`, which reads and then writes, until what it read is still the latest. */
+/** Runs `change`, which reads and then writes, and retries it after a CONFLICT error. */
 export async function retryOnConflict<T>(change: () => Promise<T>): Promise<T> {
   for (let overtaken = 0; ; overtaken++) {
     try {
@@ -16,7 +15,7 @@ export async function retryOnConflict<T>(change: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Refuses to go on where somebody else gave the service another spec; progress of an update is none. */
+/** Throws if another client changed the service's spec. The progress of an update does not count as a change. */
 export function requireSameSpec(
   name: string,
   before: { readonly specVersion: number },
@@ -26,6 +25,6 @@ export function requireSameSpec(
   if (now.specVersion === before.specVersion) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
-    `update out of sequence: somebody else changed service ${name} at the same moment; ${again}`,
+    `update out of sequence: service ${name} was modified concurrently; ${again}`,
   );
 }

@@ -1,4 +1,4 @@
-/** The real connections of one command to daemons: sockets, TLS, and one shared ssh tunnel for each host. */
+/** A command's connections to daemons: Unix sockets, TLS, and one shared ssh tunnel per host. */
 import { systemClock } from '../../base/clock.ts';
 import { askEngine, connectApi, type Transport } from '../../http/client.ts';
 import { isSshUrl, parseSshAddress } from '../../remote/ssh-address.ts';
@@ -32,7 +32,7 @@ export class Connections {
     for (const loading of this.#tunnels.values())
       loading.then(
         (tunnel) => tunnel.close(),
-        // The caller that needed it has reported why it could not be created.
+        // The caller that requested the tunnel has already reported this error.
         () => {},
       );
   }
@@ -53,7 +53,7 @@ export class Connections {
     const address = parseSshAddress(host);
     const settings = this.#sshSettings();
     const silent = sshLauncher(address, { ...settings, prompts: 'forbidden' });
-    // Commands that use a local socket start faster without HTTP/2.
+    // Loaded lazily: commands that use a local socket start faster without HTTP/2.
     const { Tunnel } = await import('../../remote/tunnel.ts');
     const launcher = neverPrompts === true ? silent : sshLauncher(address, settings);
     return new Tunnel({ launcher, relauncher: silent, socketPath: address.socketPath });

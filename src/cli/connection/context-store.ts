@@ -18,7 +18,7 @@ const FORMAT = 1;
 /** The built-in context: the daemon of this machine. It is never stored. */
 export const DEFAULT_CONTEXT = 'default';
 
-/** A name for a daemon. */
+/** A named daemon address. */
 export interface NamedContext {
   readonly name: string;
   readonly description: string;

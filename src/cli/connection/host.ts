@@ -8,12 +8,12 @@ import type { ApiConnection, Endpoint, CliEnv } from '../context.ts';
 import { localSocketOf } from '../daemon/data-dir.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
 
-/** Adds `--host`, `--context` and `--data-dir` to a command, so that they may also stand after its name. */
+/** Adds `--host`, `--context` and `--data-dir` to a command, so that they may also follow its name. */
 export function withConnectionFlags(command: SwarmdCommand, names = '-H, --host <address>'): SwarmdCommand {
   return command
     .value(names, 'daemon to talk to: ssh://user@host, tcp://host:port or unix:///path (env SWARMD_HOST)')
     .value('--context <context>', 'daemon to talk to, by the name of a context (env SWARMD_CONTEXT)')
-    .value('--data-dir <folder>', "the daemon's data folder (env SWARMD_DATA_DIR)");
+    .value('--data-dir <dir>', "the daemon's data directory (env SWARMD_DATA_DIR)");
 }
 
 /** The setting that selects the daemon. */
@@ -27,7 +27,7 @@ export function selectionOf(command: SwarmdCommand, cli: CliEnv): Selection {
   const host = given['host'] ?? given['H'] ?? '';
   const context = given['context'] ?? '';
   if (host !== '' && context !== '')
-    throw new UsageError('give either --host or --context', fullName(command));
+    throw new UsageError('--host and --context cannot be combined', fullName(command));
   if (host !== '') return { source: '--host', host };
   if (context !== '') return { source: '--context', context };
   const local = { source: 'local', context: DEFAULT_CONTEXT } as const;

@@ -1,19 +1,19 @@
 /**
- * Changes that are made again once when nobody can say whether they were made.
+ * Retries a write once if its outcome is unknown.
  *
- * Invariant: every change carries a key of its own, so that the second call applies only if the first did not.
+ * Invariant: every write carries its own idempotency key, so the retry is applied only if the first attempt was not.
  */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { type ErrorCode, SwarmdError } from '../../base/errors.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import type { ApiConnection } from '../context.ts';
 
-/** Wait before the second call, milliseconds: time to elect a leader. */
+/** Delay before the retry; long enough for a leader election. */
 export const RETRY_WAIT_MS = 1_000;
 
 const CHANGES: ReadonlySet<string> = new Set(['create', 'update', 'rollback', 'remove']);
 
-/** `api`, with a key on every change and one more try after OUTCOME_UNKNOWN and NO_LEADER. */
+/** Wraps `api` to add an idempotency key to every write and to retry once after OUTCOME_UNKNOWN or NO_LEADER. */
 export function retryChanges(
   api: ApiConnection,
   dependencies: { readonly clock: Clock; newKey(): string },
@@ -35,7 +35,7 @@ export function retryChanges(
         if (!hasCode(error, 'OUTCOME_UNKNOWN', 'NO_LEADER') || options.signal.aborted) throw error;
         await sleep(dependencies.clock, RETRY_WAIT_MS, options.signal);
         return await api.call(method, keyed, options).catch((again: unknown) => {
-          // That nobody answers now does not say what became of the first call, nor why.
+          // If the retry reached no leader, the outcome is still unknown, and the first error says why.
           throw hasCode(error, 'OUTCOME_UNKNOWN') && hasCode(again, 'NO_LEADER', 'UNAVAILABLE')
             ? error
             : again;

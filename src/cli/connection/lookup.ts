@@ -1,4 +1,4 @@
-/** Names of the cluster's objects to ids, and the choice of the right list call. */
+/** Resolves the names of cluster objects to ids. */
 import { SwarmdError } from '../../base/errors.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
@@ -20,7 +20,7 @@ export function idsOf(
   return { networks: byName(networks), secrets: byName(secrets), configs: byName(configs) };
 }
 
-/** Configs, all of them or those of a stack, without payloads: a list of those can be too long for any answer. */
+/** Lists the configs of `stack`, or all, without their data, which could exceed the response size limit. */
 export async function listConfigs(
   api: ApiConnection,
   stack: string | null,
@@ -29,15 +29,14 @@ export async function listConfigs(
   try {
     return await api.call('config.list', { stack, data: false }, { signal });
   } catch (error) {
-    // A daemon of an earlier version does not know the parameter.
+    // Older daemons reject the `data` parameter.
     if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') throw error;
     return await api.call('config.list', { stack }, { signal });
   }
 }
 
 /**
- * Ids of every network, secret and config by name. The nodes' own networks among `used` are made where nobody asked for
- * them yet.
+ * Ids of all networks, secrets and configs by name. Predefined node-local networks in `used` are created on first use.
  */
 export async function fetchIds(
   cli: CliEnv,
@@ -60,8 +59,7 @@ export async function fetchIds(
 }
 
 /**
- * Calls `work` for each reference, printing a line for each that fails; 1 when any did.
- * So that `service rm a b c` does what it can.
+ * Calls `work` for each reference and continues after a failure, as `service rm a b c` does. Returns 1 if any failed.
  */
 export async function forEachRef(
   refs: readonly string[],
@@ -81,7 +79,7 @@ export async function forEachRef(
   return exitCode;
 }
 
-/** A NOT_FOUND error with the nearest existing name; other errors pass. */
+/** Adds a "did you mean" hint to a NOT_FOUND error; other errors are returned unchanged. */
 export function withNearestName(error: unknown, ref: string, names: readonly string[]): unknown {
   if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND' || /did you mean/i.test(error.message))
     return error;

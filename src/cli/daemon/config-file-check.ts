@@ -43,7 +43,7 @@ function unknownKey(name: string, known: readonly string[]): string {
   return `unknown key ${JSON.stringify(name)}. ${hint}`;
 }
 
-/** Mistakes in addresses that would otherwise show only when a socket is opened, without the line. */
+/** Detects address errors that would otherwise appear only when a socket is opened, without a line number. */
 function addressProblem(name: string, value: FlagValue): string | null {
   if (typeof value !== 'string') return null;
   const invalid = `invalid address ${JSON.stringify(value)}`;

@@ -1,4 +1,4 @@
-/** The keys of the configuration file, derived from the flags, and its entries as the values of those flags. */
+/** Derives the configuration file's keys from the daemon's flags, and converts its entries to flag values. */
 import type { Option } from 'commander';
 import type { YamlNode } from '../../compose/yaml/tree.ts';
 import type { SwarmdCommand } from '../command.ts';

@@ -1,4 +1,4 @@
-/** A daemon that runs in no cluster: `init` and `join` have it make or enter one instead of starting another. */
+/** Lets `init` and `join` reuse a running daemon that is not part of a cluster, instead of starting another. */
 import { join } from 'node:path';
 import { sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -13,19 +13,19 @@ import { daemonSettingsOf } from '../flags/daemon.ts';
 import { localSocketOf } from './data-dir.ts';
 import { retryOnConflict } from '../connection/conflict-retry.ts';
 
-/** Flags that say how a daemon itself runs: one that does already was given its own. */
+/** Flags that take effect only when the daemon process starts. */
 const ITS_OWN = [
   ...['socket', 'api-addr', 'api-certs', 'dns-addr', 'engine-host', 'node-generic-resource'],
   ...['metrics-addr', 'keep-images', 'keep-volumes', 'log-level', 'log-format'],
 ];
 
-/** How long `init` and `join` wait for a process that holds the data directory to answer or exit. */
+/** How long `init` and `join` wait for a process that holds the data directory to respond or exit. */
 const ANSWER_WAIT_MS = 30_000;
 const POLL_MS = 100;
 
 /**
- * The socket of a daemon that runs in no cluster with this data directory; null if there is none. A daemon locks its
- * directory before it answers, so one that is still starting is waited for.
+ * The socket of an idle daemon with this data directory, or null. A daemon locks its directory before it serves the
+ * API, so this waits for one that is still starting.
  */
 export async function findIdleDaemon(
   cli: CliEnv,
@@ -34,7 +34,7 @@ export async function findIdleDaemon(
 ): Promise<string | null> {
   const deadline = cli.clock.monotonicMs() + ANSWER_WAIT_MS;
   for (;;) {
-    // It may have been started with another socket than this command would use.
+    // The daemon may listen on another socket than this command would use.
     for (const socket of new Set([socketPath, localSocketOf(command, cli)])) {
       const info = await infoAt(cli, socket);
       if (info !== null) return info.role === 'none' && info.isLocked !== true ? socket : null;
@@ -57,7 +57,7 @@ async function infoAt(cli: CliEnv, socket: string): Promise<InfoView | null> {
   }
 }
 
-/** Has the daemon at `api` do as `mode` says. Usage error for flags that it was started without. */
+/** Makes the idle daemon at `api` create or join a cluster. Throws UsageError for flags that need a daemon restart. */
 export async function startMembership(
   api: ApiConnection,
   command: SwarmdCommand,
@@ -73,14 +73,14 @@ export async function startMembership(
   const late = ITS_OWN.filter(isGiven);
   if (late.length > 0) {
     throw new UsageError(
-      `a daemon in no cluster runs with this data folder and goes on as it was started; leave out --${late.join(', --')}, or stop it first`,
+      `a daemon is already running with this data directory and keeps its startup options; omit --${late.join(', --')}, or stop it first`,
       fullName(command),
       1,
     );
   }
   const { listen, advertise, dataPathAddress, availability } = options;
   const { flags } = daemonSettingsOf(command, cli);
-  // What is not said is as the daemon was started.
+  // Null keeps the value that the daemon was started with.
   const place: EnterParams = {
     listen: flags.has('listen-addr') ? formatAddress(listen.host, listen.port) : null,
     advertise: advertise.host === '' ? null : formatAddress(advertise.host, advertise.port),

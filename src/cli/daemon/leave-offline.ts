@@ -1,4 +1,6 @@
-/** `leave --force` on a machine whose daemon does not run, or cannot: its log is damaged, or its directory is a copy. */
+/**
+ * `leave --force` for a daemon that is stopped, or cannot start because its log is damaged or its directory is a copy.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SwarmdError } from '../../base/errors.ts';
@@ -10,7 +12,7 @@ import { hostOf } from '../connection/host.ts';
 import { inheritedFlags } from '../flags/inherited.ts';
 import { printError, printLine } from '../output/format.ts';
 
-/** Removes the local node where `error` says that its daemon did not respond; throws `error` otherwise. */
+/** Removes the local node if `error` shows that its daemon is unreachable; otherwise rethrows `error`. */
 export async function leaveOffline(command: SwarmdCommand, cli: CliEnv, error: unknown): Promise<number> {
   const isSilent = error instanceof SwarmdError && error.code === 'UNAVAILABLE';
   const dataDir = isSilent ? directoryOf(command, cli) : null;
@@ -21,7 +23,7 @@ export async function leaveOffline(command: SwarmdCommand, cli: CliEnv, error: u
   printLine(cli, 'This node left the cluster.');
   printError(
     cli,
-    'Its daemon was not running, so no manager was told. Unless this was a copy of another node, run "swarmd node rm --force" on a manager.',
+    'Its daemon was not running, so no manager was notified. Unless this was a copy of another node, run "swarmd node rm --force" on a manager.',
   );
   return 0;
 }
@@ -30,7 +32,7 @@ export async function leaveOffline(command: SwarmdCommand, cli: CliEnv, error: u
 function directoryOf(command: SwarmdCommand, cli: CliEnv): string | null {
   const host = hostOf(command, cli);
   if (host === `unix://${localSocketOf(command, cli)}`) return dataDirOf(command, cli);
-  // A --data-dir that names another daemon than the socket leaves it unclear which one is meant.
+  // If --data-dir and the socket name different daemons, it is ambiguous which one is meant.
   const isNamed = inheritedFlags(command)['dataDir'] !== undefined;
   return isNamed ? null : (/^unix:\/\/(\/.+)\/swarmd\.sock$/.exec(host)?.[1] ?? null);
 }

@@ -1,4 +1,4 @@
-/** Running a daemon: in this process until a signal, or in the background. */
+/** Runs a daemon, in the foreground until a signal arrives, or in the background. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sleep } from '../../base/clock.ts';
@@ -12,26 +12,26 @@ import { daemonSettingsOf, addressChangeOf, nodeOptionsOf } from '../flags/daemo
 import { printError, printLine } from '../output/format.ts';
 import { saveOptions } from './saved-options.ts';
 
-/** Time a background daemon has to answer. */
+/** How long a background daemon may take to respond. */
 const START_MS = 60_000;
 const POLL_MS = 100;
 
-/** Lines of the log shown when it does not. */
+/** Log lines shown if it fails to start. */
 const LOG_LINES_SHOWN = 15;
 
-/** Set in the environment of a daemon in the background. */
+/** Environment variable that marks a background daemon. */
 export const BACKGROUND = 'SWARMD_BACKGROUND';
 
-/** Ends a daemon that will be started again at once. */
+/** Stops a daemon that is about to be restarted. */
 export const RESTART_SIGNAL = 'SIGUSR2';
 
-/** Tells about a daemon that has started. */
+/** Prints the startup message of a daemon. */
 type Announce = (
   api: ApiConnection,
   node: Pick<RunningNode, 'nodeId' | 'advertised' | 'socketPath'>,
 ) => Promise<void>;
 
-/** Starts a daemon as the flags say and tells about it with `announce`; returns when it has ended or is detached. */
+/** Starts a daemon as the flags specify and calls `announce`. Returns when the daemon has exited or is detached. */
 export async function runDaemon(
   cli: CliEnv,
   command: SwarmdCommand,
@@ -87,7 +87,7 @@ function start(
   return (isDetached(command) ? runInBackground : runHere)(cli, command, options, mode, announce);
 }
 
-/** Who makes or enters a cluster where the daemon is in one looks for this rather than for its folder. */
+/** Replaces the data directory's lock error with a clearer one if the daemon that holds it is a cluster member. */
 async function memberError(
   cli: CliEnv,
   { socketPath }: NodeOptions,
@@ -98,7 +98,7 @@ async function memberError(
     const { role } = await api.call('info', {}, { signal: cli.interrupt });
     if (role === 'none') return error;
     const ways =
-      'leave that first with "swarmd leave", or give another node on this machine its own --data-dir';
+      'run "swarmd leave" first, or use another --data-dir for a second node on this machine';
     return new SwarmdError('LOCKED', `This node is already part of a swarm, as ${role}; ${ways}`, {
       cause: error,
     });
@@ -119,7 +119,7 @@ async function runHere(
   const { fromFile } = daemonSettingsOf(command, cli);
   const node = await cli.startNode(options, mode);
   saveOptions(options, fromFile);
-  // The command that started this one in the background tells; what it tells (a token) is not for the log.
+  // The parent command prints the announcement, which contains a token and must stay out of the log.
   if (cli.env[BACKGROUND] !== undefined) return waitForExit(cli, node);
   const api = cli.connect(`unix://${node.socketPath}`);
   try {
@@ -143,7 +143,7 @@ function placeArgs(command: SwarmdCommand, cli: CliEnv, { dataDir }: NodeOptions
   return ['--data-dir', dataDir, ...(config === undefined ? [] : ['--config', config])];
 }
 
-/** Waits for the daemon to end; a signal stops it in order. */
+/** Waits for the daemon to exit; a signal shuts it down gracefully. */
 export async function waitForExit(
   cli: CliEnv,
   node: RunningNode,
@@ -152,7 +152,7 @@ export async function waitForExit(
   const stop = (): void => {
     const { reason } = cli.interrupt;
     const restarts = reason instanceof SwarmdError && reason.details['signal'] === RESTART_SIGNAL;
-    // What stop meets is told by `ended`.
+    // Shutdown errors are reported through `ended`.
     node.stop(restarts ? { ...stopOptions, restarts } : stopOptions).catch(() => {});
   };
   if (cli.interrupt.aborted) stop();
@@ -191,14 +191,14 @@ async function runInBackground(
   const api = cli.connect(`unix://${options.socketPath}`);
   try {
     if (await answers(cli, api)) {
-      throw new SwarmdError('LOCKED', `a daemon already runs with the data folder ${options.dataDir}`);
+      throw new SwarmdError('LOCKED', `a daemon is already running with the data directory ${options.dataDir}`);
     }
     const daemon = cli.startBackground(backgroundArgs(command, cli, options), logFile);
     const info = await untilAnswer(cli, api, daemon, logFile, mode);
     const { nodeId, advertiseAddress: advertised } = info;
     await announce(api, { nodeId, advertised, socketPath: options.socketPath });
     printLine(cli, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
-    // In the foreground its log says so.
+    // A foreground daemon shows this warning in its log.
     const { metrics } = options;
     if (metrics !== undefined && !metrics.isKnown && isExposed(metrics))
       printError(cli, `warning: ${EXPOSED_METRICS_WARNING}`);
@@ -231,12 +231,12 @@ async function untilAnswer(
     if (ended !== null) {
       throw new SwarmdError(
         'UNAVAILABLE',
-        `the daemon ended with exit code ${ended}; its last words:\n${lastLines(logFile)}`,
+        `the daemon exited with code ${ended}; end of its log:\n${lastLines(logFile)}`,
       );
     }
     try {
       const info = await api.call('info', {}, { signal: cli.interrupt });
-      // A daemon started by init or join answers only as a member; any other answer is from another daemon.
+      // A daemon started by init or join responds only once it is a member; any other response is from another daemon.
       if (mode.kind === 'resume' || info.nodeId !== '') return info;
     } catch (error) {
       cli.interrupt.throwIfAborted();
@@ -245,7 +245,7 @@ async function untilAnswer(
     if (cli.clock.monotonicMs() > deadline) {
       throw new SwarmdError(
         'TIMEOUT',
-        `the daemon (process ${daemon.pid}) did not answer in ${START_MS / 1000} s; its last words:\n${lastLines(logFile)}`,
+        `the daemon (process ${daemon.pid}) did not respond within ${START_MS / 1000} s; end of its log:\n${lastLines(logFile)}`,
       );
     }
     await sleep(cli.clock, POLL_MS, cli.interrupt);
@@ -257,6 +257,6 @@ function lastLines(logFile: string): string {
     const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n');
     return lines.slice(-LOG_LINES_SHOWN).join('\n');
   } catch {
-    return `(there is no log at ${logFile})`;
+    return `(no log at ${logFile})`;
   }
 }

@@ -1,7 +1,7 @@
 /**
- * What a daemon was started with, kept in its data folder, so that `swarmd daemon` needs no flag twice.
+ * Persists a daemon's options in its data directory, so that `swarmd daemon` restarts it without flags.
  *
- * Only what init and join cannot put into the node's identity. Values from the configuration file are recorded too,
+ * Only options that are not part of the node's identity are saved. Values from the configuration file are recorded too,
  * because clients look for the socket here, but they are marked and never serve as defaults: removing a key from that
  * file must take effect.
  */
@@ -13,7 +13,7 @@ import type { NodeOptions } from '../../daemon/types.ts';
 const FILE = 'daemon.json';
 const FORMAT = 1;
 
-/** The options that are saved, as the flags' texts. */
+/** The saved options, in the syntax of their flags. */
 export interface SavedOptions {
   readonly engineHost?: string;
   readonly dnsAddress?: string;
@@ -21,7 +21,7 @@ export interface SavedOptions {
   readonly genericResources?: readonly string[];
   readonly keep?: NonNullable<NodeOptions['keep']>;
   readonly apiAddress?: string;
-  /** Folder of the certificates of the API over TCP. */
+  /** Directory of the certificates for the API over TCP. */
   readonly apiCertificates?: string;
   readonly metricsAddress?: string;
   /** The flags whose values came from the configuration file. */
@@ -88,9 +88,9 @@ function readObject(path: string): Readonly<Record<string, unknown>> {
 }
 
 /**
- * Version 0.1.0 did not record where the data directory was. The socket's directory is taken for it if that is a data
- * directory (this one is a copy) or cannot be used any more, unless it is below /run, which every boot empties. With a
- * socket elsewhere, certificates that are missing at their saved path and present here tell.
+ * Infers the former data directory, which version 0.1.0 did not record. It is the socket's directory if that is a data
+ * directory (so this one is a copy) or is no longer writable, unless it is below /run, which every boot empties.
+ * Otherwise it is the certificates' parent directory, if they are missing there and present here.
  */
 function guessDataDir({ socket, apiCertificates }: SavedOptions, dataDir: string): string | null {
   const directory = socket === undefined ? null : dirname(socket);
@@ -143,7 +143,7 @@ function keepOf(value: unknown): NonNullable<NodeOptions['keep']> {
   return Object.fromEntries(known) as NonNullable<NodeOptions['keep']>;
 }
 
-/** Saves what the daemon runs with. A folder that cannot be written only costs the convenience. */
+/** Saves the daemon's options on a best-effort basis. */
 export function saveOptions(options: NodeOptions, fromFile: readonly string[] = []): void {
   const saved: SavedOptions = {
     engineHost: options.engineHost ?? 'none',
@@ -161,11 +161,11 @@ export function saveOptions(options: NodeOptions, fromFile: readonly string[] = 
   const path = join(options.dataDir, FILE);
   const document = { format: FORMAT, dataDir: options.dataDir, ...saved };
   try {
-    // Clients read it at any time.
+    // Replace the file atomically: clients may read it at any time.
     writeFileSync(`${path}.new`, `${JSON.stringify(document, null, 2)}\n`, { mode: 0o600 });
     renameSync(`${path}.new`, path);
   } catch {
-    // The node runs; the next start takes flags or defaults.
+    // Not fatal: the next start uses flags or defaults.
   }
 }
 

@@ -1,18 +1,18 @@
-/** The key of locked managers, shown and asked for. */
+/** Prints and prompts for the unlock key of autolocked managers. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { printLine } from '../output/format.ts';
 
-/** Shows what `swarm unlock` will ask for. */
+/** Prints the unlock key with instructions; nothing if autolock is off. */
 export async function printUnlockKey(cli: CliEnv, api: ApiConnection): Promise<void> {
   const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false }, { signal: cli.interrupt });
   if (unlockKey === null) return;
-  printLine(cli, 'To unlock a manager after it starts again, run `swarmd swarm unlock` and give this key:\n');
+  printLine(cli, 'To unlock a manager after a restart, run `swarmd swarm unlock` and enter this key:\n');
   printLine(cli, `    ${unlockKey}\n`);
-  printLine(cli, 'Keep it in a safe place: without it a manager that was stopped cannot be started again.');
+  printLine(cli, 'Keep it in a safe place: a manager cannot restart without it.');
 }
 
-/** One line of standard input; what is typed at a terminal is not shown. */
+/** Reads one line of standard input, without echo on a terminal. */
 export async function readUnlockKey(cli: CliEnv): Promise<string> {
   const typing = cli.openTyping();
   if (typing.isTty) {

@@ -1,4 +1,7 @@
-/** The flag `--artifact`: what a process is made of, as `SOURCE` or `source=SOURCE,target=PATH,sha256=HEX,unpack=false`. */
+/**
+ * Parses `--artifact`, a file that a process task needs: `SOURCE` or
+ * `source=SOURCE,target=PATH,sha256=HEX,unpack=false`.
+ */
 import type { Artifact } from '../../model/spec.ts';
 import { UsageError } from '../command.ts';
 import { commaPairs, type FlagReader } from './values.ts';
@@ -20,7 +23,7 @@ export function parseArtifact(flag: string, text: string): Artifact {
   };
 }
 
-/** The artifacts after `--artifact-add` and `--artifact-rm`; absent: none. */
+/** Applies `--artifact-add` and `--artifact-rm`; undefined if no artifact remains. */
 export function changedArtifacts(
   flags: FlagReader,
   before: readonly Artifact[] | undefined,

@@ -1,4 +1,4 @@
-/** The flag `--autoscale`: off, or the bounds and targets that are to be other than before. */
+/** Parses `--autoscale`: `off`, or the limits and targets to change. */
 import { withinBounds } from '../../model/autoscale.ts';
 import { defaultAutoscaleConfig } from '../../model/defaults.ts';
 import type { AutoscaleConfig, ServiceMode, UseTarget } from '../../model/spec.ts';
@@ -16,7 +16,7 @@ const KNOWN = 'min=N, max=N, cpu=70%, memory=300M, grow-max=N, shrink-max=N, shr
 
 type Change = Partial<Record<keyof AutoscaleConfig, number | UseTarget | undefined>>;
 
-/** What the flag asks for; `current` where it is not given. Absent: users alone change the number of tasks. */
+/** Applies `--autoscale` to `current`. Undefined means no autoscaling. */
 export function autoscaleOf(
   flags: FlagReader,
   current: AutoscaleConfig | undefined,
@@ -26,8 +26,8 @@ export function autoscaleOf(
   if (given === 'off') return undefined;
   let config: Change = current ?? defaultAutoscaleConfig;
   for (const part of given.split(',')) config = { ...config, ...changeOf(part) };
-  if (config.max === undefined) throw new UsageError(`--${FLAG} needs max=N, the most tasks there may be`);
-  // A target, or a bound of steps, that was turned off is left out.
+  if (config.max === undefined) throw new UsageError(`--${FLAG} needs max=N, the maximum number of tasks`);
+  // Omit targets and step limits that were turned off.
   return Object.fromEntries(
     Object.entries(config).filter(([, value]) => value !== undefined),
   ) as unknown as AutoscaleConfig;
@@ -52,7 +52,7 @@ function changeOf(part: string): Change {
     case 'shrink-after':
       return { shrinkAfterMs: unwrap(FLAG, parseDurationMs(value)) };
     default:
-      throw new UsageError(`--${FLAG}: "${part}" is none of off, ${KNOWN}`);
+      throw new UsageError(`--${FLAG}: invalid option "${part}": must be one of off, ${KNOWN}`);
   }
 }
 
@@ -61,7 +61,7 @@ function count(part: string, text: string): number {
   throw new UsageError(`--${FLAG}: "${part}" needs a whole number of 1 or more`);
 }
 
-/** The mode with a number of tasks within the bounds, unless `--replicas` says which it is. */
+/** Clamps the replica count to the autoscaling limits, unless `--replicas` sets it. */
 export function withinAutoscale(
   flags: FlagReader,
   mode: ServiceMode,

@@ -1,4 +1,6 @@
-/** The flags that start a daemon, and the options they resolve to (flag, environment, file, saved, default). */
+/**
+ * The flags that start a daemon and the options they resolve to. Precedence: flag, environment, file, saved, default.
+ */
 import { join, resolve } from 'node:path';
 import type { LogLevel } from '../../base/log.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
@@ -15,84 +17,84 @@ import { FlagReader, keyValues, unwrap } from './values.ts';
 import { configEntriesOf, dataDirOf } from '../daemon/data-dir.ts';
 import { readSavedOptions, type SavedOptions, savedDefaults } from '../daemon/saved-options.ts';
 
-/** Port of node-to-node traffic when none is given. */
+/** Default port for node-to-node traffic. */
 export const CLUSTER_PORT = 2377;
 
-/** Adds the flags that say where a node is: its folder and addresses. */
+/** Adds the flags for a node's data directory and addresses. */
 export function withLocationFlags(command: SwarmdCommand): SwarmdCommand {
   return withConfigFlag(command)
-    .value('--data-dir <folder>', 'folder of identity, state and tasks (env SWARMD_DATA_DIR)')
-    .value('--listen-addr <host:port>', `where other nodes connect (default: 0.0.0.0:${CLUSTER_PORT})`)
-    .value('--advertise-addr <host:port>', 'how other nodes reach this one (default: found by itself)')
-    .value('--data-path-addr <address>', 'address for traffic between tasks (default: the advertised one)');
+    .value('--data-dir <dir>', 'directory for identity, state and tasks (env SWARMD_DATA_DIR)')
+    .value('--listen-addr <host:port>', `listen address for other nodes (default: 0.0.0.0:${CLUSTER_PORT})`)
+    .value('--advertise-addr <host:port>', 'address advertised to other nodes (default: detected)')
+    .value('--data-path-addr <address>', 'address for traffic between tasks (default: the advertised address)');
 }
 
 /** Adds the flags every daemon command has. */
 export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
   return withLocationFlags(command)
-    .value('--socket <path>', 'socket of the API (default: swarmd.sock in the data folder)')
-    .value('--api-addr <host:port>', 'also serve the API here, for clients with a certificate (port: 2376)')
+    .value('--socket <path>', 'API socket (default: swarmd.sock in the data directory)')
+    .value('--api-addr <host:port>', 'also serve the API over TCP, with mutual TLS (port: 2376)')
     .value(
-      '--api-certs <folder>',
-      "cert.pem and key.pem of that API and ca.pem of its clients (default: the cluster's own)",
+      '--api-certs <dir>',
+      "directory with cert.pem, key.pem and the clients' ca.pem for --api-addr (default: the cluster's own)",
     )
     .value(
       '--metrics-addr <host:port>',
-      'serve metrics for Prometheus here, to whoever asks, or "none" (port: 9323)',
+      'serve Prometheus metrics without authentication, or "none" (port: 9323)',
     )
-    .value('--dns-addr <host:port>', 'also answer DNS here')
+    .value('--dns-addr <host:port>', 'also serve DNS on this address')
     .value(
       '--engine-host <address>',
       'Docker Engine, or "none" (default: $DOCKER_HOST or /var/run/docker.sock)',
     )
     .list('--label <name=value>', 'label of this node')
     .list('--node-generic-resource <kind=value>', 'resource this node offers: ssd=3, or gpu=NAME for each')
-    .oneOf('--availability <state>', 'may this node run tasks?', ['active', 'pause', 'drain'])
+    .oneOf('--availability <state>', 'availability of this node', ['active', 'pause', 'drain'])
     .value(
       '--keep-images <duration>',
-      'remove pulled images this long after nothing needs them (7 days), or "forever"',
+      'remove pulled images once unused for this long (default: 7 days), or "forever"',
     )
     .value(
       '--keep-volumes <duration>',
       'remove named volumes this long after their service is gone (default: never)',
     )
-    .oneOf('--log-level <level>', 'how much is logged (default: info)', ['debug', 'info', 'warn', 'error'])
-    .oneOf('--log-format <format>', 'form of the log (default: text)', ['text', 'json'])
-    .flag('-d, --detach', 'run in the background, log to swarmd.log in the data folder');
+    .oneOf('--log-level <level>', 'log level (default: info)', ['debug', 'info', 'warn', 'error'])
+    .oneOf('--log-format <format>', 'log format (default: text)', ['text', 'json'])
+    .flag('-d, --detach', 'run in the background, log to swarmd.log in the data directory');
 }
 
-/** Flags of docker's for the cluster that have no place here, for `init` and `update`. */
+/** Docker's cluster flags that `init` and `update` reject, each with the reason. */
 const refusedForClusters: Readonly<Record<string, string>> = {
-  '--external-ca <url>': 'the managers sign the certificates of the nodes themselves',
-  '--max-snapshots <count>': 'old snapshots remove themselves; `swarmd snapshot save` makes backups',
-  '--snapshot-interval <count>': 'a manager decides by the size of its log when to take a snapshot',
+  '--external-ca <url>': 'the managers always sign node certificates',
+  '--max-snapshots <count>': 'old snapshots are removed automatically; use `swarmd snapshot save` for backups',
+  '--snapshot-interval <count>': 'snapshots are triggered by the size of the log',
 };
-/** Docker's defaults of these. */
+/** Docker's defaults for those flags, which are accepted. */
 const HARMLESS = ['0', '10000'];
 
-/** Adds the settings of a cluster that `init` gives and `update` changes. */
+/** Adds the cluster settings that both `init` and `update` accept. */
 export function withSettingsFlags(command: SwarmdCommand): SwarmdCommand {
   return command
-    .value('--task-history-limit <count>', 'old tasks kept for each slot (default: 5)')
-    .value('--dispatcher-heartbeat <duration>', 'time between heartbeats of the nodes (default: 1s)')
-    .value('--cert-expiry <duration>', 'life of the certificates of the nodes (default: 2160h, 90 days)')
+    .value('--task-history-limit <count>', 'terminated tasks to keep per slot (default: 5)')
+    .value('--dispatcher-heartbeat <duration>', 'interval between node heartbeats (default: 1s)')
+    .value('--cert-expiry <duration>', 'lifetime of node certificates (default: 2160h, 90 days)')
     .value(
       '--placement-strategy <name>',
-      'how nodes are filled: spread, binpack or least-used (default: spread)',
+      'default placement strategy: spread, binpack or least-used (default: spread)',
     )
-    .flag('--autolock', 'managers encrypt keys and state on disk, and need a key after each start')
+    .flag('--autolock', "encrypt managers' keys and state on disk; each restart needs the unlock key")
     .refuses(refusedForClusters, HARMLESS);
 }
 
-/** Adds what only a new cluster has. */
+/** Adds the cluster settings, including those that only `init` accepts. */
 export function withClusterFlags(command: SwarmdCommand): SwarmdCommand {
   return withSettingsFlags(command)
-    .flag('--force-new-cluster', 'go on with the cluster in the data folder when the other managers are lost')
-    .list('--default-addr-pool <cidr>', 'pool that network subnets are cut from (default: 10.0.0.0/8)')
+    .flag('--force-new-cluster', 'recover the cluster from this manager after the others are lost')
+    .list('--default-addr-pool <cidr>', 'address pool for network subnets (default: 10.0.0.0/8)')
     .value('--default-addr-pool-mask-length <bits>', 'prefix length of those subnets (default: 24)')
     .refuses(
       {
-        '--data-path-port <port>': `traffic between tasks uses port ${DATA_PATH_PORT}, so that nodes agree without being told`,
+        '--data-path-port <port>': `traffic between tasks always uses port ${DATA_PATH_PORT}`,
       },
       ['0', '4789', String(DATA_PATH_PORT)],
     );
@@ -256,7 +258,7 @@ function metricsAddressOf(
   const { host: named, port } = parseAddress(command, 'metrics-addr', given, METRICS_PORT);
   if (port === 0) {
     throw new UsageError(
-      `--metrics-addr: "${given}" has port 0; name one, so that Prometheus can find it`,
+      `--metrics-addr: "${given}" has port 0; use a fixed port, so that Prometheus can find it`,
       fullName(command),
     );
   }
@@ -264,7 +266,7 @@ function metricsAddressOf(
   return { host, port, isKnown: false };
 }
 
-/** The addresses that were given to a node that has some already. */
+/** The addresses that were set explicitly, which replace the stored ones of an existing node. */
 export function addressChangeOf(command: SwarmdCommand, cli: CliEnv): NonNullable<NodeOptions['move']> {
   const { flags } = daemonSettingsOf(command, cli);
   const listen = flags.text('listen-addr');
@@ -282,7 +284,7 @@ function listenOf(command: SwarmdCommand, text: string | undefined): NodeOptions
   return { host: address.host === '' ? '0.0.0.0' : address.host, port: address.port };
 }
 
-/** The engine's address as given, else of the environment, as saved, the usual socket; null for "none". */
+/** The engine's address from the flag, the environment, the saved options or the default socket; null for "none". */
 export function engineHostFrom(
   given: string | undefined,
   cli: CliEnv,
@@ -290,14 +292,14 @@ export function engineHostFrom(
   socketPath = '',
 ): string | null {
   const { SWARMD_ENGINE_HOST: own, DOCKER_HOST } = cli.env;
-  // Users of the docker CLI may have named swarmd itself there.
+  // DOCKER_HOST may point at swarmd itself, for use with the Docker CLI.
   const docker = DOCKER_HOST === `unix://${socketPath}` ? undefined : DOCKER_HOST;
-  // An empty variable counts as none set, as it does for docker.
+  // An empty variable counts as unset, as in Docker.
   const chosen = [given, own, docker, saved].find((address) => address !== undefined && address !== '');
   return chosen === 'none' ? null : (chosen ?? 'unix:///var/run/docker.sock');
 }
 
-/** The settings of a cluster that were given. */
+/** The cluster settings that the flags set. */
 export function settingsOf(flags: FlagReader): Partial<ClusterSpec> {
   return compact({
     taskHistoryLimit: flags.count('task-history-limit'),

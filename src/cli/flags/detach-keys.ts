@@ -1,6 +1,6 @@
-/** The keys that leave a task running and end the conversation with it. Pure. */
+/** Parses and detects the key sequence that detaches from a task and leaves it running. */
 
-/** What stays of typed bytes when the keys are taken out. */
+/** Input with the detach sequence removed, and whether the sequence occurred. */
 export interface Keys {
   readonly bytes: Uint8Array;
   readonly detached: boolean;
@@ -8,7 +8,7 @@ export interface Keys {
 
 const CONTROLS: Readonly<Record<string, number>> = { '@': 0, '[': 27, '\\': 28, ']': 29, '^': 30, _: 31 };
 
-/** Bytes of `ctrl-p,ctrl-q` or `a,b`; null when it is not understood. */
+/** The bytes of a sequence such as `ctrl-p,ctrl-q` or `a,b`; null if invalid. */
 export function parseDetachKeys(text: string): Uint8Array | null {
   const bytes: number[] = [];
   for (const key of text.split(',')) {
@@ -25,7 +25,7 @@ export function parseDetachKeys(text: string): Uint8Array | null {
   return Uint8Array.from(bytes);
 }
 
-/** Looks for a sequence in what is typed, which may come byte by byte. */
+/** Scans input for the detach sequence, which may be split across chunks. */
 export class DetachKeyScanner {
   readonly #sequence: Uint8Array;
   #matched = 0;
@@ -34,7 +34,7 @@ export class DetachKeyScanner {
     this.#sequence = sequence;
   }
 
-  /** What to pass on of `typed`. The beginning of the sequence is held back until it is none. */
+  /** Returns the bytes to forward. A partial match is buffered until it completes or fails. */
   take(typed: Uint8Array): Keys {
     const bytes: number[] = [];
     for (const byte of typed) {

@@ -2,10 +2,10 @@
 import type { Labels } from '../../model/spec.ts';
 import { UsageError } from '../command.ts';
 
-/** Values by key; several values of one key are alternatives (for labels: all must hold). */
+/** Filter values by key. Any value of a key may match, except for labels, where all must. */
 export type Filters = ReadonlyMap<string, readonly string[]>;
 
-/** What some filters may ask for; any other value would match nothing. */
+/** The valid values of filters that take an enumeration. */
 const WORDS: Readonly<Record<string, readonly string[]>> = {
   'desired-state': ['running', 'ready', 'complete', 'shutdown', 'remove', 'accepted'],
   membership: ['accepted', 'pending'],
@@ -13,15 +13,15 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   role: ['manager', 'worker'],
 };
 
-/** Parses `--filter` values; refuses keys that the listing does not have, and words that nothing has. */
+/** Parses `--filter` values. Throws UsageError for a key not in `known` or an invalid enumeration value. */
 export function parseFilters(values: readonly string[], known: readonly string[]): Filters {
   const filters = new Map<string, string[]>();
   for (const value of values) {
     const equals = value.indexOf('=');
     const key = (equals < 0 ? value : value.slice(0, equals)).trim().toLowerCase();
-    if (equals < 0) throw new UsageError(`the filter "${value}" is not KEY=VALUE`);
+    if (equals < 0) throw new UsageError(`invalid filter "${value}": expected KEY=VALUE`);
     if (!known.includes(key))
-      throw new UsageError(`"${key}" is not a filter here; known: ${known.join(', ')}`);
+      throw new UsageError(`invalid filter "${key}": must be one of ${known.join(', ')}`);
     const wanted = value.slice(equals + 1).trim();
     const words = WORDS[key];
     if (words !== undefined && !words.includes(wanted.toLowerCase()))

@@ -1,4 +1,4 @@
-/** Flags that may stand before or after the name of a command. */
+/** Flags that may precede or follow the name of a command. */
 import type { SwarmdCommand } from '../command.ts';
 
 /** The text flags of a command and of its parents, by attribute name; the innermost wins. */

@@ -1,4 +1,4 @@
-/** Flags that say where tasks go, besides docker's: strategy, preferred constraints, affinities. */
+/** Placement flags that Docker lacks: strategy, preferred constraints and affinities. */
 import type { AffinityTerm, Placement, TaskSpec } from '../../model/spec.ts';
 import { compact } from '../../compose/yaml/reader.ts';
 import type { SwarmdCommand } from '../command.ts';
@@ -10,26 +10,26 @@ export function addPlacementFlags(command: SwarmdCommand): void {
   command
     .value(
       '--placement-strategy <name>',
-      "order of nodes: spread, binpack, least-used (default: the cluster's)",
+      "placement strategy: spread, binpack, least-used (default: the cluster's)",
     )
     .value(
       '--volume-affinity <mode>',
-      'a task waits for the node with its volume: 5 minutes (preferred) or without limit (required)',
+      "wait for the node that has a task's volume: preferred (5 minutes) or required (indefinitely)",
     )
     .value(
-      '--when-cut-off <what>',
-      'a node that lost all managers keeps its tasks (keep) or stops them (stop)',
+      '--when-cut-off <action>',
+      'keep or stop the tasks on a node that cannot reach any manager',
     );
 }
 
-/** Lists: their names on create; `-add` and `-rm` follow on update. */
+/** Repeatable flags, named as on `create`; `update` appends `-add` and `-rm`. */
 export const placementLists: readonly (readonly [name: string, value: string, text: string])[] = [
   ['prefer', 'expression', 'preferred constraint: nodes that meet it are used first'],
   ['affinity', 'term', 'run near tasks of service=NAME or label=KEY[=VALUE][,topology=KEY][,required=false]'],
-  ['anti-affinity', 'term', 'run away from them; the same form'],
+  ['anti-affinity', 'term', 'avoid such tasks; same syntax as --affinity'],
 ];
 
-/** The placement with what the flags say; lists are added to, and on update also taken from. */
+/** Applies the placement flags of `create` or `update` to `before`. */
 export function changePreferences(flags: FlagReader, before: Placement): Placement {
   const { affinities = [], preferredConstraints = [], ...rest } = before;
   const removed = new Set(flags.list('prefer-rm'));
@@ -48,7 +48,7 @@ export function changePreferences(flags: FlagReader, before: Placement): Placeme
   };
 }
 
-/** What the flag says of tasks on a node that lost all managers. */
+/** Reads `--when-cut-off`: what a node that is partitioned from all managers does with the tasks. */
 export function whenCutOffOf(flags: FlagReader): Pick<TaskSpec, 'whenCutOff'> {
   return compact({ whenCutOff: flags.oneOf('when-cut-off', ['keep', 'stop']) });
 }
@@ -64,7 +64,7 @@ function withoutRemoved(flags: FlagReader, terms: readonly AffinityTerm[]): read
   return terms.filter((term) => !removed.includes(termKey(term)));
 }
 
-/** A term is removed by what it is about; whether it was required does not matter. */
+/** Identifies a term for removal, regardless of `required`. */
 function termKey({ kind, service = '', label = '', topology = '' }: AffinityTerm): string {
   return JSON.stringify([kind, service, label, topology]);
 }

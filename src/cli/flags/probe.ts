@@ -1,8 +1,8 @@
 /**
- * The flags `--startup-probe`, `--readiness-probe` and `--liveness-probe`.
+ * Parses `--startup-probe`, `--readiness-probe` and `--liveness-probe`.
  *
- * What to do comes last, its options before it, so that a command may hold anything: `interval=5s,http:8080/health`,
- * `tcp:5432`, `timeout=3s,exec:pg_isready -U app`. `off` takes a probe away.
+ * Options precede the action, so that a command may contain commas: `interval=5s,http:8080/health`, `tcp:5432`,
+ * `timeout=3s,exec:pg_isready -U app`. `off` removes a probe.
  */
 import type { Probe, ProbeAction, Probes } from '../../model/spec.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
@@ -20,7 +20,7 @@ const counts: Readonly<Record<string, 'failureThreshold' | 'successThreshold'>> 
   successes: 'successThreshold',
 };
 
-/** The probes after the flags; absent: none. */
+/** Applies the probe flags to `before`; undefined if no probe remains. */
 export function probesOf(flags: FlagReader, before: Probes | undefined): Probes | undefined {
   const probes: { startup?: Probe; readiness?: Probe; liveness?: Probe } = { ...before };
   for (const kind of ['startup', 'readiness', 'liveness'] as const) {
@@ -33,7 +33,7 @@ export function probesOf(flags: FlagReader, before: Probes | undefined): Probes 
   return Object.keys(probes).length === 0 ? undefined : probes;
 }
 
-/** Reads one probe; a refusal names the flag. */
+/** Parses one probe. Throws a UsageError that names the flag. */
 export function parseProbe(flag: string, value: string): Probe {
   const options: Partial<Record<Exclude<keyof Probe, 'action'>, number>> = {};
   const http: { headers?: Record<string, string>; statusMin?: number; statusMax?: number } = {};
@@ -49,7 +49,7 @@ export function parseProbe(flag: string, value: string): Probe {
     else if (count !== undefined && /^[1-9]\d{0,4}$/.test(setting)) options[count] = Number(setting);
     else if (!readHttpOption(http, name, setting)) {
       throw new UsageError(
-        `--${flag}: "${name}=${setting}" is none of delay, interval, timeout (5s), failures, successes (3), status (200-299), header (Name:value)`,
+        `--${flag}: invalid option "${name}=${setting}": must be one of delay, interval, timeout (5s), failures, successes (3), status (200-299), header (Name:value)`,
       );
     }
   }
@@ -83,5 +83,5 @@ function parseAction(flag: string, value: string, http: object): ProbeAction {
   if (value.startsWith('exec:') && isPlain) {
     return { kind: 'exec', command: unwrap(flag, splitShellWords(value.slice('exec:'.length))) };
   }
-  throw new UsageError(`--${flag}: "${value}" is none of http:8080/path, tcp:5432, exec:COMMAND, off`);
+  throw new UsageError(`--${flag}: invalid probe "${value}": must be one of http:8080/path, tcp:5432, exec:COMMAND, off`);
 }

@@ -1,4 +1,4 @@
-/** What the command line sets and reports for services of the process runtime. */
+/** Flags and warnings for services of the process runtime. */
 import type { ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import type { FlagReader } from './values.ts';

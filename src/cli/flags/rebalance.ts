@@ -1,11 +1,11 @@
-/** The flag `--rebalance`: on, off, or what differs from the defaults. */
+/** Parses `--rebalance`: `on`, `off`, or the settings to change. */
 import { defaultRebalanceConfig } from '../../model/defaults.ts';
 import type { RebalanceConfig } from '../../model/spec.ts';
 import { parseDurationMs } from '../../model/quantities.ts';
 import { UsageError } from '../command.ts';
 import { type FlagReader, unwrap } from './values.ts';
 
-/** What the flag asks for; `current` where it is not given. Absent: no rebalancing. */
+/** Applies `--rebalance` to `current`. Undefined means no rebalancing. */
 export function rebalanceOf(
   flags: FlagReader,
   current: RebalanceConfig | undefined,
@@ -22,7 +22,7 @@ export function rebalanceOf(
     else if (key === 'margin') config = { ...config, margin: wholeNumber(part, value, 2) };
     else {
       throw new UsageError(
-        `--rebalance: "${part}" is none of on, off, max-moves=N, margin=N, cooldown=DURATION`,
+        `--rebalance: invalid option "${part}": must be one of on, off, max-moves=N, margin=N, cooldown=DURATION`,
       );
     }
   }

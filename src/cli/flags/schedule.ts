@@ -1,4 +1,4 @@
-/** The flags of schedules: when a job runs, and what holds a run up. */
+/** The flags of scheduled jobs. */
 import { defaultScheduleConfig } from '../../model/defaults.ts';
 import type { ScheduleConfig } from '../../model/spec.ts';
 import { type SwarmdCommand, UsageError } from '../command.ts';
@@ -9,17 +9,17 @@ export function addScheduleFlags(command: SwarmdCommand, update: boolean): void 
   command
     .value(
       '--schedule <cron>',
-      `when a job runs: "0 3 * * *" (minute hour day month weekday) or @daily${update ? '; off: at updates' : ''}`,
+      `cron schedule of a job: "0 3 * * *" (minute hour day month weekday) or @daily${update ? '; off removes it' : ''}`,
     )
-    .value('--time-zone <zone>', 'zone of the schedule, such as Europe/Paris (UTC)')
-    .value('--when-running <what>', 'a run due while the last one goes on: forbid it, or replace that one')
-    .value('--start-deadline <duration>', 'how late a run may begin (none: as late as it must)')
-    .flag('--suspend', 'no scheduled runs until --resume');
-  if (update) command.flag('--resume', 'scheduled runs again; none is made up for');
-  else command.flag('--run-now', 'run a job with a schedule at once, too');
+    .value('--time-zone <zone>', 'time zone of the schedule, such as Europe/Paris (default: UTC)')
+    .value('--when-running <policy>', 'if the previous run is still active: forbid the new run, or replace the old')
+    .value('--start-deadline <duration>', 'how late a run may start (none: no limit)')
+    .flag('--suspend', 'suspend scheduled runs until --resume');
+  if (update) command.flag('--resume', 'resume scheduled runs; missed runs are skipped');
+  else command.flag('--run-now', 'also run a scheduled job immediately');
 }
 
-/** What the flags ask for; `current` where none is given. Absent: no schedule. */
+/** Applies the schedule flags to `current`. Undefined means no schedule. */
 export function scheduleOf(
   flags: FlagReader,
   current: ScheduleConfig | undefined,
@@ -29,11 +29,11 @@ export function scheduleOf(
   );
   const cron = flags.text('schedule') ?? current?.cron;
   if (cron === undefined || cron === 'off') {
-    if (given.length > 0) throw new UsageError(`--${given[0]} goes with --schedule "0 3 * * *"`);
+    if (given.length > 0) throw new UsageError(`--${given[0]} requires --schedule "0 3 * * *"`);
     return undefined;
   }
   if (flags.has('suspend') && flags.has('resume'))
-    throw new UsageError('--suspend and --resume contradict each other');
+    throw new UsageError('--suspend and --resume cannot be combined');
   const { startDeadlineMs: before, ...schedule } = current ?? { ...defaultScheduleConfig, cron };
   const hasNone = flags.text('start-deadline') === 'none';
   const startDeadlineMs = hasNone ? undefined : (flags.durationMs('start-deadline') ?? before);

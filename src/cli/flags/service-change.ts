@@ -1,4 +1,4 @@
-/** Flags of `service update` applied to a spec. Pure. */
+/** Applies the flags of `service update` to a spec, without I/O. */
 import type { ConfigId, SecretId } from '../../model/ids.ts';
 import type {
   ContainerSpec,
@@ -50,7 +50,6 @@ export interface ChangeInput {
   readonly ids: IdsByName;
 }
 
-/** The spec after the flags. */
 export function changeSpec(input: ChangeInput): ServiceSpec {
   const { flags, spec } = input;
   const { rebalance, schedule, autoscale: before, ...kept } = spec;
@@ -89,7 +88,7 @@ function changeMode(flags: FlagReader, mode: ServiceMode): ServiceMode {
     };
   }
   throw new UsageError(
-    `${replicas === undefined ? '--max-concurrent' : '--replicas'} does not go with a service of mode ${mode.kind}`,
+    `${replicas === undefined ? '--max-concurrent' : '--replicas'} cannot be used with a service of mode ${mode.kind}`,
   );
 }
 
@@ -128,7 +127,7 @@ function changeNetworks({ flags, ids }: ChangeInput, task: TaskSpec): TaskSpec['
   for (const { target } of added) {
     if (!kept.some((network) => network.target === target)) continue;
     const name = [...ids.networks].find(([, id]) => id === target)?.[0] ?? target;
-    throw new UsageError(`--network-add: the service is attached to the network ${name} already`, '', 1);
+    throw new UsageError(`--network-add: the service is already attached to network ${name}`, '', 1);
   }
   return [...kept, ...added];
 }
@@ -155,7 +154,7 @@ function changeContainer(input: ChangeInput): ContainerSpec {
   const image = flags.text('image');
   if (image !== undefined) {
     const problem = imageReferenceProblem(image);
-    if (problem !== null) throw new UsageError(`--image: "${image}" is not an image reference: ${problem}`);
+    if (problem !== null) throw new UsageError(`--image: invalid image reference "${image}": ${problem}`);
   }
   const args = flags.words('args');
   const removedEnv = new Set(flags.list('env-rm'));
@@ -175,7 +174,7 @@ function changeContainer(input: ChangeInput): ContainerSpec {
         ...container.env.filter((line) => !removedEnv.has(line.split('=', 1)[0] ?? '')),
         ...flags.list('env-add'),
       ],
-      // Lines already stored keep what they say.
+      // Only added names are looked up in the environment; stored lines stay as they are.
       (name) => (flags.list('env-add').includes(name) ? environment(name) : undefined),
     ),
     labels: changedMap(flags, 'container-label', container.labels),
@@ -191,7 +190,7 @@ function changeContainer(input: ChangeInput): ContainerSpec {
   };
 }
 
-/** Lists that are left out of the spec while empty. */
+/** Applies the list flags. A list that no flag mentions is omitted from the result. */
 function changeContainerLists(flags: FlagReader, container: ContainerSpec): Partial<ContainerSpec> {
   const dns = {
     nameservers: changedList(flags, 'dns', container.dns?.nameservers ?? []),
@@ -254,7 +253,7 @@ function changePorts(flags: FlagReader, before: readonly PortConfig[]): readonly
   const removals = flags.list('publish-rm').map((text) => {
     const match = /^(?:([0-9]+):)?([0-9]+)(?:\/(tcp|udp|sctp))?$/.exec(text);
     if (match === null)
-      throw new UsageError(`--publish-rm: "${text}" is not a target port such as 80 or 80/udp`);
+      throw new UsageError(`--publish-rm: invalid target port "${text}": expected a value such as 80 or 80/udp`);
     return { target: Number(match[2]), protocol: match[3] ?? 'tcp' };
   });
   const added = flags.list('publish-add').flatMap((text) => parsePublish('publish-add', text));

@@ -1,4 +1,4 @@
-/** Flags of `service create` to a spec. Pure: env files and ids are passed in. */
+/** Builds a spec from the flags of `service create`. Env files and ids are passed in, so there is no I/O. */
 import {
   defaultContainerSpec,
   defaultEndpointSpec,
@@ -48,7 +48,7 @@ import {
   type FlagReader,
 } from './values.ts';
 
-/** What `service create` is given besides flags. */
+/** The input of {@link createSpec}. */
 export interface CreateInput {
   readonly flags: FlagReader;
   /** IMAGE [COMMAND] [ARG...]; with the process runtime the command alone. */
@@ -112,7 +112,7 @@ function createMode(flags: FlagReader): ServiceMode {
   const replicas = flags.count('replicas');
   const concurrent = flags.count('max-concurrent');
   if (concurrent !== undefined && kind !== 'replicated-job') {
-    throw new UsageError('--max-concurrent goes with --mode replicated-job only');
+    throw new UsageError('--max-concurrent requires --mode replicated-job');
   }
   switch (kind) {
     case 'replicated':
@@ -121,7 +121,7 @@ function createMode(flags: FlagReader): ServiceMode {
       return { kind, maxConcurrent: concurrent ?? replicas ?? 1, totalCompletions: replicas ?? 1 };
     default:
       if (replicas !== undefined)
-        throw new UsageError(`--replicas does not go with --mode ${kind}: it runs one task on each node`);
+        throw new UsageError(`--replicas cannot be used with --mode ${kind}: it runs one task on each node`);
       return { kind };
   }
 }
@@ -132,9 +132,9 @@ function createContainer(input: CreateInput, runtime: RuntimeKind): ContainerSpe
   const command = runtime === 'docker' ? args.slice(1) : args;
   if (runtime === 'docker') {
     const problem = imageReferenceProblem(image);
-    if (problem !== null) throw new UsageError(`"${image}" is not an image reference: ${problem}`, '', 1);
+    if (problem !== null) throw new UsageError(`invalid image reference "${image}": ${problem}`, '', 1);
   } else if (command.length === 0 && flags.words('entrypoint') === undefined) {
-    throw new UsageError('with --runtime process, give the command to run', '', 1);
+    throw new UsageError('--runtime process requires a command to run', '', 1);
   }
   const capabilities = effectiveCapabilities({ add: flags.list('cap-add'), drop: flags.list('cap-drop') });
   return {
@@ -163,7 +163,7 @@ function createContainer(input: CreateInput, runtime: RuntimeKind): ContainerSpe
   };
 }
 
-/** The flags that set one value of the container, for create and update alike. */
+/** Reads the single-valued container flags of `create` and `update`. */
 export function containerScalars(flags: FlagReader): Partial<ContainerSpec> {
   return compact({
     command: flags.words('entrypoint'),
@@ -180,7 +180,7 @@ export function containerScalars(flags: FlagReader): Partial<ContainerSpec> {
   });
 }
 
-/** `--credential-spec config://NAME`, `file://NAME` or `registry://KEY` over the privileges there are. */
+/** Applies `--credential-spec` (`config://NAME`, `file://NAME` or `registry://KEY`) to the privileges. */
 export function privilegesOf(
   flags: FlagReader,
   before: ContainerSpec['privileges'],
@@ -227,13 +227,13 @@ export function envLines(
   return [...result.values()];
 }
 
-/** Health flags over what there is; `--no-healthcheck` turns it off. */
+/** Applies the health check flags to `before`; `--no-healthcheck` disables the check. */
 export function healthOf(flags: FlagReader, before: HealthCheck | undefined): HealthCheck | undefined {
   const command = flags.text('health-cmd');
   // Commander gives --no-healthcheck as healthcheck: false.
   if (flags.bool('healthcheck') === false) {
     if (command !== undefined)
-      throw new UsageError('--no-healthcheck and --health-cmd contradict each other');
+      throw new UsageError('--no-healthcheck and --health-cmd cannot be combined');
     return { test: ['NONE'] };
   }
   const given = compact({
@@ -248,7 +248,7 @@ export function healthOf(flags: FlagReader, before: HealthCheck | undefined): He
   return { ...before, ...given, test: test[0] === 'NONE' ? [] : test };
 }
 
-/** Resource flags over what there is; `generic` are `--generic-resource` values to add. */
+/** Applies the resource flags to `before`; `generic` are `--generic-resource` values to add. */
 export function resourcesOf(
   flags: FlagReader,
   before: ResourceRequirements,
@@ -282,7 +282,7 @@ export function resourcesOf(
   };
 }
 
-/** -1 is docker's word for the node's own. */
+/** As in Docker, -1 means the node's default. */
 function swappinessOf(flags: FlagReader): { swappiness?: number } {
   const swappiness = flags.integer('memory-swappiness', -1, 100);
   return swappiness === undefined || swappiness < 0 ? {} : { swappiness };

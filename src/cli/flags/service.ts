@@ -14,12 +14,12 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
   command.optionsGroup('This command:');
   command
     .flag('-d, --detach', 'do not wait for the tasks to run')
-    .flag('-q, --quiet', 'no progress')
-    .value('--timeout <duration>', 'longest wait (default: until the tasks run, or plainly will not)')
+    .flag('-q, --quiet', 'suppress progress output')
+    .value('--timeout <duration>', 'how long to wait (default: until the tasks run or stop making progress)')
     .flag('--dry-run', 'show where the tasks would go; nothing is changed')
     .flag('--strict', 'exit with 1 when an automatic rollback undid the change')
-    .flag('--with-registry-auth', 'give the nodes your credentials for the registry of the image')
-    .flag('--no-resolve-image', 'pull the image by its tag, whatever that means by then');
+    .flag('--with-registry-auth', 'forward your registry credentials to the nodes')
+    .flag('--no-resolve-image', 'do not pin the image tag to its current digest');
   command.optionsGroup('Health:');
   addHealthFlags(command);
   command.optionsGroup('Restarts, updates and rollbacks:');
@@ -29,17 +29,17 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
   command.optionsGroup('Resources:');
   addResourceFlags(command);
   addListFlags(command, update, resourceLists);
-  command.optionsGroup('Where tasks run:');
+  command.optionsGroup('Placement:');
   addListFlags(command, update, placeLists);
   addPlacementFlags(command);
   addWishFlags(command);
   command.optionsGroup('Jobs:');
-  command.value('--max-concurrent <count>', 'tasks of a job that run at a time');
+  command.value('--max-concurrent <count>', 'maximum number of concurrent tasks of a job');
   addScheduleFlags(command, update);
   command.optionsGroup('Network:');
   command
     .value('--endpoint-mode <mode>', 'vip or dnsrr')
-    .value('--session-affinity <kind>', 'client-ip keeps a client with its task; none');
+    .value('--session-affinity <kind>', 'none, or client-ip to route each client to the same task');
   addListFlags(command, update, networkLists);
   command.optionsGroup('Containers:');
   addContainerFlags(command);
@@ -52,28 +52,28 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
 
 function addResourceFlags(command: SwarmdCommand): void {
   command
-    .value('--limit-cpu <count>', 'CPUs a task may use')
-    .value('--limit-memory <bytes>', 'memory a task may use')
-    .value('--limit-pids <count>', 'processes a task may have')
-    .value('--reserve-cpu <count>', 'CPUs kept for a task')
-    .value('--reserve-memory <bytes>', 'memory kept for a task')
-    .value('--memory-swap <bytes>', 'swap a task may use besides its memory (-1: unlimited)')
-    .value('--memory-swappiness <count>', 'readiness to swap, 0 to 100 (-1: as the node)')
-    .value('--oom-score-adj <count>', 'when memory runs out: -1000 (last to be killed) to 1000 (first)');
+    .value('--limit-cpu <count>', 'CPU limit per task')
+    .value('--limit-memory <bytes>', 'memory limit per task')
+    .value('--limit-pids <count>', 'process limit per task')
+    .value('--reserve-cpu <count>', 'CPUs reserved per task')
+    .value('--reserve-memory <bytes>', 'memory reserved per task')
+    .value('--memory-swap <bytes>', 'swap limit per task, in addition to memory (-1: unlimited)')
+    .value('--memory-swappiness <count>', "swappiness, 0 to 100 (-1: the node's default)")
+    .value('--oom-score-adj <count>', 'OOM killer preference: -1000 (killed last) to 1000 (killed first)');
 }
 
 function addContainerFlags(command: SwarmdCommand): void {
   command
-    .value('--entrypoint <command>', "replaces the image's entrypoint")
+    .value('--entrypoint <command>', "override the image's entrypoint")
     .value('--hostname <name>', 'host name of the tasks')
     .value('-u, --user <user>', 'user (and group) to run as')
-    .value('-w, --workdir <path>', 'working folder inside the task')
-    .flag('-t, --tty', 'give the tasks a terminal')
-    .flag('--read-only', 'root file system read only')
+    .value('-w, --workdir <path>', 'working directory inside the task')
+    .flag('-t, --tty', 'allocate a pseudo-terminal')
+    .flag('--read-only', 'mount the root file system read-only')
     .flag('--api-access', "process runtime: give the tasks their node's API socket")
     .flag('--init', 'run an init inside each container')
-    .value('--stop-signal <signal>', 'signal that asks a task to stop')
-    .value('--stop-grace-period <duration>', 'time between that signal and SIGKILL (10s)')
+    .value('--stop-signal <signal>', 'signal that stops a task')
+    .value('--stop-grace-period <duration>', 'time between that signal and SIGKILL (default: 10s)')
     .value('--isolation <type>', 'Windows: default, process or hyperv')
     .value('--credential-spec <spec>', 'Windows: config://NAME, file://NAME or registry://KEY')
     .value('--log-driver <name>', 'log driver of the containers')
@@ -82,58 +82,58 @@ function addContainerFlags(command: SwarmdCommand): void {
 
 function addHealthFlags(command: SwarmdCommand): void {
   command
-    .value('--health-cmd <command>', 'command that checks the health')
+    .value('--health-cmd <command>', 'health check command')
     .value('--health-interval <duration>', 'time between checks')
-    .value('--health-timeout <duration>', 'time one check may take')
-    .value('--health-start-period <duration>', 'time in which failures do not count')
+    .value('--health-timeout <duration>', 'timeout of one check')
+    .value('--health-start-period <duration>', 'startup period in which failures are ignored')
     .value('--health-start-interval <duration>', 'time between checks in that period')
-    .value('--health-retries <count>', 'failures in a row that mean unhealthy')
-    .flag('--no-healthcheck', "turn the image's health check off")
+    .value('--health-retries <count>', 'consecutive failures before a task is unhealthy')
+    .flag('--no-healthcheck', "disable the image's health check")
     .value(
       '--startup-probe <probe>',
-      'probe that must pass before the other two count (as --readiness-probe)',
+      'probe that must pass before the other two start (syntax of --readiness-probe)',
     )
     .value(
       '--readiness-probe <probe>',
-      'only tasks that pass are sent to: interval=5s,http:8080/health, tcp:5432, exec:CMD',
+      'probe that a task must pass to receive traffic: interval=5s,http:8080/health, tcp:5432, exec:CMD',
     )
-    .value('--liveness-probe <probe>', 'tasks that fail it are replaced (as --readiness-probe)');
+    .value('--liveness-probe <probe>', 'probe whose failure replaces the task (syntax of --readiness-probe)');
 }
 
 function addPlacementFlags(command: SwarmdCommand): void {
   command
-    .value('--replicas-max-per-node <count>', 'most tasks one node may run (0: no limit)')
+    .value('--replicas-max-per-node <count>', 'maximum number of tasks per node (0: no limit)')
     .value(
       '--rebalance <options>',
       'move tasks to nodes that join or return: on, off, or max-moves=1,margin=2,cooldown=1m',
     )
     .value(
       '--autoscale <options>',
-      'find the number of tasks by what they use: off, or min=2,max=10,cpu=70%,memory=300M',
+      'scale by resource usage: off, or min=2,max=10,cpu=70%,memory=300M',
     );
 }
 
 function addRestartFlags(command: SwarmdCommand): void {
   command
     .value('--restart-condition <condition>', 'none, on-failure or any')
-    .value('--restart-delay <duration>', 'time before a restart (5s)')
+    .value('--restart-delay <duration>', 'delay before a restart (default: 5s)')
     .value('--restart-max-attempts <count>', 'restarts before giving up (0: no limit)')
-    .value('--restart-window <duration>', 'time in which restarts are counted');
+    .value('--restart-window <duration>', 'window in which restarts are counted');
 }
 
 function addUpdateFlags(command: SwarmdCommand, kind: 'update' | 'rollback'): void {
   command
     .value(
       `--${kind}-parallelism <count>`,
-      `tasks changed at a time by an ${kind} (0: all)`.replace('an rollback', 'a rollback'),
+      `tasks replaced at a time during the ${kind} (0: all)`,
     )
-    .value(`--${kind}-delay <duration>`, 'time between them')
+    .value(`--${kind}-delay <duration>`, 'delay between batches')
     .value(
       `--${kind}-failure-action <action>`,
       kind === 'update' ? 'pause, continue or rollback' : 'pause or continue',
     )
-    .value(`--${kind}-monitor <duration>`, 'time after which a new task counts as good (5s)')
-    .value(`--${kind}-max-failure-ratio <ratio>`, 'failed tasks tolerated, 0 to 1')
+    .value(`--${kind}-monitor <duration>`, 'how long each new task is monitored for failure (default: 5s)')
+    .value(`--${kind}-max-failure-ratio <ratio>`, 'tolerated fraction of failed tasks, 0 to 1')
     .value(`--${kind}-order <order>`, 'stop-first or start-first');
 }
 
@@ -150,8 +150,8 @@ const commonLists: readonly List[] = [
   ['-e', 'env', 'name=value', 'environment variable'],
   ['', 'mount', 'mount', 'type=bind|volume|tmpfs,source=…,target=…'],
   ['', 'network', 'network', 'attach to a network: NAME or name=NAME,alias=OTHER'],
-  ['', 'secret', 'secret', 'give a secret: NAME or source=NAME,target=FILE'],
-  ['', 'config', 'config', 'give a config: NAME or source=NAME,target=PATH'],
+  ['', 'secret', 'secret', 'mount a secret: NAME or source=NAME,target=FILE'],
+  ['', 'config', 'config', 'mount a config: NAME or source=NAME,target=PATH'],
   ['-l', 'label', 'name=value', 'label of the service'],
 ];
 
@@ -160,13 +160,13 @@ const resourceLists: readonly List[] = [
 ];
 
 const placeLists: readonly List[] = [
-  ['', 'constraint', 'expression', 'condition on nodes: node.role==worker, "node.labels.zone in (a, b)"'],
+  ['', 'constraint', 'expression', 'placement constraint: node.role==worker, "node.labels.zone in (a, b)"'],
   ['', 'placement-pref', 'spread=key', 'spread tasks over the values of a label'],
   ...placementLists.map(([name, value, text]) => ['', name, value, text] as const),
 ];
 
 const networkLists: readonly List[] = [
-  ['', 'host', 'host:address', 'line of the hosts file'],
+  ['', 'host', 'host:address', '/etc/hosts entry'],
   ['', 'dns', 'address', 'name server'],
   ['', 'dns-search', 'domain', 'search domain'],
   ['', 'dns-option', 'option', 'resolver option'],
@@ -175,9 +175,9 @@ const networkLists: readonly List[] = [
 const containerLists: readonly List[] = [
   ['', 'container-label', 'name=value', 'label of the containers'],
   ['', 'group', 'group', 'additional group'],
-  ['', 'sysctl', 'name=value', 'kernel setting'],
+  ['', 'sysctl', 'name=value', 'kernel parameter'],
   ['', 'ulimit', 'limit', 'limit, such as nofile=1024:2048'],
-  ['', 'artifact', 'source', 'process runtime: file, folder, http address or config:NAME it is made of'],
+  ['', 'artifact', 'source', 'process runtime: file, directory, URL or config:NAME that the task needs'],
 ];
 
 function addListFlags(command: SwarmdCommand, update: boolean, lists: readonly List[]): void {

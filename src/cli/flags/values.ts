@@ -1,4 +1,4 @@
-/** The values of service flags: parsers that throw UsageError naming the flag. */
+/** Parsers for the values of service flags. They throw a UsageError that names the flag. */
 import type { EndpointSpec, Mount, PortConfig } from '../../model/spec.ts';
 import type { Result } from '../../base/result.ts';
 import { isPort, parseHostIp, parsePortShort, parseProtocol } from '../../compose/service/ports.ts';
@@ -7,7 +7,7 @@ import { splitShellWords } from '../../compose/service/shell-words.ts';
 import { PROPAGATIONS } from '../../compose/service/volume-syntax.ts';
 import { UsageError } from '../command.ts';
 
-/** The options of a command as commander gives them, read by name. */
+/** Typed access to a command's parsed options, by flag name. */
 export class FlagReader {
   readonly #values: Readonly<Record<string, unknown>>;
 
@@ -112,7 +112,7 @@ export function keyValues(flag: string, entries: readonly string[]): Record<stri
       const equals = entry.indexOf('=');
       const key = equals < 0 ? entry : entry.slice(0, equals);
       if (key === '') throw new UsageError(`--${flag}: "${entry}" has no name before the =`);
-      if (/\s/.test(key)) throw new UsageError(`--${flag}: the name "${key}" holds white space`);
+      if (/\s/.test(key)) throw new UsageError(`--${flag}: the name "${key}" contains whitespace`);
       return [key, equals < 0 ? '' : entry.slice(equals + 1)];
     }),
   );
@@ -206,7 +206,7 @@ export function parseMount(flag: string, text: string): Mount {
   }
   const type = pairs.get('type') ?? 'volume';
   if (type !== 'bind' && type !== 'volume' && type !== 'tmpfs') {
-    throw new UsageError(`--${flag}: a mount is of type bind, volume or tmpfs, not "${type}"`);
+    throw new UsageError(`--${flag}: invalid mount type "${type}": must be bind, volume or tmpfs`);
   }
   const target = pairs.get('target');
   const source = pairs.get('source');
@@ -238,7 +238,7 @@ function mountOptions(
     (key) => /^(bind|volume|tmpfs)-/.test(key) && !key.startsWith(`${type}-`),
   );
   if (foreign !== undefined)
-    throw new UsageError(`--${flag}: ${foreign} does not go with a mount of type ${type}`);
+    throw new UsageError(`--${flag}: ${foreign} cannot be used with a mount of type ${type}`);
   if (type === 'bind') {
     const wanted = pairs.get('bind-propagation');
     const propagation = PROPAGATIONS.find((candidate) => candidate === wanted);
@@ -276,7 +276,7 @@ function mountOptions(
 export function parseUlimit(flag: string, text: string): { name: string; soft: number; hard: number } {
   const match = /^([a-z]+)=(-?[0-9]+)(?::(-?[0-9]+))?$/.exec(text);
   if (match === null)
-    throw new UsageError(`--${flag}: "${text}" is not a limit; write it like nofile=1024:2048`);
+    throw new UsageError(`--${flag}: invalid limit "${text}": expected a value such as nofile=1024:2048`);
   const soft = Number(match[2]);
   return { name: match[1] ?? '', soft, hard: match[3] === undefined ? soft : Number(match[3]) };
 }
@@ -303,7 +303,7 @@ export function parseGenericResource(flag: string, text: string): [string, numbe
   return [match[1] ?? '', Number(match[2])];
 }
 
-/** `--session-affinity`, where it is given. */
+/** Reads `--session-affinity`; empty if it is not set. */
 export function sessionAffinityOf(flags: FlagReader): Pick<EndpointSpec, 'sessionAffinity'> {
   const sessionAffinity = flags.oneOf('session-affinity', ['none', 'client-ip']);
   return sessionAffinity === undefined ? {} : { sessionAffinity };

@@ -33,7 +33,7 @@ import {
   withHostApi,
 } from './host.ts';
 
-/** What the user asked for. */
+/** The parsed command line. */
 interface Request {
   readonly address: SshAddress;
   readonly role: NodeSpec['role'];
@@ -66,7 +66,7 @@ function requestOf(command: SwarmdCommand, flags: FlagReader, url: string): Requ
   const address = parseSshAddress(url);
   if (address.socketPath !== null)
     throw new UsageError(
-      'give the address without a path; --node-data-dir sets the data directory',
+      'the address must not have a path; --node-data-dir sets the data directory',
       fullName(command),
       1,
     );
@@ -129,7 +129,7 @@ async function addHost(
     printError(cli, printable(`Warning: ${warning}`));
 }
 
-/** Leaves the host with a running daemon. */
+/** Ensures that the daemon is installed and running on the host. */
 async function prepareHost(
   rollout: Rollout,
   shell: RootShell,
@@ -141,7 +141,7 @@ async function prepareHost(
   const found = await inspectHost(rollout, shell, (config) => configuredDataDir(config, shell.name));
   const config = withSettings(found.machine.config, settings);
   const dataDir = configuredDataDir(config, shell.name);
-  // The directory that the user names may hold a node, too.
+  // The directory given with --node-data-dir may hold a node, too.
   const named =
     dataDir === found.daemon.dataDir ? found.daemon : await inspectDaemon(shell, dataDir, cli.interrupt);
   if (named !== found.daemon && (named.member !== null || named.runs !== 'no'))
@@ -162,7 +162,7 @@ async function prepareHost(
   return { dataDir, hasSystemd: found.machine.hasSystemd };
 }
 
-/** Returns the id of the host's node. */
+/** Joins the host to the cluster unless it is a member already. Returns its node id. */
 function join(
   { cli, api }: Rollout,
   shell: RootShell,

@@ -1,4 +1,4 @@
-/** What `node add` and `node upgrade` share: a host under root access, and waiting for its node. */
+/** Steps shared by `node add` and `node upgrade`: changing a host as root, and waiting for its node. */
 import { createReadStream } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { pipeline, type Readable } from 'node:stream';
@@ -23,18 +23,18 @@ import type { FlagReader } from '../../flags/values.ts';
 import { retryOnConflict } from '../../connection/conflict-retry.ts';
 import { formatBytes, printLine } from '../../output/format.ts';
 
-/** The node label that records how a node is reached. */
+/** The node label that stores the node's ssh address. */
 export const SSH_LABEL = 'swarmd.ssh';
-/** Time for a node to become ready unless `--timeout` gives another. */
+/** Default of `--timeout`: how long a node may take to become ready. */
 export const NODE_READY_MS = 120_000;
-/** Time for copying and installing the executable. */
+/** Timeout for copying and installing the executable. */
 export const INSTALL_MS = 1_800_000;
 const POLL_MS = 200;
 
-/** What the steps of one command work with. */
+/** Dependencies and settings of one `node add` or `node upgrade`. */
 export interface Rollout {
   readonly cli: CliEnv;
-  /** A manager of the cluster. */
+  /** Connection to a manager. */
   readonly api: ApiConnection;
   readonly binaries: BinarySet;
   readonly timeoutMs: number;
@@ -179,7 +179,7 @@ export async function waitUntilReady(rollout: Rollout, nodeId: string, version?:
   return nodes.find(({ id }) => id === nodeId) as NodeView;
 }
 
-/** Records in the cluster how a node is reached, so that `node upgrade` finds it from any machine. */
+/** Stores a node's ssh address in its labels, so that `node upgrade` finds it from any machine. */
 export async function rememberAddress(
   { cli, api }: Rollout,
   nodeId: string,
@@ -194,7 +194,7 @@ export async function rememberAddress(
   });
 }
 
-/** `error` with a last line that says how to go on. */
+/** Appends `advice` to the message of a SwarmdError; other errors are returned unchanged. */
 export function withAdvice(error: unknown, advice: string): unknown {
   if (!(error instanceof SwarmdError)) return error;
   // The advice replaces the general hint for the error's code.

@@ -15,11 +15,10 @@ import { prettyNode } from '../../output/pretty.ts';
 import { nodeColumns, nodeRow } from '../../output/rows.ts';
 import { printTasks, withListFlags, withTaskFlags } from '../service/list.ts';
 
-/** The `node` commands. */
 export function registerNode(program: SwarmdCommand, run: Run): void {
   const node = program.sub(
     'node',
-    'the machines of the cluster: ls, add, inspect, update, upgrade, promote, demote, ps, rm',
+    'manage nodes: ls, add, inspect, update, upgrade, promote, demote, ps, rm',
   );
   registerList(node, run);
   registerAdd(node, run);
@@ -32,7 +31,7 @@ export function registerNode(program: SwarmdCommand, run: Run): void {
   registerRemove(node, run);
 }
 
-/** `self` is the node that answers. */
+/** Looks up a node by name or id; `self` is the node of the connected daemon. */
 export async function inspectNode(cli: CliEnv, api: ApiConnection, ref: string): Promise<NodeView> {
   const options = { signal: cli.interrupt };
   if (ref === 'self') {
@@ -66,15 +65,15 @@ function registerAdd(parent: SwarmdCommand, run: Run): void {
     .sub('add', 'install swarmd on a host over ssh and join it to the cluster')
     .argument('<ssh://user@host>', 'the host; the user is root or has passwordless sudo')
     .flag('--manager', 'join as a manager')
-    .value('--advertise-addr <host:port>', 'how other nodes reach it (default: detected)')
-    .value('--listen-addr <host:port>', 'where it listens for other nodes (default: 0.0.0.0:2377)')
+    .value('--advertise-addr <host:port>', 'address advertised to other nodes (default: detected)')
+    .value('--listen-addr <host:port>', 'listen address for other nodes (default: 0.0.0.0:2377)')
     .value(
       '--data-path-addr <address>',
-      'its address for traffic between tasks (default: the advertised one)',
+      'address for traffic between tasks (default: the advertised address)',
     )
-    .oneOf('--availability <state>', 'may it run tasks?', ['active', 'pause', 'drain'])
-    .value('--node-data-dir <directory>', 'its data directory (default: /var/lib/swarmd)')
-    .value('--engine-host <address>', 'its Docker Engine, or "none" (default: /var/run/docker.sock)');
+    .oneOf('--availability <state>', 'availability of the node', ['active', 'pause', 'drain'])
+    .value('--node-data-dir <directory>', 'data directory on the host (default: /var/lib/swarmd)')
+    .value('--engine-host <address>', 'Docker Engine on the host, or "none" (default: /var/run/docker.sock)');
   withRolloutFlags(command).run(run, async ([url = ''], self) =>
     (await import('./add.ts')).addNode(run.cli, self, url),
   );
@@ -82,18 +81,18 @@ function registerAdd(parent: SwarmdCommand, run: Run): void {
 
 function registerUpgrade(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('upgrade', 'install a new version on nodes over ssh: workers first, the leader last; no task moves')
+    .sub('upgrade', 'upgrade nodes over ssh: workers first, the leader last; tasks keep running')
     .argument('[node...]', 'names or ids (default: all)')
-    .list('--ssh <node=address>', 'how to reach a node that `node add` did not add: web1=ssh://root@web1')
+    .list('--ssh <node=address>', 'ssh address of a node not added with `node add`: web1=ssh://root@web1')
     .flag('--dry-run', 'show the order and check the hosts; nothing is changed');
   withRolloutFlags(command).run(run, async (refs, self) =>
     (await import('./upgrade.ts')).upgradeNodes(run.cli, self, refs),
   );
 }
 
-/** `node promote` and `node demote`: several nodes, one after the other. */
+/** `node promote` and `node demote`, which change one node at a time. */
 function registerRole(parent: SwarmdCommand, run: Run, name: string, role: NodeSpec['role']): void {
-  const help = role === 'manager' ? 'make workers managers' : 'make managers workers';
+  const help = role === 'manager' ? 'promote workers to managers' : 'demote managers to workers';
   const command = parent.sub(name, help).argument('<node...>', 'names, ids or "self"');
   withConnectionFlags(command).run(run, (refs, self) => {
     const { cli } = run;
@@ -170,10 +169,10 @@ function registerList(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Warnings under a list of nodes; the rest is counted. */
+/** Warnings printed below `node ls`; further ones are only counted. */
 const WARNINGS_MAX = 5;
 
-/** What a node that is down said last may be over. */
+/** Skips nodes that are down, whose last warnings may be stale. */
 function printWarnings(cli: CliEnv, nodes: readonly NodeView[]): void {
   const lines = nodes
     .filter(({ status }) => status.state !== 'down')
@@ -187,10 +186,10 @@ function printWarnings(cli: CliEnv, nodes: readonly NodeView[]): void {
 
 function registerInspect(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('inspect', 'show everything about nodes')
+    .sub('inspect', 'show details of nodes')
     .argument('<node...>', 'names, ids or "self"')
     .value('-f, --format <format>', 'json or a template such as "{{.Status.State}}"')
-    .flag('--pretty', 'for people');
+    .flag('--pretty', 'print in a human-readable format');
   withConnectionFlags(command).run(run, (refs, self) => {
     const { cli } = run;
     return withApi(self, cli, async (api) => {
@@ -212,7 +211,7 @@ function registerInspect(parent: SwarmdCommand, run: Run): void {
 
 function registerUpdate(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('update', 'change labels, availability and role of a node')
+    .sub('update', 'update the labels, availability or role of a node')
     .argument('<node>', 'name, id or "self"')
     .value('--availability <state>', 'active, pause (no new tasks) or drain (tasks move away)')
     .list('--label-add <name=value>', 'add or change a label')
@@ -226,14 +225,14 @@ function registerUpdate(parent: SwarmdCommand, run: Run): void {
     const role = flags.oneOf('role', ['worker', 'manager']);
     if ((availability ?? role) === undefined && !flags.has('label-add') && !flags.has('label-rm')) {
       throw new UsageError(
-        'nothing to change; give --availability, --role, --label-add or --label-rm',
+        'nothing to change; specify --availability, --role, --label-add or --label-rm',
         fullName(self),
         1,
       );
     }
     const dryRun = flags.bool('dry-run') === true;
     if (dryRun && availability !== 'drain') {
-      throw new UsageError('--dry-run goes with --availability drain', fullName(self));
+      throw new UsageError('--dry-run requires --availability drain', fullName(self));
     }
     return withApi(self, cli, async (api) => {
       if (dryRun) {
@@ -287,7 +286,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
     .sub('rm', 'remove nodes that have left')
     .alias('remove')
     .argument('<node...>', 'names or ids')
-    .flag('-f, --force', 'even if the node is not down');
+    .flag('-f, --force', 'remove a node even if it is not down');
   withConnectionFlags(command).run(run, (refs, self) => {
     const { cli } = run;
     const force = self.opts<{ force?: boolean }>().force === true;
@@ -302,7 +301,7 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
             const users = services.length === 0 ? '' : ` of ${services.join(', ')}`;
             printError(
               cli,
-              `warning: gave up volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
+              `warning: abandoned volume ${name}${users}: its data stays on ${node.description.hostname}, and tasks no longer wait for it`,
             );
           }
         },

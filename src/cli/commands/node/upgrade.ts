@@ -41,12 +41,12 @@ import {
 } from './host.ts';
 import { inspectNode } from './node.ts';
 
-/** A node to upgrade and how it is reached. */
+/** A node to upgrade and its address. */
 interface Target {
   readonly node: NodeView;
-  /** Null: it is this machine. */
+  /** Null for this machine. */
   readonly address: SshAddress | null;
-  /** Null: the host's configuration says. */
+  /** Null to use the one in the host's configuration file. */
   readonly dataDir: string | null;
 }
 
@@ -56,7 +56,7 @@ interface Step extends Target {
   readonly change: HostChange;
 }
 
-/** What is known about reaching nodes, besides their labels. */
+/** Sources of ssh addresses other than node labels. */
 interface Routes {
   /** From `--ssh`, by node id. */
   readonly given: ReadonlyMap<string, SshAddress>;
@@ -108,7 +108,7 @@ async function selectNodes(
   const newer = selected.filter(({ description }) => compareVersions(description.swarmdVersion, version) > 0);
   if (newer.length > 0)
     throw refusal(
-      `these nodes run a version newer than ${version}: ${namesOf(newer)}; use that version, or give it with --binary`,
+      `these nodes run a version newer than ${version}: ${namesOf(newer)}; use that version, or pass it with --binary`,
     );
   const outdated = upgradeOrder(selected, version);
   const skipped = outdated.filter(({ status }) => named.size === 0 && status.state === 'down');
@@ -131,7 +131,7 @@ function targetOf(node: NodeView, { given, endpoint, manager }: Routes): Target 
   const named = given.get(node.id);
   if (isSelf && named === undefined && !isRemote(endpoint))
     return { node, address: null, dataDir: manager.dataDir };
-  // The address that this command is connected through is known to work from here.
+  // Prefer the address of the current connection, which is known to work from here.
   const url = isSelf && isSshUrl(endpoint.host) ? endpoint.host : node.spec.labels[SSH_LABEL];
   const address = named ?? (url === undefined ? null : parseSshAddress(url));
   if (address === null) return null;

@@ -1,4 +1,4 @@
-/** What the `package` commands do. */
+/** Handlers of the `package` commands. */
 import { SwarmdError } from '../../../base/errors.ts';
 import { systemRandom } from '../../../base/random.ts';
 import { deepEqual } from '../../../base/deep-equal.ts';
@@ -41,7 +41,7 @@ import { readGiven } from '../stack/compose-files.ts';
 import { type DeployFlags, prepareDeployment } from '../stack/deploy.ts';
 import { removeStack } from '../stack/stack.ts';
 
-/** Gives the exit code. */
+/** Resolves to the exit code. */
 type Action = (cli: CliEnv, command: SwarmdCommand, args: readonly (string | undefined)[]) => Promise<number>;
 
 interface PackageFlags {
@@ -59,7 +59,7 @@ export const describe: Action = async (cli, command, [source = '']) => {
   );
   printLine(cli, `${name} ${version}\n${description}`.trimEnd());
   const rows = [...options].map(([key, option]) => {
-    const fallback = option.default ?? (option.generate === true ? '(generated)' : '(must be given)');
+    const fallback = option.default ?? (option.generate === true ? '(generated)' : '(required)');
     return [key, rangeOf(option), fallback, option.description];
   });
   if (rows.length > 0)
@@ -81,7 +81,7 @@ export const install: Action = async (cli, command, [source = '', name]) => {
     if ((await listRevisions(api, stack, signal)).length > 0)
       throw new SwarmdError(
         'ALREADY_EXISTS',
-        `${stack} is installed; give this one another name, or change it: swarmd package upgrade ${stack}`,
+        `${stack} is already installed; choose another name, or upgrade it: swarmd package upgrade ${stack}`,
       );
     const objects = await Promise.all([
       api.call('service.list', { stack }, { signal }),
@@ -91,7 +91,7 @@ export const install: Action = async (cli, command, [source = '', name]) => {
     if (objects.some(({ length }) => length > 0))
       throw new SwarmdError(
         'ALREADY_EXISTS',
-        `a stack ${stack} exists; write another name after the package`,
+        `a stack ${stack} already exists; pass another name after the package`,
       );
     return await deploy(cli, command, api, { stack, revisions: [] }, { from, values });
   });
@@ -106,7 +106,7 @@ export const upgrade: Action = (cli, command, [stack = '', source]) =>
     if (from.name !== current.from.name)
       throw new SwarmdError(
         'FAILED_PRECONDITION',
-        `${stack} is the package ${current.from.name}, not ${from.name}; install that one beside it`,
+        `${stack} is the package ${current.from.name}, not ${from.name}; install it under another name`,
       );
     const given = await givenValues(cli, command);
     checkSecrecy(current.from, from, given);
@@ -177,9 +177,9 @@ export const uninstall: Action = (cli, command, [stack = '']) =>
 
 interface Installation {
   readonly stack: string;
-  /** The oldest first. */
+  /** Oldest first. */
   readonly revisions: readonly Revision[];
-  /** What the last one holds. */
+  /** Content of the latest revision. */
   readonly current?: Release;
 }
 
@@ -206,7 +206,7 @@ async function givenValues(cli: CliEnv, command: SwarmdCommand): Promise<OptionV
   const { options, set } = command.opts<PackageFlags>();
   const values = new Map<string, string>();
   for (const file of options) {
-    // Taken as written: a `$` or a quote may be part of a password.
+    // Values are literal: a `$` or a quote may be part of a password.
     const read = parseEnvFile(Buffer.from(readGiven(cli, file)), (name) => cli.env[name]);
     if (!read.ok) throw new UsageError(`--options ${file}: ${read.reason}`, fullName(command));
     for (const [name, value] of read.value) values.set(name, value);
@@ -215,7 +215,7 @@ async function givenValues(cli: CliEnv, command: SwarmdCommand): Promise<OptionV
     const [, name = '', value = cli.env[name]] = /^([^=]*)(?:=(.*))?$/s.exec(entry) ?? [];
     if (value === undefined)
       throw new UsageError(
-        `--set ${name}: your environment has no such variable; write NAME=VALUE`,
+        `--set ${name}: not set in the environment; use NAME=VALUE`,
         fullName(command),
       );
     values.set(name, value);
@@ -223,17 +223,17 @@ async function givenValues(cli: CliEnv, command: SwarmdCommand): Promise<OptionV
   return values;
 }
 
-/** What was given before, as far as the next version still has it. */
+/** The option values of the current release that `next` still declares, minus `unset`. */
 function keptValues(cli: CliEnv, current: Release, next: Package, unset: readonly string[]): OptionValues {
   const unknown = unset.filter((name) => !current.values.has(name) && !next.options.has(name));
   rejectValues(
     next,
-    unknown.map((name) => `there is no option ${name} to unset.${didYouMean(name, current.values.keys())}`),
+    unknown.map((name) => `cannot unset unknown option ${name}.${didYouMean(name, current.values.keys())}`),
   );
   const kept = [...current.values].filter(([name]) => !unset.includes(name));
   for (const [name] of kept)
     if (!next.options.has(name))
-      printError(cli, `warning: ${next.name} ${next.version} has no option ${name} any more`);
+      printError(cli, `warning: ${next.name} ${next.version} no longer has the option ${name}`);
   return new Map(kept.filter(([name]) => next.options.has(name)));
 }
 
@@ -264,7 +264,10 @@ async function deploy(
   return code;
 }
 
-/** Does `work` as the next revision, or as the last one again where that says the same. One that is refused leaves none. */
+/**
+ * Records `release` as the next revision, unless it equals the current one, and runs `work`. The revision is removed
+ * again if the deployment is rejected.
+ */
 async function asRevision<T>(
   api: ApiConnection,
   { stack, revisions, current }: Installation,

@@ -1,8 +1,8 @@
 /**
- * What the cluster remembers of an installed package: a config of its stack for each revision, with the package and the
- * options that were given, but for secrets.
+ * Revision history of installed packages. Each revision is a config of the stack that holds the package and its option
+ * values, except secrets.
  *
- * Invariant: a revision is written before it is deployed, under a name that only one writer can get.
+ * Invariant: a revision is written before it is deployed, under a unique name, so only one concurrent writer succeeds.
  */
 import { SwarmdError } from '../../../base/errors.ts';
 import { isNewerDataError, rejectNewerFormat } from '../../../base/stored-format.ts';
@@ -11,9 +11,9 @@ import { type OptionValues, type Package, readPackage } from '../../../compose/p
 import type { ApiConnection } from '../../context.ts';
 import { listConfigs } from '../../connection/lookup.ts';
 
-/** Revisions that are kept of one installation; the oldest goes first. */
+/** Revisions kept per installation; the oldest is removed first. */
 export const REVISIONS_MAX = 10;
-/** Characters of the name of an installation at most: those of its revisions and secrets are longer. */
+/** Maximum length of an installation's name, which leaves room for the suffixes of its revisions and secrets. */
 export const STACK_NAME_MAX = 40;
 
 const REVISION_FORMAT = 1;
@@ -25,24 +25,24 @@ const LABELS = {
 } as const;
 
 export interface Revision {
-  /** Of its config. */
+  /** Id of the config that stores the revision. */
   readonly id: string;
   readonly stack: string;
-  /** From 1. */
+  /** Starts at 1. */
   readonly number: number;
   readonly name: string;
   readonly version: string;
-  /** Wall-clock milliseconds. */
+  /** Creation time, in Unix milliseconds. */
   readonly at: number;
 }
 
-/** A package with the options that were given. */
+/** A package and the option values that the user set. */
 export interface Release {
   readonly from: Package;
   readonly values: OptionValues;
 }
 
-/** The revisions of a stack, or of all, the oldest first. */
+/** The revisions of `stack`, or of all stacks if it is null, oldest first. */
 export async function listRevisions(
   api: ApiConnection,
   stack: string | null,
@@ -61,7 +61,7 @@ export async function listRevisions(
     .sort((a, b) => a.number - b.number);
 }
 
-/** Throws CORRUPT for a config that only looks like a revision. */
+/** Throws CORRUPT if the config has a revision's labels but no valid package. */
 export async function readRevision(
   api: ApiConnection,
   { id }: Revision,
@@ -77,18 +77,18 @@ export async function readRevision(
     if (isNewerDataError(cause)) throw cause;
     throw new SwarmdError(
       'CORRUPT',
-      `config ${spec.name} holds no package; remove it: swarmd config rm ${spec.name}`,
+      `config ${spec.name} does not contain a valid package; remove it: swarmd config rm ${spec.name}`,
       { cause },
     );
   }
 }
 
-/** The values that are written down: all but those of secrets. */
+/** The option values that are stored in a revision: all except secrets. */
 export function publicValues({ from, values }: Release): Readonly<Record<string, string>> {
   return Object.fromEntries([...values].filter(([name]) => from.options.get(name)?.type !== 'secret'));
 }
 
-/** Returns the id of its config. Throws CONFLICT where somebody else has written that number. */
+/** Stores a revision and returns its config's id. Throws CONFLICT if that number already exists. */
 export async function writeRevision(
   api: ApiConnection,
   stack: string,
@@ -115,7 +115,7 @@ export async function writeRevision(
     if (!(cause instanceof SwarmdError) || cause.code !== 'ALREADY_EXISTS') throw cause;
     throw new SwarmdError(
       'CONFLICT',
-      `somebody else changed ${stack} at the same moment; see swarmd package history ${stack}`,
+      `${stack} was modified concurrently; see swarmd package history ${stack}`,
       { cause },
     );
   }

@@ -1,17 +1,17 @@
-/** Gets a package from a file, from standard input or from the web. */
+/** Reads a package from a file, standard input or a URL. */
 import { hash } from 'node:crypto';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
 import { type Package, PACKAGE_BYTES_MAX, readPackage } from '../../../compose/package/package.ts';
 import type { CliEnv } from '../../context.ts';
 import { readSource } from '../stack/compose-files.ts';
 
-/** Time in which a package must have come, milliseconds. */
+/** Timeout for a whole download, including redirects. */
 export const FETCH_TIMEOUT_MS = 30_000;
 const REDIRECTS_MAX = 5;
 
 /**
- * The package at `source`. `sha256`: the digest it must have, in hexadecimal; without one nothing is taken over plain HTTP.
- * Throws UNAVAILABLE, INVALID_ARGUMENT or COMPOSE.
+ * Reads the package at `source` and verifies `sha256` (hexadecimal) if given; plain HTTP requires it. Throws
+ * UNAVAILABLE, INVALID_ARGUMENT or COMPOSE.
  */
 export async function fetchPackage(
   cli: CliEnv,
@@ -19,7 +19,7 @@ export async function fetchPackage(
   sha256: string | undefined,
 ): Promise<Package> {
   const url = /^https?:\/\//.test(source) ? URL.parse(source) : null;
-  // The rest of an address may be a token.
+  // Credentials and the query may hold a token, so they are neither printed nor stored.
   const file = url === null ? source : `${url.origin}${url.pathname}`;
   const text =
     url === null
@@ -34,12 +34,12 @@ export async function fetchPackage(
   if (sha256 !== undefined && sha256.toLowerCase() !== digest)
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `${file} is not the package that --sha256 names: its digest is ${digest}`,
+      `${file} does not match --sha256: its digest is ${digest}`,
     );
   return readPackage(file, text);
 }
 
-/** Stops reading once it has more than a package may. */
+/** Stops reading as soon as the body exceeds `PACKAGE_BYTES_MAX`. */
 async function download(url: URL, file: string, isPinned: boolean, interrupt: AbortSignal): Promise<string> {
   try {
     const answer = await follow(
@@ -56,7 +56,7 @@ async function download(url: URL, file: string, isPinned: boolean, interrupt: Ab
   } catch (cause) {
     interrupt.throwIfAborted();
     const reason = errorMessage((cause as Error).cause ?? cause);
-    throw new SwarmdError('UNAVAILABLE', `${file} cannot be fetched: ${reason}`, { cause });
+    throw new SwarmdError('UNAVAILABLE', `cannot fetch ${file}: ${reason}`, { cause });
   }
 }
 
@@ -64,13 +64,13 @@ async function follow(first: URL, isPinned: boolean, signal: AbortSignal): Promi
   let url = first;
   for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
     if (url.protocol !== 'https:' && !isPinned)
-      throw new Error('anybody on the way could change it; use https, or give its digest with --sha256');
+      throw new Error('plain HTTP can be tampered with; use https, or pass the digest with --sha256');
     const answer = await fetch(url, { signal, redirect: 'manual' });
     if (answer.ok) return answer;
     await answer.body?.cancel();
     const next = answer.headers.get('location');
-    if (next === null) throw new Error(`the server answers ${answer.status} ${answer.statusText}`);
+    if (next === null) throw new Error(`the server returned ${answer.status} ${answer.statusText}`);
     url = new URL(next, url);
   }
-  throw new Error('it redirects again and again');
+  throw new Error('too many redirects');
 }

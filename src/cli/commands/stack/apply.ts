@@ -1,4 +1,4 @@
-/** Deploying a stack: makes what it needs, creates and updates its services, prunes. */
+/** Deploys a stack: creates its secrets, configs and networks, creates and updates its services, and prunes. */
 import { escapeValue } from '../../../base/control-characters.ts';
 import { type ErrorCode, SwarmdError } from '../../../base/errors.ts';
 import type { DeployedService } from '../../../model/api.ts';
@@ -23,14 +23,14 @@ import { warnOfRootProcesses } from '../../flags/process.ts';
 import { registryAuthFor } from '../../registry-auth.ts';
 import { warnOfLocalVolumes } from '../../output/volume-warning.ts';
 
-/** Bytes of services changed together; an entry of the log takes half as much again. */
+/** Size limit of one batch of service changes; a Raft entry can hold 1.5 times as much. */
 const ENTRY_BYTES = 1_000_000;
 
 export interface DeployOptions {
   readonly prune: boolean;
   readonly quiet: boolean;
   readonly withRegistryAuth: boolean;
-  /** Gives the services the images to run, by what runs now. */
+  /** Resolves the images of `services`, given the services that exist. */
   readonly withImages: (
     services: readonly ServiceSpec[],
     existing: readonly Service[],
@@ -40,17 +40,17 @@ export interface DeployOptions {
 export interface Deployed {
   /** Names of the services created or changed. */
   readonly changed: ReadonlySet<string>;
-  /** How the last update of each service stood before, by name. */
+  /** Each service's update status before this deployment, by name. */
   readonly before: ReadonlyMap<string, UpdateStatus | undefined>;
 }
 
-/** Deploys the plan. */
+/** Deploys the plan, and starts over if a concurrent deployment created one of its objects first. */
 export async function deployStack(...job: Parameters<typeof deployOnce>): Promise<Deployed> {
   for (let overtaken = 0; ; overtaken++) {
     try {
       return await deployOnce(...job);
     } catch (error) {
-      // Another deployment made something first: what is there now may be just what the plan asks for.
+      // The object that exists now may be exactly what the plan needs.
       const isOvertaken = error instanceof SwarmdError && error.code === 'ALREADY_EXISTS';
       if (!isOvertaken || overtaken === CONFLICT_RETRIES_MAX) throw error;
     }
@@ -75,7 +75,7 @@ async function deployOnce(
     const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
     return { changed: new Set(changed), before };
   } catch (error) {
-    // Left behind, they would stand in the way of the next try: secrets and configs never change.
+    // Secrets and configs are immutable, so leftovers would block the next attempt.
     if (isRejection(error)) await removeUnused(cli, api, made, say);
     throw error;
   }
@@ -113,7 +113,7 @@ function previewLine(change: ServiceChange): string {
   return `Would update service ${name}: ${changedKeys(change.existing.spec, change.spec).join(', ')}`;
 }
 
-/** The ids, and one that nothing has for each object that is still to be made. */
+/** Adds a placeholder id for each object that has yet to be created. */
 function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
   const add = <Id extends string>(
     known: ReadonlyMap<string, Id>,
@@ -126,7 +126,9 @@ function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
   };
 }
 
-/** What the cluster has of services, and what the plan needs besides them. Throws when the plan cannot be deployed. */
+/**
+ * Compares the plan with the cluster: the existing services and the objects to create. Throws if it cannot be deployed.
+ */
 async function compare(
   cli: CliEnv,
   api: ApiConnection,
@@ -159,14 +161,14 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'RESOURCE_EXHAUSTED',
 ]);
 
-/** Whether a deployment failed in a way that is certain to have changed no service. */
+/** Whether a deployment error guarantees that no service was changed. */
 export function isRejection(error: unknown): boolean {
   return error instanceof SwarmdError && REFUSALS.has(error.code);
 }
 
 type Say = (line: string) => void;
 
-/** Makes the secrets, configs and networks that the services need, and adds each to `made`. */
+/** Creates the secrets, configs and networks that the services need, and appends each to `created`. */
 async function makeNeeded(
   cli: CliEnv,
   api: ApiConnection,
@@ -191,7 +193,7 @@ async function makeNeeded(
     await add('network', spec.name, () => api.call('network.create', { spec }, call));
 }
 
-/** Removes objects, as far as nobody uses them by now. */
+/** Removes objects on a best-effort basis; those in use stay. */
 async function removeUnused(
   cli: CliEnv,
   api: ApiConnection,
@@ -209,8 +211,8 @@ async function removeUnused(
 }
 
 /**
- * Creates, changes and prunes services, and says so once it is done: they are refused together. Returns the names of those
- * created or changed.
+ * Creates, updates and prunes services in atomic batches, and prints each batch after it is accepted. Returns the names
+ * of the services created or updated.
  */
 async function deployServices(
   cli: CliEnv,
@@ -238,7 +240,7 @@ async function deployServices(
   return steps.flatMap(({ wish }) => wish?.spec.name ?? []);
 }
 
-/** What is asked of the managers for one service, null where it is as it should be, and what to say of it. */
+/** The request for one service, null if it is up to date, and the line to print. */
 interface Step {
   readonly wish: DeployedService | null;
   readonly line: string;
@@ -254,12 +256,12 @@ function stepOf(cli: CliEnv, change: ServiceChange, withRegistryAuth: boolean): 
   return { wish: { spec, specVersion, ...credentials }, line: `Updating service ${spec.name} (id: ${id})` };
 }
 
-/** Services that are changed together: what is more than an entry of the log takes goes in several. */
+/** Splits the steps into batches that each fit into one Raft entry. */
 function inEntries(steps: readonly Step[]): Step[][] {
   const entries: Step[][] = [[]];
   let left = ENTRY_BYTES;
   for (const step of steps) {
-    // A service keeps its previous spec beside the new one.
+    // Doubled, because a service also stores its previous spec.
     const bytes = step.wish === null ? 0 : 2 * JSON.stringify(step.wish).length;
     if (bytes > left && left < ENTRY_BYTES) {
       entries.push([]);

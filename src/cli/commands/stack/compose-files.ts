@@ -1,6 +1,6 @@
 /**
- * Reads the compose files of a command and hands their text to the pure loader, which is only loaded then: every command would
- * start later.
+ * Reads a command's compose files and passes their text to the pure loader, which is imported lazily to keep startup
+ * fast.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -12,17 +12,17 @@ import type { ReadFile } from '../../../compose/load-context.ts';
 import type { CliEnv } from '../../context.ts';
 import { printError } from '../../output/format.ts';
 
-/** Why a file cannot be read, in words. */
+/** The message for a failure to read `path`. */
 export function fileProblem(path: string, error: unknown): string {
   switch (systemErrorCode(error)) {
     case 'ENOENT':
-      return `there is no file ${path}`;
+      return `no such file: ${path}`;
     case 'EACCES':
-      return `the file ${path} may not be read by this user`;
+      return `cannot read ${path}: permission denied`;
     case 'EISDIR':
-      return `${path} is a folder, not a file`;
+      return `${path} is a directory, not a file`;
     default:
-      return `the file ${path} cannot be read: ${String(error)}`;
+      return `cannot read ${path}: ${String(error)}`;
   }
 }
 
@@ -34,15 +34,15 @@ const readFile: ReadFile = (path) => {
   }
 };
 
-/** Help of the flag that names files of variables. */
-export const ENV_FILE = 'file of variables for the compose files, such as .env; the environment wins';
+/** Help text of `--env-file`. */
+export const ENV_FILE = 'file of variables for the compose files, such as .env; the environment takes precedence';
 
-/** `compose.yml:4: services.web.build: why` */
+/** Formats a warning as `compose.yml:4: services.web.build: message`. */
 export function warningText({ file, line, key, message }: StackWarning): string {
   return `${file}:${line}: ${key}: ${message}`;
 }
 
-/** What a command says of its files: the compose files (`-` is standard input), and those with variables for them. */
+/** The file flags of a command: compose files (`-` is standard input) and files of variables for interpolation. */
 export interface StackFiles {
   readonly composeFile: readonly string[];
   readonly envFile?: readonly string[];
@@ -53,7 +53,7 @@ export async function readStack(cli: CliEnv, name: string | null, files: StackFi
   return loadSources(cli, await readSources(cli, name, files), files);
 }
 
-/** The plan of files that were read, with a hint where their variables are in a file that was not named. */
+/** Loads the plan, and adds a hint if missing variables are defined in a `.env` file that was not passed. */
 export async function loadSources(cli: CliEnv, input: LoadStackInput, files: StackFiles): Promise<StackPlan> {
   const { loadStack } = await import('../../../compose/load-stack.ts');
   try {
@@ -78,8 +78,8 @@ export async function loadSources(cli: CliEnv, input: LoadStackInput, files: Sta
 }
 
 /**
- * Docker's stacks do not read the `.env` beside a file, and compose does. Says so where it has variables that the files are
- * said to lack; '' otherwise.
+ * Like `docker stack deploy` and unlike Compose, swarmd does not read `.env` implicitly. Returns a hint if that file
+ * defines variables that `complaints` report as missing, and '' otherwise.
  */
 async function hintOfVariables(
   cli: CliEnv,
@@ -93,7 +93,7 @@ async function hintOfVariables(
   const path = join(directory, '.env');
   if (lacking.length === 0 || envFile.length > 0 || !existsSync(path)) return '';
   const variables = await readVariables(cli, path);
-  // One that cannot be read was not asked for.
+  // The user did not name this file, so a read error is not reported.
   if (!variables.ok) return '';
   const names = [...new Set(lacking.flatMap(([, name = '']) => (variables.value.has(name) ? name : [])))];
   if (names.length === 0) return '';
@@ -101,7 +101,7 @@ async function hintOfVariables(
     names.length > 3 ? `${names.slice(0, 2).join(', ')} and ${names.length - 2} more` : names.join(', ');
   const near = relative(cli.cwd, path);
   const file = near.startsWith('..') ? path : near;
-  return `${file} has ${shown}; it is read with --env-file ${file}`;
+  return `${file} defines ${shown}; pass it with --env-file ${file}`;
 }
 
 async function readVariables(cli: CliEnv, file: string): Promise<Result<ReadonlyMap<string, string>>> {
@@ -110,7 +110,7 @@ async function readVariables(cli: CliEnv, file: string): Promise<Result<Readonly
   return content.ok ? parseVariables(content.value, (name) => cli.env[name]) : content;
 }
 
-/** What the loader needs of compose files. */
+/** Reads the files into the loader's input. */
 export async function readSources(
   cli: CliEnv,
   name: string | null,
@@ -136,7 +136,7 @@ export async function readSources(
   };
 }
 
-/** The text of a file a flag names. Throws INVALID_ARGUMENT when it cannot be read. */
+/** Reads the file that a flag names. Throws INVALID_ARGUMENT. */
 export function readGiven(cli: CliEnv, file: string): string {
   try {
     return readFileSync(resolve(cli.cwd, file), 'utf8');

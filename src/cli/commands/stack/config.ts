@@ -7,16 +7,16 @@ import { ENV_FILE, loadSources, readSources, type StackFiles, warningText } from
 export function registerStackConfig(parent: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const command = parent
-    .sub('config', 'show the one file that compose files amount to, after checking it')
+    .sub('config', 'validate compose files and print the merged result')
     .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
     .list('--env-file <file>', ENV_FILE)
-    .flag('--skip-interpolation', 'leave variables as they are, and check nothing');
+    .flag('--skip-interpolation', 'do not interpolate variables or validate');
   command.run(run, async (_args, self) => {
     const flags = self.opts<StackFiles & { skipInterpolation?: boolean }>();
     if (flags.composeFile.length === 0)
-      throw new UsageError('give at least one compose file with -c', fullName(self), 1);
+      throw new UsageError('specify at least one compose file with -c', fullName(self), 1);
     const { renderStack } = await import('../../../compose/render.ts');
-    // The name of the stack appears nowhere in the file.
+    // The stack's name does not appear in the output, so any will do.
     const input = await readSources(cli, 'stack', flags);
     const warnings: StackWarning[] = [];
     if (flags.skipInterpolation !== true) warnings.push(...(await loadSources(cli, input, flags)).warnings);

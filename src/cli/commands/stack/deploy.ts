@@ -14,10 +14,10 @@ import { registryAuthFor } from '../../registry-auth.ts';
 import { ENV_FILE, readStack, type StackFiles, warningText } from './compose-files.ts';
 import { reportOutcome, waitForServices } from '../../wait.ts';
 
-/** Time in which a service that was not changed, and keeps failing, shows it. */
+/** How long an unchanged service is monitored, so that a crash loop is noticed. */
 const STEADY_MS = 5_000;
 
-/** What {@link withDeployFlags} gives a command. */
+/** The flags that {@link withDeployFlags} adds. */
 export interface DeployFlags {
   readonly detach: boolean;
   readonly dryRun?: boolean;
@@ -31,7 +31,7 @@ export interface DeployFlags {
 
 export function registerStackDeploy(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('deploy', 'create or change a stack from compose files')
+    .sub('deploy', 'create or update a stack from compose files')
     .alias('up')
     .argument('[stack]', "name of the stack (default: the file's `name`)")
     .list('-c, --compose-file <file>', 'compose file, "-" for standard input; several are merged')
@@ -48,15 +48,15 @@ export function withDeployFlags(command: SwarmdCommand): SwarmdCommand {
   command
     .flag('-d, --detach', 'do not wait (default; --detach=false waits for all services)', true)
     .flag('--dry-run', 'show what would be created, updated and removed; nothing is changed')
-    .flag('-q, --quiet', 'no progress')
-    .flag('--strict', 'refuse keys that a cluster cannot honour; a rollback while waiting is a failure')
-    .value('--timeout <duration>', 'longest wait with --detach=false', '10m')
+    .flag('-q, --quiet', 'suppress progress output')
+    .flag('--strict', 'treat warnings about the files, and a rollback while waiting, as errors')
+    .value('--timeout <duration>', 'how long to wait with --detach=false', '10m')
     .oneOf(
       '--resolve-image <mode>',
-      'pin images to what their tags mean now: always (default), changed (only where the file names another image) or never',
+      'pin image tags to digests: always (default), changed (only if the file names another image) or never',
       resolveModes,
     )
-    .flag('--with-registry-auth', 'give the nodes your credentials for the registries of the images');
+    .flag('--with-registry-auth', 'forward your registry credentials to the nodes');
   return withConnectionFlags(command);
 }
 
@@ -64,15 +64,16 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
   const flags = command.opts<StackFiles>();
   if (flags.composeFile.length === 0) {
     const file = name !== null && /\.ya?ml$/.test(name) ? `: -c ${name}` : '';
-    throw new UsageError(`give at least one compose file with -c${file}`, fullName(command), 1);
+    throw new UsageError(`specify at least one compose file with -c${file}`, fullName(command), 1);
   }
   const deployment = prepareDeployment(cli, command, await readStack(cli, name, flags));
   return withApi(command, cli, deployment);
 }
 
 /**
- * Checks flags and warnings. What it returns deploys the plan as the flags say and gives the exit code.
- * @param deploys makes the change itself; a dry run does not call it.
+ * Validates the flags and reports the plan's warnings. Returns a function that deploys the plan and resolves to the
+ * exit code.
+ * @param deploys applies the plan; not called in a dry run.
  */
 export function prepareDeployment(
   cli: CliEnv,
@@ -108,7 +109,7 @@ export function prepareDeployment(
       return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name) };
     });
     if (results.some(({ outcome }) => outcome.kind === 'interrupted')) {
-      printError(cli, `The work goes on without this command. To look: swarmd stack ps ${plan.name}`);
+      printError(cli, `The deployment continues in the background. To follow it: swarmd stack ps ${plan.name}`);
     }
     const codes = results.map(({ ref, outcome }) =>
       outcome.kind === 'interrupted' ? 0 : reportOutcome(cli, outcome, strict, ref),
@@ -117,7 +118,7 @@ export function prepareDeployment(
   };
 }
 
-/** Prints warnings, or refuses the stack for them. */
+/** Prints the warnings; with `strict`, throws if there are any. */
 function reportWarnings(cli: CliEnv, plan: StackPlan, strict: boolean): void {
   const lines = plan.warnings.map(warningText);
   if (strict && lines.length > 0) {

@@ -1,4 +1,4 @@
-/** Finds out which versions of its secrets and configs a stack is deployed with (compose/file-versions.ts). */
+/** Selects the versions of secrets and configs that a stack is deployed with; see compose/file-versions.ts. */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { SecretSpec } from '../../../model/spec.ts';
 import { contentChanged, type ExistingObjects } from '../../../compose/diff.ts';
@@ -23,11 +23,11 @@ export interface StackObject {
 }
 
 export interface VersionedPlan {
-  /** With the name of the version that has the file's content, or of a new one. */
+  /** The plan, with each secret and config named after the version that has its content, or after a new version. */
   readonly plan: StackPlan;
-  /** Other versions that nothing needed even before this deployment. */
+  /** Other versions that were unused even before this deployment. */
   readonly superseded: readonly StackObject[];
-  /** Of objects that differ and have a fixed name. */
+  /** Errors for objects that have a fixed name and different content. */
   readonly problems: readonly string[];
 }
 
@@ -61,7 +61,10 @@ export async function chooseVersions(
   return { plan, superseded: others.filter(({ id }) => !needed.has(id)), problems };
 }
 
-/** Secrets cannot be read, so the managers compare: they refuse an update with other content, and skip one without news. */
+/**
+ * The first candidate with the same content. Secrets cannot be read back, so this sends a no-op update: the managers
+ * reject it if the content differs, and write nothing otherwise.
+ */
 async function firstLike(
   api: ApiConnection,
   kind: FileKind,

@@ -15,9 +15,8 @@ import { printServices, printTasks, withListFlags, withTaskFlags } from '../serv
 import { registerStackConfig } from './config.ts';
 import { registerStackDeploy } from './deploy.ts';
 
-/** The `stack` commands. */
 export function registerStack(program: SwarmdCommand, run: Run): void {
-  const stack = program.sub('stack', 'services of one compose file: deploy, config, ls, ps, services, rm');
+  const stack = program.sub('stack', 'manage stacks: deploy, config, ls, ps, services, rm');
   registerStackDeploy(stack, run);
   registerStackConfig(stack, run);
   registerList(stack, run);
@@ -114,7 +113,9 @@ function registerRemove(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-/** Removes services, then secrets, configs and networks of a stack; false when there was none, or something stays. */
+/**
+ * Removes a stack's services, then its secrets, configs and networks. False if it does not exist or something remains.
+ */
 export async function removeStack(
   cli: CliEnv,
   api: ApiConnection,
@@ -156,12 +157,12 @@ export async function removeStack(
   return isWhole;
 }
 
-/** Time tasks are given to let go of a network, secret or config, and their service once they are gone. */
+/** How long to retry removing a network, secret or config: while the stack has tasks, and after the last is gone. */
 const RELEASE_MS = 60_000;
 const LAST_RELEASE_MS = 2_000;
 const RETRY_MS = 250;
 
-/** Does `work`, which is refused as long as tasks that still stop hold on to what they use. */
+/** Retries `work` while it fails because stopping tasks still use the object. */
 async function untilFree(
   cli: CliEnv,
   api: ApiConnection,
@@ -178,7 +179,7 @@ async function untilFree(
       if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return;
       const now = cli.clock.monotonicMs();
       if (!isInUse || now > deadline) throw error;
-      // What is in use without them is so by others.
+      // With the stack's tasks gone, a lasting conflict means that something else uses the object.
       if (await isGone(cli, api, stack)) deadline = Math.min(deadline, now + LAST_RELEASE_MS);
       await sleep(cli.clock, RETRY_MS, cli.interrupt);
     }

@@ -258,7 +258,7 @@ describe('--detach', () => {
   it('refuses a folder in which a daemon answers', async () => {
     const { exitCode, stderr } = await new TestCli().run('daemon', '-d');
     assert.equal(exitCode, 1);
-    assert.match(stderr, /a daemon already runs with the data folder/);
+    assert.match(stderr, /a daemon is already running with the data directory/);
     for (const flags of [['-d'], []]) {
       const cli = new TestCli();
       cli.startNode = () => Promise.reject(new SwarmdError('LOCKED', 'the folder is in use'));
