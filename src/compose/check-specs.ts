@@ -1,11 +1,14 @@
-/** What a stack asks for against the rules of the managers, while file and line are known. */
+/** Runs the managers' validation on a stack's specs early, while errors can still name a file and line. */
 import type { Result } from '../base/result.ts';
 import type { TaskSpec } from '../model/spec.ts';
 import { composeError } from './compose-error.ts';
 import { firstProblem } from './field-names.ts';
 import type { MappingEntry, MappingNode, YamlNode } from './yaml/tree.ts';
 
-/** Throws for the first problem of the object at `path`, at the nearest key there is of it. `task`: that of a service. */
+/**
+ * Throws the first validation error of the object at `path`, at the closest key in the file. `task` is set for a
+ * service.
+ */
 export function checkSpec(
   read: Result<unknown>,
   root: MappingNode,
@@ -13,7 +16,7 @@ export function checkSpec(
   task?: TaskSpec,
 ): void {
   if (read.ok) return;
-  // Only the fields of services are far from their keys.
+  // Only services have spec fields whose names differ from their compose keys.
   const { key, problem } =
     path[0] === 'services' ? firstProblem(read.reason, task) : { key: '', problem: read.reason };
   let mark = root.mark;

@@ -1,26 +1,27 @@
 /**
- * All mistakes of compose files in one go. The readers stop at the first; what is at fault is then taken out of the
- * files' trees, and everything is read again.
+ * Error recovery: reports all errors in compose files at once. The readers throw at the first error, so the invalid
+ * node is removed from the tree, or replaced with a placeholder, and the files are read again.
  *
- * Invariant: what is only wrong because something was taken out is not told. Rather is a mistake left for the next time.
+ * Invariant: an error that only the recovery caused is never reported, even if that hides a real one until the next
+ * run.
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { MappingEntry, MappingNode, Mark, ScalarNode, YamlNode } from './yaml/tree.ts';
 
-/** Mistakes of compose files told at once. */
+/** Maximum number of distinct errors reported at once. */
 export const ERRORS_MAX = 20;
-/** Characters of compose files read for further mistakes, each time anew: 20 times 50 kB. */
+/** Budget for reading the files again, in characters: 20 passes over 50 kB. */
 export const REREADS_MAX = 1_000_000;
-/** Each time a place is at fault again more is taken out there, at last all of it. */
+/** Recovery attempts per location. Each removes more of the node; the last removes all of it. */
 const TRIES_MAX = 3;
 
-/** What was found so far, by place ({@link placeOf}). */
+/** The errors found so far, keyed by source location. */
 export interface CollectedErrors {
-  /** How often the place was at fault. */
+  /** Number of errors at each location. */
   readonly times: Map<string, number>;
-  /** The key that a mistyped one stands for. */
+  /** The correction of each mistyped key. */
   readonly meant: Map<string, string>;
-  /** Mappings that lack something by now: that they do is no news. */
+  /** Mappings from which the recovery removed a key; errors about them are suppressed. */
   readonly holes: Set<string>;
   /** Characters read so far. */
   charactersRead: number;
@@ -30,7 +31,7 @@ function placeOf({ file, line, column, isKey }: Partial<Mark>): string {
   return `${file}:${line}:${column}${isKey === true ? ' key' : ''}`;
 }
 
-/** What `read` gives, or one error with all mistakes that it meets. */
+/** Returns the result of `read`, or throws one error that lists all errors found. */
 export function readCollectingErrors<T>(read: (faults: CollectedErrors) => T): T {
   const faults: CollectedErrors = { times: new Map(), meant: new Map(), holes: new Set(), charactersRead: 0 };
   const mistakes: SwarmdError[] = [];
@@ -43,7 +44,7 @@ export function readCollectingErrors<T>(read: (faults: CollectedErrors) => T): T
     const place = placeOf(result.details);
     const times = faults.times.get(place) ?? 0;
     if (times === 0 && !faults.holes.has(place)) mistakes.push(result);
-    // An error without a place is none of a file: nothing can be taken out.
+    // An error without a location has no node to remove.
     if (!('line' in result.details) || times === TRIES_MAX) throw allOf(mistakes);
     const reasons = new Set(mistakes.map(reasonOf));
     if (reasons.size === ERRORS_MAX || faults.charactersRead > REREADS_MAX)
@@ -66,7 +67,7 @@ function attempt<T>(
   }
 }
 
-/** One error with all of them: in the order of the files, each reason once in a file, with the lines it holds for. */
+/** Combines errors in file and line order. A reason that repeats within a file is listed once, with its other lines. */
 function allOf(mistakes: readonly SwarmdError[], ...notes: readonly string[]): SwarmdError {
   const [first] = mistakes as readonly [SwarmdError, ...SwarmdError[]];
   if (mistakes.length === 1 && notes.length === 0) return first;
@@ -85,34 +86,34 @@ function allOf(mistakes: readonly SwarmdError[], ...notes: readonly string[]): S
   const message =
     lines.length === 1
       ? [...lines, ...notes].join('\n')
-      : `${lines.length} mistakes in the files:\n  ${[...lines, ...notes].join('\n  ')}`;
+      : `${lines.length} errors in the files:\n  ${[...lines, ...notes].join('\n  ')}`;
   return new SwarmdError(first.code, message, { details: first.details });
 }
 
-/** The file, and what is wrong there without line and key: the same reason is one mistake. */
+/** Deduplication key of an error: its file and its message without line and key. */
 function reasonOf({ message, details }: SwarmdError): string {
   return `${String(details['file'])} ${/^[^\n]*?:\d+: [^\s:]+: (.*)$/s.exec(message)?.[1] ?? message}`;
 }
 
-/** Whether something at this place was at fault. */
+/** Whether an error was found at this location. */
 export function isErrorSite(faults: CollectedErrors, mark: Mark): boolean {
   return faults.times.has(placeOf(mark));
 }
 
-/** Marks an item of a list that is at fault: readers pass over it, so that the others keep their numbers. */
+/** Tag of an invalid list item. Readers skip it, and the other items keep their indexes. */
 const FAULTY = '!faulty';
 
-/** Whether readers are to pass over the item of a list. */
+/** Whether readers must skip this list item. */
 export function containsError(item: YamlNode): boolean {
   return item.tag === FAULTY;
 }
 
-/** The tree of a file without what is at fault in it. */
+/** The file's tree with its invalid nodes removed or replaced. */
 export function withoutErrorSites(root: YamlNode, faults: CollectedErrors): YamlNode {
   return faults.times.size === 0 ? root : pruned(root, [], null, faults);
 }
 
-/** `path` are the keys that lead to the node, `holder` is where the last of them stands. */
+/** `path` holds the keys that lead to `node`, and `holder` is the location of the last one. */
 function pruned(
   node: YamlNode,
   path: readonly string[],
@@ -151,10 +152,7 @@ function isService(path: readonly string[]): boolean {
   return path.length === 2 && path[0] === 'services';
 }
 
-/**
- * What takes the place of a value at fault: something that is right where others rely on it or nothing may be missing.
- * Null: it is taken out.
- */
+/** A valid placeholder for an invalid value that is required or referenced elsewhere; null to remove the value. */
 function instead(value: YamlNode, path: readonly string[], times: number): YamlNode | null {
   const { mark } = value;
   const [section = '', , key = ''] = path;
@@ -175,12 +173,12 @@ function instead(value: YamlNode, path: readonly string[], times: number): YamlN
   }
 }
 
-/** Their objects are named by services. */
+/** Top-level sections whose entries services refer to. */
 const SECTIONS: ReadonlySet<string> = new Set(['networks', 'volumes', 'secrets', 'configs']);
-/** A service needs one of them, depending on its runtime. */
+/** A service needs one of these keys, depending on its runtime. */
 const ESSENTIAL: readonly string[] = ['image', 'command', 'entrypoint'];
 
-/** The service with all that it may need. */
+/** The service with placeholders for the keys that it may require. */
 function completed(service: YamlNode): MappingNode {
   const { mark } = service;
   const whole = mappingOf({ image: plain('x', mark), command: plain('x', mark) }, mark);
@@ -189,7 +187,7 @@ function completed(service: YamlNode): MappingNode {
     : whole;
 }
 
-/** `[a, b]` or `a` where objects are to be declared. */
+/** Placeholder declarations for a section that was written as `[a, b]` or `a` instead of a mapping. */
 function namesIn(node: YamlNode): [string, YamlNode][] {
   const names = node.kind === 'sequence' ? node.items : [node];
   return names.flatMap((name) =>

@@ -1,4 +1,4 @@
-/** Errors and warnings about compose files: always with the file, the line and what to do. */
+/** Errors about compose files. Each names the file and line. */
 import { escapeValue } from '../base/control-characters.ts';
 import { SwarmdError } from '../base/errors.ts';
 import { nearestName } from '../base/nearest-name.ts';
@@ -10,7 +10,7 @@ interface MarkLike {
   readonly isKey?: true;
 }
 
-/** An error of code COMPOSE whose message starts with `file:line:`. `meant`: the key that a mistyped one stands for. */
+/** A COMPOSE error whose message starts with `file:line:`. `meant` is the correction of a mistyped key. */
 export function composeError(
   mark: MarkLike,
   message: string,
@@ -22,7 +22,7 @@ export function composeError(
   });
 }
 
-/** `did you mean "x"?` with a leading space, or '' when nothing is near. */
+/** ` Did you mean "x"?` with a leading space, or '' if no name is similar. */
 export function didYouMean(given: string, known: Iterable<string>): string {
   const near = nearestName(given, known);
   return near === null ? '' : ` Did you mean "${near}"?`;

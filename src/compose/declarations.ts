@@ -30,9 +30,9 @@ export interface DeclaredNetwork extends NamedObject {
 /** A declared secret or config and, unless external, what to create. */
 export interface DeclaredPayload extends NamedObject {
   readonly spec?: SecretSpec & ConfigSpec;
-  /** `compose.yml:12: configs.app` */
+  /** Where it is declared, such as `compose.yml:12: configs.app`. */
   readonly place: string;
-  /** The file gives its name in the cluster, which others may rely on. */
+  /** Whether the file sets `name`, which others may rely on. */
   readonly isNamed: boolean;
 }
 
@@ -75,7 +75,7 @@ function readNaming(key: string, node: MappingNode, path: string, context: LoadC
 function warnOfExternalKeys(node: MappingNode, path: string, context: LoadContext): void {
   for (const [key, entry] of node.entries) {
     if (key === 'external' || key === 'name' || key.startsWith('x-')) continue;
-    warn(context.warnings, entry.mark, `${path}.${key}`, 'ignored: the object is external, made elsewhere');
+    warn(context.warnings, entry.mark, `${path}.${key}`, 'ignored: the object is external');
   }
 }
 
@@ -123,7 +123,7 @@ function readNetwork(name: string, node: MappingNode, path: string, context: Loa
 
 type Addressing = Pick<NetworkSpec, 'subnet' | 'gateway' | 'ipRange' | 'subnet6'>;
 
-/** One subnet of each version of IP. */
+/** Reads `ipam`: at most one subnet per IP version. */
 function readAddressing(node: YamlNode, path: string, context: LoadContext): Addressing {
   const ipam = mapping(node, path);
   checkKeys(ipam, path, ipamKeys, context.warnings);
@@ -140,7 +140,7 @@ function readAddressing(node: YamlNode, path: string, context: LoadContext): Add
         context.warnings,
         item.mark,
         at,
-        'a network has one subnet for IPv4 and one for IPv6; this one is left out',
+        'a network has one subnet for IPv4 and one for IPv6; this one is ignored',
       );
       continue;
     }
@@ -151,7 +151,7 @@ function readAddressing(node: YamlNode, path: string, context: LoadContext): Add
         context.warnings,
         item.mark,
         at,
-        'in IPv6 only the subnet is used: addresses follow those of IPv4',
+        'only the subnet is used for IPv6: addresses are derived from the IPv4 ones',
       );
     }
     addressing = {
@@ -162,7 +162,7 @@ function readAddressing(node: YamlNode, path: string, context: LoadContext): Add
   return addressing;
 }
 
-/** The network of services that name none. */
+/** The network of services that list none. */
 export function defaultNetwork(stack: string): NetworkSpec {
   return {
     name: `${stack}_default`,
@@ -190,7 +190,7 @@ export function readVolumes(root: MappingNode, context: LoadContext): Map<string
   });
 }
 
-/** Top-level `secrets` or `configs`, their files read. */
+/** Reads top-level `secrets` or `configs`, including the content of their files. */
 export function readPayloads(
   root: MappingNode,
   section: 'secrets' | 'configs',

@@ -1,8 +1,8 @@
 /**
- * A stack's plan against what the cluster has of it: what to create, update, leave and (with prune) remove.
+ * Compares a stack's plan with the cluster to decide what to create, update, keep and prune.
  *
- * Invariants: services are compared as the managers store them, with ids; an object is only ever removed when it
- * carries the stack's label.
+ * - Services are compared in the form that the managers store, with ids instead of names.
+ * - An object is removed only if it has the stack's label.
  */
 import { keepScaledReplicas } from '../model/autoscale.ts';
 import { isPredefinedNetwork } from '../model/network/predefined-networks.ts';
@@ -14,7 +14,7 @@ import type { StackPlan } from './load-stack.ts';
 import { STACK_IMAGE_LABEL } from './service/service.ts';
 import { keyOf } from './field-names.ts';
 
-/** What the cluster has: every object, of this stack or not (names are unique in the cluster). */
+/** All objects in the cluster, not only the stack's, because names are unique cluster-wide. */
 export interface ExistingObjects {
   readonly services: readonly Service[];
   readonly networks: readonly Network[];
@@ -27,13 +27,13 @@ export type ServiceChange =
   | { readonly kind: 'update'; readonly spec: ServiceSpec; readonly existing: Service }
   | { readonly kind: 'unchanged'; readonly spec: ServiceSpec; readonly existing: Service };
 
-/** Objects to make before services, and reasons the stack cannot be deployed as it is. */
+/** Objects to create before the services, and reasons why the stack cannot be deployed. */
 export interface Prerequisites {
   readonly networks: readonly NetworkSpec[];
   readonly secrets: readonly SecretSpec[];
   readonly configs: readonly ConfigSpec[];
   readonly problems: readonly string[];
-  /** Differences that are left as they are, because the object cannot change. */
+  /** Warnings about differences that are ignored because the object is immutable. */
   readonly notes: readonly string[];
 }
 
@@ -60,16 +60,16 @@ export function planPrerequisites(plan: StackPlan, existing: ExistingObjects): P
     if (isPredefinedNetwork(found.spec, spec)) return false;
     if (found.spec.labels[STACK_LABEL] !== plan.name) {
       problems.push(
-        `network with name ${spec.name} already exists but is not of this stack; declare it \`external: true\``,
+        `network with name ${spec.name} already exists but does not belong to this stack; declare it \`external: true\``,
       );
     } else if (!sameNetwork(found.spec, spec)) {
       notes.push(
-        `network ${spec.name} has other options than the file; remove the stack and deploy it again to change them`,
+        `network ${spec.name} has different options than in the file; remove the stack and deploy it again to change them`,
       );
     }
     return false;
   });
-  // Lists leave payloads out: the managers compare them.
+  // Listings omit the data, so only names are compared here; the managers compare content.
   const isNew = (objects: readonly (Secret | Config)[]): ((spec: SecretSpec | ConfigSpec) => boolean) => {
     const names = new Set(objects.map(({ spec }) => spec.name));
     return ({ name }) => !names.has(name);
@@ -79,7 +79,7 @@ export function planPrerequisites(plan: StackPlan, existing: ExistingObjects): P
   return { networks, secrets, configs, problems, notes };
 }
 
-/** Says that a secret or config of the plan exists with other content, and which name to give the new one. */
+/** The error for a secret or config that exists with different content; suggests an unused name. */
 export function contentChanged(
   plan: StackPlan,
   kind: 'secrets' | 'configs',
@@ -92,7 +92,7 @@ export function contentChanged(
   let next = digits === undefined ? 2 : Number(digits) + 1;
   const free = (): string => `${stem}${digits === undefined ? '_' : ''}${next}`;
   while (taken.has(free())) next++;
-  return `${plan.declaredAt[kind].get(name)}: ${one} ${name} exists with other content, and ${kind} never change; give the new one a name of its own here, such as \`name: ${free()}\``;
+  return `${plan.declaredAt[kind].get(name)}: ${one} ${name} exists with different content, and ${kind} are immutable; choose a new name here, such as \`name: ${free()}\``;
 }
 
 function sameNetwork(found: NetworkSpec, wanted: NetworkSpec): boolean {
@@ -105,7 +105,7 @@ function sameNetwork(found: NetworkSpec, wanted: NetworkSpec): boolean {
   return sameValue(shape(found), shape(wanted));
 }
 
-/** Each service of the plan with what to do; `problems` names what its spec needs and does not exist. */
+/** The action for each service of the plan, and `problems` such as missing references or name conflicts. */
 export function planServices(
   plan: StackPlan,
   existing: readonly Service[],
@@ -125,7 +125,7 @@ export function planServices(
       continue;
     }
     if (found.spec.labels[STACK_LABEL] !== plan.name) {
-      problems.push(`service ${named.name} already exists but is not of this stack; rename one of them`);
+      problems.push(`service ${named.name} already exists but does not belong to this stack; rename one of them`);
       continue;
     }
     const [was, is] = [found.spec.mode.kind, named.mode.kind];
@@ -135,9 +135,9 @@ export function planServices(
       );
       continue;
     }
-    // The force counter is the cluster's own: a deploy neither resets nor needs it.
+    // Keep the force-update counter: a deployment neither resets nor increments it.
     const task = { ...resolved.value.task, forceUpdate: found.spec.task.forceUpdate };
-    // Nor is it a change that a Docker client wrote the service last.
+    // Keep the fields stored for Docker clients, so that they do not count as a change.
     const { dockerEcho } = found.spec;
     const echo = dockerEcho === undefined ? {} : { dockerEcho };
     const spec = keepScaledReplicas({ ...resolved.value, task, ...echo }, found.spec);
@@ -146,14 +146,14 @@ export function planServices(
   return { changes, problems };
 }
 
-/** Keys of the compose file whose settings differ between two specs of a service. Never values: they may be secret. */
+/** The compose keys whose settings differ between two specs. Values are never returned: they may be secret. */
 export function changedKeys(before: ServiceSpec, after: ServiceSpec): readonly string[] {
   // This label only repeats the image.
   const paths = differences(before, after, '').filter((path) => path !== `labels.${STACK_IMAGE_LABEL}`);
   return [...new Set(paths.map(keyOf))].toSorted();
 }
 
-/** Paths at which two values differ, as deep as both are objects. */
+/** The paths at which two values differ, descending while both are objects. */
 function differences(a: unknown, b: unknown, path: string): string[] {
   if (sameValue(a, b)) return [];
   if (!isObject(a) || !isObject(b)) return [path];
@@ -178,7 +178,7 @@ export function servicesToPrune(plan: StackPlan, existing: readonly Service[]): 
   );
 }
 
-/** Whether two JSON values are equal, whatever the order of keys; members of value undefined count as absent. */
+/** Deep equality of JSON values, ignoring key order and undefined members. */
 export function sameValue(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;

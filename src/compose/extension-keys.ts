@@ -1,12 +1,12 @@
 /**
- * swarmd's own keys in compose files. Other readers pass over keys that begin with `x-`, so what is mistyped or stands in
- * the wrong place would have no effect without a word.
+ * Warnings about swarmd's extension keys. Unknown `x-` keys are valid in compose files, so a mistyped or misplaced one
+ * would otherwise be ignored silently.
  */
 import { nearestName } from '../base/nearest-name.ts';
 import type { KeyTable } from './yaml/reader.ts';
 import { deployKeys, placementKeys, portKeys, rootKeys, serviceKeys } from './service/keys.ts';
 
-/** The keys of each mapping that has some, and how the mapping is called below its service. */
+/** For each mapping with extensions: its key table, its path below the service, and its extension keys. */
 const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
   [serviceKeys, '', ['x-api-access', 'x-artifacts', 'x-init-containers', 'x-probes', 'x-sidecars']],
   [
@@ -22,9 +22,9 @@ const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [
   [portKeys, 'ports[].', ['x-proxy-protocol']],
 ];
 
-/** Why the extension `key` of a mapping with the keys of `table` has no effect; null: it has one, or is not ours. */
+/** Why extension `key` has no effect in a mapping of `table`; null if it has one or is not swarmd's. */
 export function extensionWarning(table: KeyTable, key: string): string | null {
-  // Its extensions are fragments, which authors name as they like.
+  // Top-level extensions are YAML fragments with arbitrary names.
   if (table === rootKeys) return null;
   const names = PLACES.flatMap(([, , keys]) => keys.map((own) => own.slice(2)));
   const meant = `x-${nearestName(key.slice(2), names)}`;

@@ -1,7 +1,6 @@
 /**
- * PURE: what users typed for the fields of a spec, so that a refusal names the flag or the key and not the field.
- *
- * Invariant: a field that is not in the table keeps its name.
+ * Maps spec fields to the flags and compose keys that set them, so that validation errors use the names that the user
+ * typed. A field that is not in the table keeps its name.
  */
 
 import type { TaskSpec } from '../model/spec.ts';
@@ -9,13 +8,13 @@ import { formatDuration } from '../model/quantities.ts';
 
 interface TypedNames {
   readonly flag?: string;
-  /** Below the service of a compose file. */
+  /** Path below a service in a compose file. */
   readonly key?: string;
 }
 
 const both = (flag: string, key: string): TypedNames => ({ flag, key });
 
-/** By the beginning of the field's path, without positions in lists. */
+/** Keyed by a prefix of the field's path, without list indexes. */
 const NAMES: Readonly<Record<string, TypedNames>> = {
   name: { flag: 'name' },
   labels: both('label', 'deploy.labels'),
@@ -105,7 +104,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   'task.container.probes.startup': both('startup-probe', 'x-probes.startup'),
   'task.container.probes.readiness': both('readiness-probe', 'x-probes.readiness'),
   'task.container.probes.liveness': both('liveness-probe', 'x-probes.liveness'),
-  // Of a cluster and of a network.
+  // Fields of cluster and network specs.
   taskHistoryLimit: { flag: 'task-history-limit' },
   heartbeatMs: { flag: 'dispatcher-heartbeat' },
   certificateLifeMs: { flag: 'cert-expiry' },
@@ -116,7 +115,7 @@ const NAMES: Readonly<Record<string, TypedNames>> = {
   gateway: { flag: 'gateway' },
 };
 
-/** A field at the beginning of a problem, and the problem up to the next one. */
+/** Matches the field path that starts each problem in a validation error. */
 const PROBLEM = /(^|; )([a-z]\w*(?:\.[\w-]+|\[\d+\])*): /g;
 
 function namesOf(path: string): TypedNames | undefined {
@@ -131,7 +130,9 @@ export function keyOf(path: string): string {
   return namesOf(path)?.key ?? path.replace(/^task\.(?:container\.)?/, '');
 }
 
-/** `x-sidecars.proxy.volumes` for a field of that container; undefined for one of no init container or sidecar. */
+/**
+ * The compose key of an init container's or sidecar's field, such as `x-sidecars.proxy.volumes`; undefined for others.
+ */
 function podKeyOf(field: string, task: TaskSpec | undefined): string | undefined {
   const [, list, index, rest] = /^task\.(initContainers|sidecars)\[(\d+)\](.*)$/.exec(field) ?? [];
   const name = task?.[list as 'initContainers' | 'sidecars']?.[Number(index)]?.name;
@@ -140,7 +141,7 @@ function podKeyOf(field: string, task: TaskSpec | undefined): string | undefined
   return `${keyOf(field)}.${name}${own}`;
 }
 
-/** The range of a time, in milliseconds. */
+/** Matches a range error about a duration in milliseconds. */
 const TIME_RANGE = /(Ms: expected )a (?:whole )?number from (\d+) to (\d+), not number ([\d.]+)/g;
 
 function withTypedTimes(reason: string): string {
@@ -151,8 +152,8 @@ function withTypedTimes(reason: string): string {
 }
 
 /**
- * A refusal of a spec with the flags that set its fields, and times as they are typed. `has` says which flags the command
- * has: on an update that of a list ends with `-add`. Without one that fits, the field keeps its name.
+ * Rewrites a validation error to use flag names and readable durations. `has` tests whether the command has a flag: on
+ * `update`, list flags end with `-add`. A field without a matching flag keeps its name.
  */
 export function withFlags(reason: string, has: (flag: string) => boolean): string {
   return withTypedTimes(reason).replace(PROBLEM, (_whole, before: string, path: string) => {
@@ -162,7 +163,7 @@ export function withFlags(reason: string, has: (flag: string) => boolean): strin
   });
 }
 
-/** The first problem of a refused spec: the key of a service in a compose file that it is about, '' for none, and what it is. */
+/** The first problem in a validation error, and the service's compose key that it concerns ('' if none). */
 export function firstProblem(
   reason: string,
   task?: TaskSpec,

@@ -1,9 +1,10 @@
 /**
- * Versions of a stack's secrets and configs. They never change, so other content is another object: `shop_site`, then
+ * Versions of a stack's secrets and configs. They are immutable, so new content becomes a new object: `shop_site`, then
  * `shop_site.v2` (ADR 23).
  *
- * Invariants: only objects of the stack count as versions; a name says nothing of the content; what a service, its
- * rollback or a task that lives could need is never superseded.
+ * - Only objects of the stack count as versions.
+ * - A name reveals nothing about the content.
+ * - A version that a service, its rollback or a live task could need is never superseded.
  */
 import { configIdsOf, secretIdsOf } from '../model/file-references.ts';
 import { type Config, type Secret, type Service, STACK_LABEL, type Task } from '../model/objects.ts';
@@ -17,14 +18,14 @@ export const fileKinds = ['secret', 'config'] as const;
 export type FileKind = (typeof fileKinds)[number];
 export type FileObject = Secret | Config;
 
-/** Which version of `name` the object is called as; 0: none. */
+/** The version number that the object's name encodes for `name`; 0 if it is unrelated. */
 function versionOf(name: string, { spec }: FileObject): number {
   if (spec.name === name) return 1;
   const [, stem, digits] = /^(.*)\.v([1-9]\d{0,8})$/.exec(spec.name) ?? [];
   return stem === name ? Number(digits) : 0;
 }
 
-/** The versions of what the plan calls `name`, the newest first. `existing`: objects of its kind. */
+/** The versions of the plan's object `name` among `existing`, newest first. */
 export function versionsOf(
   plan: StackPlan,
   kind: FileKind,
@@ -39,13 +40,13 @@ export function versionsOf(
     .sort((a, b) => versionOf(name, b) - versionOf(name, a));
 }
 
-/** The name of a new version of `name`: after all that there are, whoever made them. */
+/** The name of the next version of `name`, above all existing ones, including those of other stacks. */
 export function nextVersion(name: string, existing: readonly FileObject[]): string {
   const last = existing.reduce((most, object) => Math.max(most, versionOf(name, object)), 0);
   return last === 0 ? name : `${name}.v${last + 1}`;
 }
 
-/** The plan with another name for one secret or config. Tasks see it at the same path. */
+/** Renames one secret or config throughout the plan. Its path inside tasks does not change. */
 export function withFileName(plan: StackPlan, kind: FileKind, from: string, to: string): StackPlan {
   if (from === to) return plan;
   const renamed = (container: ContainerSpec): ContainerSpec =>

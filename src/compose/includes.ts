@@ -1,8 +1,9 @@
 /**
- * Services taken from other files: `extends` and top-level `include`.
+ * Resolves `extends` and top-level `include`.
  *
- * Invariants: relative paths in another file count from its folder; a service that extends itself is an error; what is
- * included never replaces what is there.
+ * - Relative paths in another file are resolved against that file's directory.
+ * - A cycle of `extends` is an error.
+ * - An included object never replaces an existing one.
  */
 import { Buffer } from 'node:buffer';
 import { dirname } from 'node:path/posix';
@@ -19,21 +20,21 @@ import type { Lookup } from './substitute.ts';
 import { parseVariables } from './variables-file.ts';
 import { parseYaml, type MappingEntry, type MappingNode, type Mark, type YamlNode } from './yaml/tree.ts';
 
-/** What is needed to read further files. */
+/** The dependencies for reading referenced files. */
 export interface FileReader {
   readonly readFile: ReadFile;
   readonly environment: Lookup;
   readonly warnings: Warnings;
-  /** What was found at fault before, and is left out now. */
+  /** Errors from earlier passes, whose nodes are skipped. */
   readonly faults: CollectedErrors;
   readonly directory: string;
   readonly home: string | undefined;
 }
 
-/** Files that include one another at most this deep. */
+/** Maximum nesting of `include` and `extends`. */
 const DEPTH_MAX = 20;
 
-/** A file's tree with its variables and its `extends` filled in. */
+/** Parses a file, interpolates its variables and resolves its `extends`. */
 export function readTreeOf(file: string, content: string, reader: FileReader): MappingNode {
   const start = { file, line: 1, column: 1 };
   const tree = parseWithoutFaults(file, content, reader);
@@ -76,7 +77,7 @@ function extended(root: MappingNode, file: string, reader: FileReader): MappingN
   return withEntries(root, [['services', { mark: services.mark, value: node }]]);
 }
 
-/** The service over what it extends; `chain` holds what is being extended already. */
+/** Merges a service over the one that it extends. `chain` lists the services being resolved, to detect cycles. */
 function extendedService(
   name: string,
   service: YamlNode,
@@ -105,7 +106,7 @@ function extendedService(
   if (found === undefined) {
     const where = path === undefined ? '' : ` in ${path}`;
     const near = didYouMean(base, servicesOf(other).keys());
-    throw composeError(from.mark, `${at}: there is no service "${base}"${where}.${near}`);
+    throw composeError(from.mark, `${at}: no such service "${base}"${where}.${near}`);
   }
   const inner = path === undefined ? reader : { ...reader, directory: dirname(path) };
   const whole = extendedService(base, found.value, other, [...chain, key], inner);
@@ -115,15 +116,15 @@ function extendedService(
   return mergeService(rebased, { ...service, entries }, name);
 }
 
-/** Another file's tree, its services as they stand there. */
+/** Parses and interpolates another file without resolving its `extends`. */
 function parseOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode {
   const content = parsed(reader.readFile(path), mark, at);
   const tree = parseWithoutFaults(path, Buffer.from(content).toString('utf8'), reader);
-  if (tree?.kind !== 'mapping') throw composeError(mark, `${at}: ${path} holds no services`);
+  if (tree?.kind !== 'mapping') throw composeError(mark, `${at}: ${path} contains no services`);
   return interpolateTree(tree, reader.environment, reader.warnings) as MappingNode;
 }
 
-/** The file with what it includes. */
+/** Merges the included files into `root`. */
 export function withIncluded(root: MappingNode, reader: FileReader, depth = 0): MappingNode {
   const node = get(root, 'include');
   if (node === undefined) return root;
@@ -133,8 +134,8 @@ export function withIncluded(root: MappingNode, reader: FileReader, depth = 0): 
   if (node.kind !== 'sequence') throw composeError(node.mark, '`include` must be a list of files');
   if (depth > DEPTH_MAX) throw composeError(node.mark, '`include`: the files include one another');
   node.items.forEach((item, i) => {
-    // It was told of; without what it declares, all that uses it would look wrong, too.
-    if (containsError(item)) throw composeError(item.mark, `include[${i}] is at fault`);
+    // Already reported. Stop here: without the file's declarations, every use of them would be an error too.
+    if (containsError(item)) throw composeError(item.mark, `include[${i}] is invalid`);
     result = joined(result, readIncluded(item, `include[${i}]`, reader, depth));
   });
   return result;
@@ -156,7 +157,7 @@ function readIncluded(item: YamlNode, at: string, reader: FileReader, depth: num
       variables.set(name, value);
     }
   }
-  // The caller's own environment wins over the included file's.
+  // The caller's environment takes precedence over the include's `env_file`.
   const environment: Lookup = (name) => reader.environment(name) ?? variables.get(name);
   const inner = { ...reader, environment, directory };
   const merged = paths
@@ -167,7 +168,7 @@ function readIncluded(item: YamlNode, at: string, reader: FileReader, depth: num
 
 const SECTIONS = ['services', 'networks', 'volumes', 'secrets', 'configs'];
 
-/** Both files' objects; the same name in both is an error. */
+/** Adds the included file's objects to `root`; a duplicate name is an error. */
 function joined(root: MappingNode, included: MappingNode): MappingNode {
   const changes: [string, MappingEntry][] = [];
   for (const section of SECTIONS) {

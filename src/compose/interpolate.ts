@@ -1,10 +1,10 @@
-/** Variables in the values of a compose file. Keys, `version` and extension fields (`x-…`) stay as they are. */
+/** Interpolates variables in the values of a compose file. Keys, `version` and top-level `x-` fields are skipped. */
 import { composeError } from './compose-error.ts';
 import { warn, type Warnings } from './yaml/reader.ts';
 import { substitute, type Lookup } from './substitute.ts';
 import type { MappingEntry, YamlNode } from './yaml/tree.ts';
 
-/** The tree with its variables replaced. A replaced value is a text; readers accept texts for numbers. */
+/** The tree with its variables replaced. Results are strings, which the readers also accept for numbers. */
 export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnings): YamlNode {
   const warned = new Set<string>();
   const visit = (node: YamlNode, path: string): YamlNode => {
@@ -26,7 +26,7 @@ export function interpolateTree(root: YamlNode, lookup: Lookup, warnings: Warnin
     for (const name of result.value.unset) {
       if (warned.has(name)) continue;
       warned.add(name);
-      warn(warnings, node.mark, path, `the variable ${name} is not set; an empty text takes its place`);
+      warn(warnings, node.mark, path, `the variable ${name} is not set; using an empty string`);
     }
     return { ...node, value: result.value.text, text: result.value.text };
   };

@@ -1,4 +1,4 @@
-/** What the parts of the compose loader share while one stack is read. */
+/** State that the parts of the compose loader share while reading one stack. */
 import type { Result } from '../base/result.ts';
 import type { Lookup } from './substitute.ts';
 import type { Warnings } from './yaml/reader.ts';
@@ -29,7 +29,7 @@ export interface LoadContext {
   readonly warnings: Warnings;
   readonly environment: Lookup;
   readonly readFile: ReadFile;
-  /** Absolute folder of the first compose file: relative paths start there. */
+  /** Absolute directory of the first compose file; the base of relative paths. */
   readonly directory: string;
   readonly home: string | undefined;
 }

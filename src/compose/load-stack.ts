@@ -1,8 +1,8 @@
 /**
- * Compose files to a stack plan: parse, fill in variables, merge, convert.
+ * Converts compose files to a stack plan: parse, interpolate, merge, convert. It does no I/O: referenced files come
+ * from `readFile`, and variables from `environment`.
  *
- * Pure: files a compose file names come through `readFile`, variables through `environment`.
- * Invariant: every error names file, line and key; what a cluster cannot honour is a warning, never silent.
+ * Invariant: every error names the file, line and key, and a setting that a cluster cannot honor produces a warning.
  */
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
 import { SwarmdError } from '../base/errors.ts';
@@ -44,22 +44,22 @@ export interface StackSource {
 }
 
 export interface LoadStackInput {
-  /** Later files win. At least one. */
+  /** At least one file; later ones take precedence. */
   readonly sources: readonly StackSource[];
-  /** Stack name; null: the files' `name`. */
+  /** The stack's name; null to use the files' `name`. */
   readonly stack: string | null;
   readonly environment: Lookup;
   readonly readFile: ReadFile;
-  /** Absolute folder that relative paths start from: the first file's. */
+  /** Absolute directory of the first file; the base of relative paths. */
   readonly directory: string;
   readonly home: string | undefined;
 }
 
-/** What a stack consists of. Network targets, secret and config ids are names or empty until resolved. */
+/** The objects of a stack. Until `resolveSpec`, network targets are names, and secret and config ids are empty. */
 export interface StackPlan {
   readonly name: string;
   readonly services: readonly ServiceSpec[];
-  /** To create, in the order of first use. */
+  /** The networks to create. */
   readonly networks: readonly NetworkSpec[];
   readonly secrets: readonly SecretSpec[];
   readonly configs: readonly ConfigSpec[];
@@ -80,8 +80,8 @@ export interface StackPlan {
 }
 
 /**
- * Reads a stack. Throws SwarmdError COMPOSE, with all mistakes that can be found, and as `details.unset` the warnings of
- * variables that are not set: an empty text in their place may be the cause.
+ * Loads a stack. Throws a COMPOSE error that lists all errors found. Its `details.unset` holds the warnings about unset
+ * variables, whose empty values may be the cause.
  */
 export function loadStack(input: LoadStackInput): StackPlan {
   const all: Warnings = [];
@@ -138,7 +138,7 @@ function readStack(input: LoadStackInput, faults: CollectedErrors, warnings: War
     network.spec === undefined ? [] : [network.spec],
   );
   if (!networks.has('default')) specs.push(fallback);
-  // What every node has is named as external, or by `network_mode`.
+  // Predefined node-local networks are referenced as external or through `network_mode`.
   const ofNodes = [...used].flatMap((name) =>
     specs.some((spec) => spec.name === name) ? [] : (predefinedNetwork(name) ?? []),
   );
@@ -177,7 +177,7 @@ function unnamed(payloads: ReadonlyMap<string, DeclaredPayload>): ReadonlySet<st
   return new Set([...payloads.values()].filter(({ isNamed }) => !isNamed).map(({ name }) => name));
 }
 
-/** These keep their names: a task finds its artifact under it. */
+/** Configs used as artifacts are not versioned, because tasks look them up by name. */
 function artifactConfigs(services: readonly ServiceSpec[]): ReadonlySet<string> {
   const artifacts = services.flatMap(({ task }) => task.container.artifacts ?? []);
   return new Set(artifacts.flatMap(({ source }) => /^config:(.*)$/.exec(source)?.[1] ?? []));
@@ -191,7 +191,7 @@ function externalNames(objects: ReadonlyMap<string, NamedObject>): string[] {
   return [...objects.values()].filter((object) => object.external).map((object) => object.name);
 }
 
-/** Parses, fills in and merges the files, and those they name, into one mapping. */
+/** Parses, interpolates and merges the files, including those that they reference, into one mapping. */
 export function readTree(input: LoadStackInput, warnings: Warnings, faults: CollectedErrors): MappingNode {
   const { readFile, environment, directory, home, sources } = input;
   const reader = { readFile, environment, directory, home, warnings, faults };
@@ -205,7 +205,7 @@ export function readTree(input: LoadStackInput, warnings: Warnings, faults: Coll
   return mapping(dropResets(withIncluded(mapping(merged, ''), reader)), '');
 }
 
-/** Accepts Compose file versions 3 and later ones, any way they are written; the Compose specification has none. */
+/** Accepts `version` 2.x, 3.x or none, as in the Compose specification. */
 function checkVersion(root: MappingNode): void {
   const node = get(root, 'version');
   if (node === undefined) return;
@@ -220,12 +220,12 @@ function checkVersion(root: MappingNode): void {
 function checkStackName(stack: string): void {
   if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(stack) && stack.length <= 63) return;
   if (stack === '') {
-    const ways = 'write it after the files (-c compose.yml NAME), or as `name:` into one of them';
+    const ways = 'pass it after the files (-c compose.yml NAME), or set `name:` in one of them';
     throw new SwarmdError('INVALID_ARGUMENT', `the stack has no name; ${ways}`);
   }
   throw new SwarmdError(
     'INVALID_ARGUMENT',
-    `"${stack}" is not a stack name; use up to 63 letters, digits, "-", "_" and ".", starting with a letter or digit`,
+    `invalid stack name "${stack}": use up to 63 letters, digits, "-", "_" and ".", starting with a letter or digit`,
   );
 }
 
@@ -245,7 +245,7 @@ function readServices(
     if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(name))
       throw composeError(
         entry.mark,
-        `services.${name}: a service name has letters, digits, "-" and "_" only`,
+        `services.${name}: a service name may contain only letters, digits, "-" and "_"`,
       );
     if (isNull(entry.value))
       throw composeError(entry.mark, `services.${name} is empty; it needs at least an \`image\``);

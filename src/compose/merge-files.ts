@@ -1,9 +1,12 @@
 /**
- * Several compose files as one: the later one wins, mappings merge, lists append.
+ * Merges compose files: later scalars win, mappings merge and lists append. Exceptions within a service:
  *
- * Exceptions, by key of a service: a command, entrypoint or health check test is replaced; environment, labels and
- * networks merge by name in either syntax; volumes merge by target, secrets and configs by source; logging is
- * replaced when the driver differs. `!reset` drops a key of the earlier file, `!override` replaces it whole.
+ * - `command`, `entrypoint` and a health check's `test` are replaced.
+ * - `environment`, `labels` and `networks` merge by name, in either syntax.
+ * - Volumes merge by target; secrets and configs by source.
+ * - `logging` is replaced if the driver differs.
+ *
+ * `!reset` drops a key of the earlier file, and `!override` replaces its whole value.
  */
 import { containsError } from './collect-errors.ts';
 import { podKeys } from './service/keys.ts';
@@ -35,7 +38,7 @@ export function mergeService(base: YamlNode, override: YamlNode, name: string): 
   return mergeNodes(base, override, ['services', name]);
 }
 
-/** Removes what the files marked `!reset`, after all were merged. */
+/** Removes the keys tagged `!reset`; call it after all files are merged. */
 export function dropResets(node: YamlNode): YamlNode {
   if (node.kind === 'sequence') return { ...node, items: node.items.map(dropResets) };
   if (node.kind === 'scalar') return node;
@@ -85,7 +88,7 @@ function mergeSequences(base: SequenceNode, override: SequenceNode, path: readon
   return { ...override, items };
 }
 
-/** What makes two entries of a list the same one: the text, the identifying member, or nothing else is equal. */
+/** The merge key of a list item: its text or its identifying member, or else its location, which is unique. */
 function identityOf(item: YamlNode, identity: string | undefined): string {
   if (item.kind === 'scalar') return identity === 'target' ? volumeTarget(item.text) : item.text;
   if (item.kind === 'mapping' && identity !== undefined) {

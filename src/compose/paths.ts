@@ -1,8 +1,8 @@
-/** Paths named in compose files, made absolute. */
+/** Resolves the paths in compose files. */
 import { isAbsolute, join } from 'node:path/posix';
 import type { LoadContext } from './load-context.ts';
 
-/** `./x` and `x` below the compose file's folder, `~/x` below the home folder. */
+/** Resolves `./x` and `x` against the compose file's directory, and `~/x` against the home directory. */
 export function absolutePath(context: Pick<LoadContext, 'directory' | 'home'>, path: string): string {
   if ((path === '~' || path.startsWith('~/')) && context.home !== undefined)
     return join(context.home, path.slice(1)).replace(/(.)\/+$/, '$1');

@@ -1,4 +1,4 @@
-/** Relative paths of another compose file, made absolute from its folder. */
+/** Makes the relative paths in an included or extended compose file absolute, against that file's directory. */
 import type { LoadContext } from './load-context.ts';
 import { absolutePath } from './paths.ts';
 import type { MappingEntry, MappingNode, YamlNode } from './yaml/tree.ts';
@@ -77,12 +77,12 @@ const service = members({
 const payloads = values(members({ file }));
 const root = members({ services: values(service), secrets: payloads, configs: payloads });
 
-/** A service of another file. */
+/** Rebases the paths of one service. */
 export function rebaseService(node: YamlNode, folder: Folder): YamlNode {
   return service(node, folder);
 }
 
-/** A whole other file. */
+/** Rebases the paths of a whole file. */
 export function rebaseFile(node: MappingNode, folder: Folder): MappingNode {
   return root(node, folder) as MappingNode;
 }

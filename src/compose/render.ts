@@ -1,16 +1,16 @@
-/** A stack's files as the one file they amount to. */
+/** Renders a stack's merged compose files as one file. */
 import * as yaml from 'js-yaml';
 import { readCollectingErrors } from './collect-errors.ts';
 import { readTree, type LoadStackInput } from './load-stack.ts';
 import type { Warnings } from './yaml/reader.ts';
 import type { YamlNode } from './yaml/tree.ts';
 
-/** Stands for `$` while variables are to be left alone; no file has this character of the private-use area. */
+/** Replaces `$` while interpolation is off. It is a private-use character, assumed not to occur in files. */
 const DOLLAR = '\uE024';
 
 /**
- * The files of a stack merged, with variables filled in unless `interpolate` is false, as compose text that means the
- * same: a `$` that is no variable is written `$$`.
+ * The merged files as equivalent compose text, interpolated unless `interpolate` is false. A literal `$` is written
+ * `$$`.
  */
 export function renderStack(input: LoadStackInput, interpolate: boolean, warnings: Warnings): string {
   const sources = interpolate

@@ -1,4 +1,4 @@
-/** Names in a stack's service specs replaced by the ids the cluster gave them. */
+/** Replaces the names of networks, secrets and configs in a service spec with their ids. */
 import { notFound } from '../base/errors.ts';
 import { ok, refuse, type Result } from '../base/result.ts';
 import type { ConfigId, NetworkId, SecretId } from '../model/ids.ts';
@@ -13,7 +13,7 @@ export interface IdsByName {
   readonly configs: ReadonlyMap<string, ConfigId>;
 }
 
-/** The spec with ids; a refusal names the object that does not exist. */
+/** The spec with ids; fails with the names of the objects that do not exist. */
 export function resolveSpec(spec: ServiceSpec, ids: IdsByName): Result<ServiceSpec> {
   const missing: string[] = [];
   const find = <Id extends string>(kind: string, map: ReadonlyMap<string, Id>, name: string): Id => {
@@ -32,7 +32,7 @@ export function resolveSpec(spec: ServiceSpec, ids: IdsByName): Result<ServiceSp
   return missing.length === 0 ? ok(resolved) : refuse(`service ${spec.name}: ${missing.join(' ')}`);
 }
 
-/** The container with every secret and config that it names replaced. An empty id stands for one that is not resolved yet. */
+/** Applies `change` to every secret and config reference of the container. An empty id means not yet resolved. */
 export function mapFiles(
   container: ContainerSpec,
   change: (kind: 'secret' | 'config', name: string) => { readonly name: string; readonly id: string },

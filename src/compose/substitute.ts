@@ -1,12 +1,12 @@
 /**
- * Variables in texts: `$X`, `${X}`, `${X:-default}`, `${X-default}`, `${X:?error}`, `${X?error}`, `${X:+other}`,
- * `${X+other}`, `$$`. Defaults, errors and alternatives may hold variables themselves.
+ * Variable substitution: `$X`, `${X}`, `${X:-default}`, `${X-default}`, `${X:?error}`, `${X?error}`, `${X:+other}`,
+ * `${X+other}` and `$$`. Operands may contain variables themselves.
  */
 import { ok, refuse, type Result } from '../base/result.ts';
 
 export type Lookup = (name: string) => string | undefined;
 
-/** What a text with variables becomes: the text, and the names it used that had neither value nor default. */
+/** The substituted text, and the variables in it that had neither a value nor a default. */
 export interface Substitution {
   readonly text: string;
   readonly unset: readonly string[];
@@ -14,7 +14,7 @@ export interface Substitution {
 
 const NAME = /^[_a-zA-Z][_a-zA-Z0-9]*/;
 
-/** Replaces the variables of `template`. A refusal says what is malformed or missing. */
+/** Substitutes the variables in `template`. Fails for malformed syntax or a missing required variable. */
 export function substitute(template: string, lookup: Lookup): Result<Substitution> {
   const unset: string[] = [];
   let text = '';

@@ -1,4 +1,4 @@
-/** Files of variables for compose files (`.env`): `NAME=value` as docker compose reads them, quotes included. */
+/** Parses `.env` files for interpolation: `NAME=value` lines with Compose's quoting rules. */
 import { ok, refuse, type Result } from '../base/result.ts';
 import { decodeUtf8 } from './env-file.ts';
 import { substitute, type Lookup } from './substitute.ts';
@@ -7,8 +7,8 @@ const LINE = /^\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_.-]*)\s*=\s*(.*)$/;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', $: '$$' };
 
 /**
- * The variables of a file. Values may use `known` ones, and those before them. A refusal names the line and not its text,
- * which may be a password.
+ * The variables of a file. A value may reference `known` variables and earlier lines. An error names the line but not
+ * its text, which may be a password.
  */
 export function parseVariables(content: Uint8Array, known: Lookup): Result<ReadonlyMap<string, string>> {
   const text = decodeUtf8(content);
@@ -32,12 +32,12 @@ export function parseVariables(content: Uint8Array, known: Lookup): Result<Reado
 function valueOf(written: string, lookup: Lookup): Result<string> {
   const [, plain, quoted] = /^(?:'([^']*)'|"((?:[^"\\]|\\.)*)")\s*(?:#.*)?$/.exec(written) ?? [];
   if (plain !== undefined) return ok(plain);
-  if (quoted === undefined && /^['"]/.test(written)) return refuse('the quote does not end on its line');
+  if (quoted === undefined && /^['"]/.test(written)) return refuse('unterminated quote');
   const template =
     quoted?.replace(/\\(.)/g, (_whole, character: string) => ESCAPES[character] ?? character) ??
     written.replace(/(^|\s)#.*$/, '').trimEnd();
   const filled = substitute(template, lookup);
   return filled.ok
     ? ok(filled.value.text)
-    : refuse('a "$" begins no variable; put the value in single quotes');
+    : refuse('invalid variable reference after "$"; put the value in single quotes');
 }

@@ -1,7 +1,7 @@
 /**
- * One run of `swarmd doctor` as a client of the API: asks whatever can be asked, and reports the rest as not checked.
+ * Runs `swarmd doctor` as an API client: collects what is reachable and reports the rest as not checked.
  *
- * Invariants: every request has a timeout; the caller's machine is examined only if it is the host of the daemon.
+ * Every request has a timeout, and the caller's machine is examined only if it hosts the daemon.
  */
 import { errorMessage, SwarmdError, systemErrorCode } from '../base/errors.ts';
 import type { ApiClient, ApiMethod, ApiParams, ApiResult, InfoView } from '../model/api.ts';
@@ -11,9 +11,9 @@ import { check } from './core/checks.ts';
 import { type Finding, finding } from './core/findings.ts';
 import { type ClusterFacts, checkCluster, withUniqueNames } from './core/check-cluster.ts';
 
-/** Time the daemon has to respond to `swarmd doctor` about itself, milliseconds. */
+/** Timeout for the daemon's examination of itself. */
 export const DAEMON_TIMEOUT_MS = 15_000;
-/** Time the leader has for all nodes, including the wait for another run, milliseconds. */
+/** Timeout for the leader's examination of all nodes, including the wait for a concurrent run. */
 export const CLUSTER_TIMEOUT_MS = 60_000;
 
 /** The caller's own machine. */
@@ -21,12 +21,12 @@ export interface LocalHost {
   examine(): Promise<NodeExamination>;
   /** Whether its data directory belongs to a member of a cluster. */
   readonly isMember: boolean;
-  /** Whether root has a data directory here, which this user cannot look into. */
+  /** Whether root has a data directory here, which this user cannot read. */
   readonly hasDaemonOfRoot: boolean;
 }
 
 export interface Report {
-  /** Name of the host that was asked. */
+  /** Host name of the connected daemon. */
   readonly host: string;
   readonly findings: readonly Finding[];
 }
@@ -133,7 +133,7 @@ function judgeDaemon(info: InfoView, error: SwarmdError | null, isHostChecked: b
       'ok',
       `swarmd ${version} runs ${role === 'none' ? 'in no cluster' : `as a ${role}`}`,
     );
-  // A daemon of 0.1.0 takes an unknown method for one of the managers.
+  // Version 0.1.0 treats an unknown method as a manager method.
   if (error.code !== 'NOT_FOUND' && error.code !== 'NOT_A_MANAGER')
     return check(
       DAEMON,

@@ -1,8 +1,9 @@
 /**
- * Gathers the facts of this host, in a daemon or in the command line.
+ * Collects the facts of this host, in the daemon or in the CLI.
  *
- * Invariants: the host's network, rules and files are left as they are; it ends within {@link OBSERVE_TIMEOUT_MS}; what cannot
- * be observed becomes a reason in the facts.
+ * - The host's network, firewall rules and files are not changed.
+ * - It finishes within {@link OBSERVE_TIMEOUT_MS}.
+ * - A failed observation is recorded with its reason instead of being thrown.
  */
 import { X509Certificate } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
@@ -25,7 +26,7 @@ import { suspectFirewalls } from './core/check-firewall.ts';
 import { checkHost, TOOL_PACKAGES } from './core/check-host.ts';
 import { observeFirewall, observeKernel } from './observe-kernel.ts';
 
-/** Time for the engine, the commands and the disks to respond to the host checks, milliseconds. */
+/** Timeout for the engine, the commands and the disks. */
 export const OBSERVE_TIMEOUT_MS = 8_000;
 
 const CGROUP_ROOT = '/sys/fs/cgroup';
@@ -135,7 +136,7 @@ async function observeDisks(dataDir: string, engine: Promise<EngineFacts>): Prom
   return [own, { ...(await observeDisk(facts.rootDir)), isReadOnly: false }];
 }
 
-/** Of the nearest ancestor if `path` does not exist yet or may not be entered. */
+/** Uses the nearest ancestor if `path` does not exist yet or is inaccessible. */
 async function observeDisk(path: string): Promise<DiskFacts> {
   let existing = path;
   while (!existsSync(existing) && existing !== dirname(existing)) existing = dirname(existing);
@@ -163,7 +164,7 @@ function observeClock(): Result<boolean> {
   return state < 0 ? refuse("cannot read the state of the kernel's clock") : ok(state !== TIME_ERROR);
 }
 
-/** Rejects if the files may not be read. */
+/** Rejects if reading the files is not permitted. */
 async function observeCertificates({
   dataDir,
   apiCertificate,

@@ -1,4 +1,4 @@
-/** Asks the kernel for its features and firewall rules. Both need root. */
+/** Probes the kernel's features and lists its firewall rules. Both need root. */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { release } from 'node:os';

@@ -57,7 +57,7 @@ export class VxlanProbe {
   readonly #commands: CommandRunner;
   readonly #clock: Clock;
   #current: OpenRun | null = null;
-  /** Changes of the device, one after another. */
+  /** Serializes changes to the device. */
   #changes: Promise<unknown> = Promise.resolve();
 
   constructor(options: VxlanProbeOptions, commands: CommandRunner, clock: Clock) {

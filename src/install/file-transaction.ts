@@ -59,7 +59,7 @@ export class FileTransaction {
       await onPath(path, () => (existed ? rename(sibling(path, 'old'), path) : rm(path, { force: true })));
     }
     await this.close();
-    // One that another program has put a file in stays.
+    // Fails, harmlessly, if another program has put a file there.
     for (const directory of this.#createdDirectories.toReversed()) await rmdir(directory).catch(() => {});
   }
 

@@ -1,8 +1,9 @@
 /**
- * `swarmd install`: installs the running executable and, unless told otherwise, runs it as a systemd service.
+ * `swarmd install`: installs the running executable and, by default, runs it as a systemd service.
  *
- * Invariants: every check that can refuse comes before the first change; after a failure the files and the service are
- * as they were; the data directory and an existing configuration file are never written.
+ * - All preconditions are checked before the first change.
+ * - After a failure, the files and the service are restored.
+ * - The data directory and an existing configuration file are never written.
  */
 import { lstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -198,5 +199,5 @@ async function nextStep({ service }: InstallOptions, context: InstallContext): P
   const running = `${UNIT_NAME} is running and starts at boot; its options are in ${CONFIG_FILE}.`;
   return isClusterMember(context.dataDir)
     ? running
-    : `${running}\nCreate a cluster with "swarmd init", or enter one with "swarmd join".`;
+    : `${running}\nCreate a cluster with "swarmd init", or join one with "swarmd join".`;
 }

@@ -1,4 +1,4 @@
-/** swarmd's unit, through `systemctl`. */
+/** Queries and controls swarmd's unit through `systemctl`. */
 import { existsSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
 import { runCommand } from './host.ts';
@@ -44,7 +44,7 @@ export async function reloadUnits(): Promise<void> {
   await runCommand(['systemctl', 'daemon-reload']);
 }
 
-/** `start` and `restart` return once the daemon answers: the unit's ExecStartPost waits for that. */
+/** `start` and `restart` return once the daemon responds, because the unit's ExecStartPost waits for that. */
 export async function controlUnit(
   verb: 'start' | 'restart' | 'stop' | 'reenable' | 'disable' | 'reset-failed',
   signal?: AbortSignal,

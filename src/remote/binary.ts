@@ -50,7 +50,7 @@ export async function inspectBinary(path: string): Promise<Binary> {
 export class BinarySet {
   readonly version: string;
   readonly #known: Binary[];
-  /** Where `swarmd-linux-ARCH` is looked for; null if the user named the files. */
+  /** The directory to search for `swarmd-linux-ARCH`; null if the user named the files. */
   readonly #siblingDirectory: string | null;
 
   private constructor(first: Binary, siblingDirectory: string | null) {
@@ -64,7 +64,7 @@ export class BinarySet {
     const [first = executable, ...others] = paths;
     if (first === null) {
       const advice =
-        'give --binary PATH ("npm run dist" writes dist/swarmd-linux-x64 and dist/swarmd-linux-arm64)';
+        'pass --binary PATH ("npm run dist" writes dist/swarmd-linux-x64 and dist/swarmd-linux-arm64)';
       throw new SwarmdError(
         'FAILED_PRECONDITION',
         `this swarmd is not the single executable, so it cannot copy itself; ${advice}`,
@@ -84,7 +84,7 @@ export class BinarySet {
     const found = find();
     if (found !== undefined) return found;
     const known = this.#known.map((binary) => `${binary.path} is for ${binary.architecture}`).join(', ');
-    const advice = `give --binary ${name}${sibling === null ? '' : `, or put that file at ${sibling}`}`;
+    const advice = `pass --binary ${name}${sibling === null ? '' : `, or put that file at ${sibling}`}`;
     throw new SwarmdError(
       'FAILED_PRECONDITION',
       `${hostName} is an ${architecture} host, but ${known}; ${advice}`,

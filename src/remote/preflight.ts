@@ -1,4 +1,4 @@
-/** Pure: decides from a host's facts what `node add` and `node upgrade` change there, or why they must not. */
+/** Plans from a host's facts what `node add` and `node upgrade` change there, or why they must not proceed. */
 import { SwarmdError } from '../base/errors.ts';
 import { INSTALLED_BINARY, UNIT_NAME } from '../install/paths.ts';
 import { compareVersions } from '../install/version.ts';
@@ -13,7 +13,7 @@ export interface InspectedHost {
   readonly daemon: DaemonFacts;
 }
 
-/** What `node add` is to achieve. */
+/** The desired state of a host after `node add`. */
 export interface AddGoal {
   readonly clusterId: string;
   /** Ids of the cluster's nodes. */
@@ -67,14 +67,14 @@ export function planAdd(host: InspectedHost, goal: AddGoal): HostChange | null {
   return { ...start, binary: goal.binary };
 }
 
-/** The change that upgrades node `nodeId`. Throws FAILED_PRECONDITION if it cannot be upgraded this way. */
+/** The change that upgrades node `nodeId`. Throws FAILED_PRECONDITION if it needs a manual upgrade. */
 export function planUpgrade(host: InspectedHost, nodeId: string, binary: Binary): HostChange {
   const { name, machine, daemon } = host;
   const { dataDir, runs, member } = daemon;
   if (member?.nodeId !== nodeId) {
     const found = member === null ? 'holds no node' : `holds node ${member.nodeId}`;
     throw refusal(
-      `${dataDir} on ${name} ${found}, not node ${nodeId}; give the right address with --ssh NODE=ssh://user@host[/path/to/socket]`,
+      `${dataDir} on ${name} ${found}, not node ${nodeId}; pass the right address with --ssh NODE=ssh://user@host[/path/to/socket]`,
     );
   }
   if (machine.isPackaged) throw packagedRefusal(host, binary);
@@ -101,7 +101,7 @@ function requireOwnMember(name: string, { member, dataDir }: DaemonFacts, goal: 
 function rejectNewer({ name, machine: { installedVersion } }: InspectedHost, { version }: Binary): void {
   if (installedVersion !== null && compareVersions(installedVersion, version) > 0)
     throw refusal(
-      `${name} has swarmd ${installedVersion}, which is newer than ${version}; use that version, or give it with --binary`,
+      `${name} has swarmd ${installedVersion}, which is newer than ${version}; use that version, or pass it with --binary`,
     );
 }
 

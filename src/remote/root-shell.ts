@@ -9,7 +9,7 @@ import { isConnectionLost, type Launcher, Session } from './session.ts';
 import type { SshAddress } from './ssh-address.ts';
 import { SSH_CONNECT_MS, type SshSettings, sshLauncher } from './ssh.ts';
 
-/** Time for a script that only inspects a host. */
+/** Timeout for a script that only inspects a host. */
 export const INSPECT_MS = 60_000;
 
 /** A directory whose path fits into a socket's address and contains nothing that ssh would expand. */

@@ -26,7 +26,7 @@ export interface Launcher {
   readonly name: string;
   /** A command that runs `sh` there. */
   readonly argv: readonly [string, ...string[]];
-  /** Time until the script must have started, milliseconds. */
+  /** Timeout for the script to start. */
   readonly startMs: number;
 }
 

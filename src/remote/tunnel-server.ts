@@ -14,7 +14,7 @@ export const TUNNEL_GREETING = 'swarmd-tunnel/1';
 export const ERROR_HEADER = 'swarmd-error';
 /** Exit status of `dial-stdio` when the user may not open the socket (EX_NOPERM). */
 export const NO_PERMISSION = 77;
-/** Flow-control window of a stream and of the connection; HTTP/2's 64 KiB would limit `cp` to that much a round trip. */
+/** Flow-control window of a stream and of the connection; HTTP/2's 64 KiB would limit `cp` to that per round trip. */
 export const TUNNEL_WINDOW_BYTES = 2 * 1024 * 1024;
 
 /** Options of both ends. Node's limits against hostile peers would reject new streams while others are busy. */
@@ -74,7 +74,7 @@ function forward(stream: ServerHttp2Stream, socketPath: string): void {
   const destroy = (): void => void socket.destroy();
   session?.once('close', destroy);
   socket.once('close', () => session?.off('close', destroy));
-  // A daemon that waits for its output to be read would never take the last of its input.
+  // Drain the socket: a daemon that is blocked on its output would never read the rest of its input.
   stream.once('close', () => socket.unpipe(stream).resume().destroySoon());
   socket.once('connect', () => {
     if (stream.destroyed) return;

@@ -1,7 +1,6 @@
 /**
- * Pure: the order in which nodes are upgraded, and when a manager may be restarted.
- *
- * The leader goes last because a new version reads what an old one writes, but not always the reverse.
+ * Decides the order in which nodes are upgraded, and when a manager may be restarted. The leader goes last because a
+ * new version reads what an old one writes, but not always the reverse.
  */
 import { compareVersions } from '../install/version.ts';
 import type { NodeView } from '../model/api.ts';

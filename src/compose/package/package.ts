@@ -1,7 +1,7 @@
 /**
- * A package: one compose file whose `x-package` gives its name, its version and its options (ADR 24).
+ * A package is a compose file whose `x-package` declares a name, a version and options (ADR 24).
  *
- * Invariant: a refusal never shows the value of a secret option.
+ * Invariant: an error never contains the value of a secret option.
  */
 import { escapeValue } from '../../base/control-characters.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -21,10 +21,10 @@ import {
 } from '../yaml/reader.ts';
 import { type MappingNode, parseYaml, type YamlNode } from '../yaml/tree.ts';
 
-/** Bytes of a package at most: the cluster keeps it, in a config, with each revision. */
+/** Maximum size of a package, which the cluster stores in a config for each revision. */
 export const PACKAGE_BYTES_MAX = 256 * 1024;
 
-/** What each type of option may say besides `type` and `description`. */
+/** The keys that each option type allows besides `type` and `description`. */
 const OPTION_KEYS = {
   string: ['default', 'choices'],
   integer: ['default', 'min', 'max'],
@@ -32,7 +32,7 @@ const OPTION_KEYS = {
   secret: ['generate'],
 } as const;
 
-/** A variable of the compose file. Without a default it must be given. */
+/** A variable of the compose file; required unless it has a default. */
 export interface PackageOption {
   readonly type: keyof typeof OPTION_KEYS;
   readonly description: string;
@@ -40,35 +40,35 @@ export interface PackageOption {
   readonly choices?: readonly string[];
   readonly min?: number;
   readonly max?: number;
-  /** A secret that is made up where it is not given. */
+  /** For a secret: generate a random value if none is set. */
   readonly generate?: boolean;
 }
 
 export interface Package {
-  /** Where it came from, for errors. */
+  /** The source path or URL, for error messages. */
   readonly file: string;
   readonly text: string;
   readonly name: string;
   readonly version: string;
   readonly description: string;
-  /** For whoever installed it; may use options. */
+  /** Text printed after installation; may reference options. */
   readonly notes: string;
   readonly options: ReadonlyMap<string, PackageOption>;
 }
 
-/** Values by the name of their option. */
+/** Option values by name. */
 export type OptionValues = ReadonlyMap<string, string>;
 
 const ROOT = 'x-package';
 
-/** Reads what a package says of itself. Throws COMPOSE with file and line. */
+/** Parses a package's metadata. Throws COMPOSE with file and line. */
 export function readPackage(file: string, content: string): Package {
   const tree = parseYaml(file, content);
   const node = tree?.kind === 'mapping' ? get(tree, ROOT) : undefined;
   if (node === undefined) {
     throw new SwarmdError(
       'COMPOSE',
-      `${file} is no package: it has no \`${ROOT}\`; a plain compose file is for swarmd stack deploy`,
+      `${file} is not a package: it has no \`${ROOT}\`; deploy a plain compose file with swarmd stack deploy`,
     );
   }
   const head = mapping(node, ROOT);
@@ -136,11 +136,11 @@ function fits({ type, choices, min = -Infinity, max = Infinity }: PackageOption,
   }
 }
 
-/** What the option takes, in words. */
+/** Describes the values that the option accepts. */
 export function rangeOf({ type, choices, min, max }: PackageOption): string {
   switch (type) {
     case 'string':
-      return choices === undefined ? 'a text' : `one of ${choices.join(', ')}`;
+      return choices === undefined ? 'a string' : `one of ${choices.join(', ')}`;
     case 'integer':
       return `a whole number${min === undefined ? '' : ` from ${min}`}${max === undefined ? '' : ` up to ${max}`}`;
     case 'boolean':
@@ -150,12 +150,15 @@ export function rangeOf({ type, choices, min, max }: PackageOption): string {
   }
 }
 
-/** Throws INVALID_ARGUMENT with every value that is unknown, unfit or missing. Secrets may be missing: the cluster may have them. */
+/**
+ * Throws INVALID_ARGUMENT listing every unknown, invalid or missing value. Secrets may be missing: they may exist
+ * already.
+ */
 export function checkValues(from: Package, values: OptionValues): void {
   const { options } = from;
   const problems = [...values.keys()]
     .filter((name) => !options.has(name))
-    .map((name) => `there is no option ${name}.${didYouMean(name, options.keys())}`);
+    .map((name) => `unknown option ${name}.${didYouMean(name, options.keys())}`);
   for (const [name, option] of options) {
     const value = values.get(name) ?? option.default;
     if (value === undefined && option.type !== 'secret') problems.push(missing(name, option));
@@ -165,7 +168,10 @@ export function checkValues(from: Package, values: OptionValues): void {
   rejectValues(from, problems);
 }
 
-/** An option that becomes a secret, or ends being one, must be given anew: its value is known to all, or cannot be read. */
+/**
+ * Requires a new value for an option that becomes a secret (the old value is public) or stops being one (it is
+ * unreadable).
+ */
 export function checkSecrecy(before: Package, after: Package, given: OptionValues): void {
   const problems = [...after.options].flatMap(([name, { type }]) => {
     const was = before.options.get(name)?.type ?? type;
@@ -177,12 +183,12 @@ export function checkSecrecy(before: Package, after: Package, given: OptionValue
   rejectValues(after, problems);
 }
 
-/** Says how to give an option that has no value. */
+/** The error for a required option without a value. */
 export function missing(name: string, option: PackageOption): string {
-  return `${name} must be given (${option.description || rangeOf(option)}): --set ${name}=VALUE`;
+  return `${name} is required (${option.description || rangeOf(option)}): --set ${name}=VALUE`;
 }
 
-/** Throws INVALID_ARGUMENT where there are problems. */
+/** Throws INVALID_ARGUMENT if there are problems. */
 export function rejectValues({ name, version }: Package, problems: readonly string[]): void {
   if (problems.length > 0)
     throw new SwarmdError(

@@ -1,8 +1,9 @@
 /**
- * The stack that a package amounts to with the values of its options.
+ * Builds the stack plan of a package from its option values.
  *
- * Invariants: a package sees its options, and neither the environment nor the files of whoever installs it; the value of a
- * secret option reaches nothing but its secret; a secret that exists stays unless another value is given.
+ * - A package can read its options, but not the user's environment or files.
+ * - The value of a secret option appears only in its secret.
+ * - An existing secret is kept unless a new value is set.
  */
 import { Buffer } from 'node:buffer';
 import { SwarmdError } from '../../base/errors.ts';
@@ -14,12 +15,12 @@ import { loadStack, type StackPlan } from '../load-stack.ts';
 import { checkValues, missing, type OptionValues, type Package, rejectValues } from './package.ts';
 import { substitute } from '../substitute.ts';
 
-/** Characters of a secret that is made up: 165 bits. */
+/** Length of a generated secret: 165 bits in base 36. */
 const GENERATED_LENGTH = 32;
-/** Where relative paths lead, so that they can be found. */
+/** A sentinel base directory, by which relative paths are detected and rejected. */
 const NO_FOLDER = '/swarmd-package-has-no-folder';
 
-/** What the file is read with in place of a secret's value. */
+/** The placeholder that replaces a secret's value while the file is loaded. */
 const standIn = (option: string): string => `<secret option ${option}>`;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
@@ -30,13 +31,16 @@ function variableOf({ options }: Package, values: OptionValues, name: string): s
   return option?.type === 'secret' ? standIn(name) : (values.get(name) ?? option?.default);
 }
 
-/** The package's notes with its options filled in. */
+/** The package's notes with its options interpolated. */
 export function notesOf(from: Package, values: OptionValues): string {
   const filled = substitute(from.notes, (name) => variableOf(from, values, name));
   return (filled.ok ? filled.value.text : from.notes).trimEnd();
 }
 
-/** Plans the package as `stack`, which has `existing` by now. Throws INVALID_ARGUMENT for values, COMPOSE for the file. */
+/**
+ * Plans the package as `stack`, given its existing objects. Throws INVALID_ARGUMENT for values and COMPOSE for the
+ * file.
+ */
 export function planPackage(
   from: Package,
   stack: string,
@@ -49,20 +53,20 @@ export function planPackage(
     sources: [from],
     stack,
     environment: (name) => variableOf(from, values, name),
-    readFile: () => refuse('a package reads no other file; write what it needs into it, with `content`'),
+    readFile: () => refuse('a package cannot read other files; inline them with `content`'),
     directory: NO_FOLDER,
     home: NO_FOLDER,
   });
   if (JSON.stringify(plan.services).includes(NO_FOLDER))
     throw new SwarmdError(
       'COMPOSE',
-      `${from.file}: a package has no folder; write absolute paths of the nodes, or use volumes`,
+      `${from.file}: a package cannot use relative paths; use absolute paths on the nodes, or use volumes`,
     );
   const problems: string[] = [];
   for (const [name, option] of from.options) {
     if (option.type !== 'secret') continue;
     const declared = secretOf(from, plan, name);
-    // Called after its option, it is found again by a version of the package that declares it under another key.
+    // Name the secret after its option, so that a package version which declares it under another key still finds it.
     const secret = plan.versioned.secrets.has(declared) ? `${stack}.${name}` : declared;
     plan = withFileName(plan, 'secret', declared, secret);
     const kept = values.has(name) ? undefined : versionInUse(plan, secret, existing);
@@ -94,11 +98,11 @@ function secretOf(
     return own.name;
   throw new SwarmdError(
     'COMPOSE',
-    `${file}: the secret option ${option} must be the content of one secret (\`environment: ${option}\` under \`secrets\`) and stand nowhere else`,
+    `${file}: the secret option ${option} must be the content of one secret (\`environment: ${option}\` under \`secrets\`) and appear nowhere else`,
   );
 }
 
-/** The version of a secret that the stack's services have, else its newest. */
+/** The version of a secret that the stack's services use, or else its newest. */
 function versionInUse(plan: StackPlan, name: string, { services, secrets }: Existing): string | undefined {
   const used = fileIdsOf(services.map(({ spec }) => spec.task));
   const versions = versionsOf(plan, 'secret', name, secrets);

@@ -1,4 +1,4 @@
-/** What runs in a task: the container part of a service. */
+/** Reads the container spec of a compose service. */
 import { defaultContainerSpec } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { ConfigId, SecretId } from '../../model/ids.ts';
@@ -37,7 +37,6 @@ import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 /** Mode of a secret or config file when none is given. */
 const FILE_MODE = 0o444;
 
-/** The container spec of one service. */
 export function readContainer(
   service: MappingNode,
   path: string,
@@ -92,7 +91,7 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
     if (get(service, 'command') === undefined && get(service, 'entrypoint') === undefined) {
       throw composeError(
         service.mark,
-        `${path} needs a \`command\`: with \`runtime: process\` it is what runs`,
+        `${path} needs a \`command\` to run with \`runtime: process\``,
       );
     }
     return '';
@@ -104,11 +103,11 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
   const image = text(node, `${path}.image`);
   const problem = imageReferenceProblem(image);
   if (problem !== null)
-    throw composeError(node.mark, `${path}.image: "${image}" is not an image reference: ${problem}`);
+    throw composeError(node.mark, `${path}.image: invalid image reference "${image}": ${problem}`);
   return image;
 }
 
-/** A process runs on the host, so its relative working folder is one; a container's is inside it. */
+/** A process's working directory is a host path, so it is resolved; a container's is inside the container. */
 function readDirectory(
   service: MappingNode,
   path: string,
@@ -163,7 +162,7 @@ function readEnvFile(
   }
 }
 
-/** Labels of files in the form of environment files; later ones win. */
+/** Reads `label_file`, in env file syntax; later files take precedence. */
 function readLabelFiles(service: MappingNode, path: string, context: LoadContext): Record<string, string> {
   const labels = new Map<string, string | null>();
   for (const file of optional(service, path, 'label_file', textOrList) ?? []) {
@@ -183,7 +182,7 @@ function readHealthCheck(node: YamlNode, path: string, context: LoadContext): He
   const test = optional(check, path, 'test', readHealthTest);
   if (disable) {
     if (test !== undefined && test[0] !== 'NONE') {
-      throw composeError(check.mark, `${path}: \`disable: true\` and a \`test\` contradict each other`);
+      throw composeError(check.mark, `${path}: \`disable: true\` and a \`test\` cannot be combined`);
     }
     return { test: ['NONE'] };
   }
@@ -255,7 +254,7 @@ function readUlimits(node: YamlNode, path: string, context: LoadContext): Contai
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Uses of secrets or configs; ids are empty until the names are resolved. */
+/** Reads references to secrets or configs; ids are empty until the names are resolved. */
 function readReferences<Id extends SecretId | ConfigId>(
   service: MappingNode,
   path: string,
@@ -291,7 +290,7 @@ function readReferences<Id extends SecretId | ConfigId>(
   return uses.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0));
 }
 
-/** Warns of what a process cannot have. */
+/** Warns about keys that the process runtime ignores. */
 export function warnOfProcessLimits(service: MappingNode, path: string, context: LoadContext): void {
   const reasons: Record<string, string> = {
     image: 'a process has no image; its command runs on the node itself',

@@ -1,4 +1,4 @@
-/** The `deploy` section of a service, and the older keys that mean the same. */
+/** Reads a service's `deploy` section and the older service-level keys with the same meaning. */
 import type { Result } from '../../base/result.ts';
 import {
   defaultAutoscaleConfig,
@@ -72,7 +72,10 @@ export function deploySection(service: MappingNode, path: string, context: LoadC
 
 const MODES = ['replicated', 'global', 'replicated-job', 'global-job'] as const;
 
-/** `deploy.mode` with `deploy.replicas` (or `scale`). `least`: tasks of a replicated service where the file does not say. */
+/**
+ * `deploy.mode` with `deploy.replicas` (or `scale`). `defaultReplicas` applies to a replicated service that sets
+ * neither.
+ */
 export function readMode(
   service: MappingNode,
   deploy: MappingNode,
@@ -90,7 +93,7 @@ export function readMode(
   const entry = deploy.entries.get('replicas') ?? service.entries.get('scale');
   throw composeError(
     entry?.mark ?? deploy.mark,
-    `${path}.deploy.replicas does not go with mode ${kind}: it runs one task on each node`,
+    `${path}.deploy.replicas cannot be used with mode ${kind}: it runs one task on each node`,
   );
 }
 
@@ -98,7 +101,7 @@ export function readEndpointMode(deploy: MappingNode, path: string): EndpointSpe
   return optional(deploy, `${path}.deploy`, 'endpoint_mode', choice(['vip', 'dnsrr'])) ?? 'vip';
 }
 
-/** `deploy.x-session-affinity`; absent: any task takes any connection. */
+/** `deploy.x-session-affinity`; absent means that any task may get any connection. */
 export function readSessionAffinity(deploy: MappingNode, path: string): EndpointSpec['sessionAffinity'] {
   return optional(deploy, `${path}.deploy`, 'x-session-affinity', choice(['none', 'client-ip']));
 }
@@ -130,7 +133,7 @@ export function readUpdateConfig(
   };
 }
 
-/** `deploy.x-rebalance`; absent: tasks stay where they are. */
+/** `deploy.x-rebalance`; absent means no rebalancing. */
 export function readRebalance(
   deploy: MappingNode,
   path: string,
@@ -177,7 +180,7 @@ export function readSchedule(
   };
 }
 
-/** `deploy.x-autoscale`; absent: users alone change the number of tasks. */
+/** `deploy.x-autoscale`; absent means no autoscaling. */
 export function readAutoscale(
   deploy: MappingNode,
   path: string,
@@ -189,7 +192,7 @@ export function readAutoscale(
   const config = mapping(node, at);
   checkKeys(config, at, autoscaleKeys, context.warnings);
   const max = optional(config, at, 'max', integer(1));
-  if (max === undefined) throw composeError(config.mark, `${at} needs the most tasks there may be: max: 10`);
+  if (max === undefined) throw composeError(config.mark, `${at} needs the maximum number of tasks, such as max: 10`);
   return {
     ...defaultAutoscaleConfig,
     max,
@@ -245,7 +248,7 @@ export function readRestartPolicy(
 }
 
 function readRestartWord(node: YamlNode, path: string): Partial<RestartPolicy> {
-  // An unquoted `no` is a text, but some write `false`.
+  // YAML 1.2 reads an unquoted `no` as a string, but some files say `false`.
   const word = text(node, path);
   const limited = /^on-failure:([0-9]+)$/.exec(word);
   if (limited !== null) return { condition: 'on-failure', maxAttempts: Number(limited[1]) };
@@ -264,7 +267,7 @@ function readRestartWord(node: YamlNode, path: string): Partial<RestartPolicy> {
   }
 }
 
-/** `deploy.resources`; `cpus`, `mem_limit`, `mem_reservation` and `pids_limit` of the service fill what it leaves. */
+/** `deploy.resources`, with the service's `cpus`, `mem_limit`, `mem_reservation` and `pids_limit` as fallbacks. */
 export function readResources(
   service: MappingNode,
   deploy: MappingNode,
@@ -360,12 +363,12 @@ export function readPlacement(
   };
 }
 
-/** `deploy.x-when-cut-off`: what a node that lost all managers does with the tasks. */
+/** `deploy.x-when-cut-off`: what a node that is partitioned from all managers does with the tasks. */
 export function readWhenCutOff(deploy: MappingNode, path: string): TaskSpec['whenCutOff'] {
   return optional(deploy, `${path}.deploy`, 'x-when-cut-off', choice(['keep', 'stop']));
 }
 
-/** A service of this file is meant by its name here, any other by its full name. */
+/** A service of this stack is referenced by its key, any other by its full name. */
 function readAffinities(node: YamlNode, path: string, context: LoadContext): AffinityTerm[] {
   return itemsOf(node, path).map(([item, at]) => {
     const term = mapping(item, at);
@@ -397,7 +400,7 @@ function readPlatform(node: YamlNode, path: string): Placement['platforms'] {
   return [{ os, architecture }];
 }
 
-/** Constraints as written; one that no node could ever be checked against is refused here, where its line is known. */
+/** Returns the constraints as written, after checking their syntax here, where the line is known. */
 function readConstraints(node: YamlNode, path: string): string[] {
   return itemsOf(node, path).map(([item, at]) => {
     const constraint = text(item, at);
@@ -407,7 +410,7 @@ function readConstraints(node: YamlNode, path: string): string[] {
   });
 }
 
-/** Spreading over anything but labels changes nothing, in Docker too. */
+/** A spread over anything but a label has no effect, as in Docker, and produces a warning. */
 function readPreferences(node: YamlNode, path: string, context: LoadContext): { spread: string }[] {
   return itemsOf(node, path).flatMap(([item, at]) => {
     const preference = mapping(item, at);

@@ -1,4 +1,4 @@
-/** What a service asks of its container engine besides the ordinary: devices, privileges, namespaces, swap. */
+/** Reads a service's low-level container settings: devices, privileges, namespaces and swap. */
 import { Buffer } from 'node:buffer';
 import type { ContainerSpec, DeviceMapping, DeviceRequest, Privileges } from '../../model/spec.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
@@ -23,7 +23,6 @@ import {
 import { credentialSpecKeys, deviceKeys, deviceRequestKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 
-/** The engine's settings of one service. */
 export function readEngineSettings(
   service: MappingNode,
   deploy: MappingNode,
@@ -50,7 +49,7 @@ export function readEngineSettings(
   });
 }
 
-/** `ipc` or `pid`; those of another container are on its node only. */
+/** `ipc` or `pid`. Sharing another container's namespace is ignored, because it may be on another node. */
 function readNamespace<const T extends string>(
   service: MappingNode,
   path: string,
@@ -87,7 +86,7 @@ function readDevices(
       continue;
     }
     const value = text(item, at);
-    // `vendor.com/class=name` is a device by its interface name instead of its path.
+    // `vendor.com/class=name` is a Container Device Interface (CDI) name, not a path.
     if (!value.startsWith('/') && value.includes('=')) named.push(value);
     else devices.push(shortDevice(value));
   }
@@ -200,14 +199,14 @@ function readPrivileges(
   return Object.keys(result).length === 0 ? undefined : result;
 }
 
-/** The privileges with one more option, `name:value` or `name=value`; a text says why it is ignored. */
+/** Applies one `security_opt` entry, `name:value` or `name=value`. Returns the reason as a string if it is ignored. */
 export function readSecurityOption(
   before: Privileges,
   option: string,
   files: Pick<LoadContext, 'directory' | 'home' | 'readFile'>,
 ): Privileges | string {
   const [, name = '', value = ''] = /^([^:=]+)[:=]?(.*)$/s.exec(option) ?? [];
-  const unknown = `"${option}" is ignored: it is no security option that a task can have`;
+  const unknown = `"${option}" is ignored: unsupported security option`;
   switch (name) {
     case 'no-new-privileges':
       return { ...before, noNewPrivileges: value !== 'false' };
@@ -247,11 +246,11 @@ export function readSwap(
   const total = isUnlimited ? -1 : bytes(node, at);
   if (total === -1 || total === 0) return { swapBytes: total === 0 ? undefined : -1, swappiness };
   if (memoryBytes === undefined) {
-    warn(context.warnings, node.mark, at, 'ignored: it goes with a limit of memory');
+    warn(context.warnings, node.mark, at, 'ignored: it requires a memory limit');
     return { swapBytes: undefined, swappiness };
   }
   if (total < memoryBytes) {
-    throw composeError(node.mark, `${at} counts memory and swap together and is below the limit of memory`);
+    throw composeError(node.mark, `${at} counts memory and swap together and is below the memory limit`);
   }
   return { swapBytes: total - memoryBytes, swappiness };
 }

@@ -1,4 +1,4 @@
-/** The keys a compose file may hold, by place: which are read, which have no effect in a cluster, which cannot be. */
+/** The keys of each mapping in a compose file: supported, ignored with a warning, or rejected. */
 import type { KeyTable } from '../yaml/reader.ts';
 
 const ONE_HOST = 'it belongs to a single host and has no effect in a cluster';
@@ -6,7 +6,7 @@ const USE_DEPLOY = 'use deploy.resources';
 
 export const rootKeys: KeyTable = {
   known: ['version', 'name', 'include', 'services', 'networks', 'volumes', 'secrets', 'configs'],
-  ignored: { models: 'models are not provided' },
+  ignored: { models: 'models are not supported' },
 };
 
 export const serviceKeys: KeyTable = {
@@ -70,9 +70,9 @@ export const serviceKeys: KeyTable = {
     'memswap_limit',
   ],
   ignored: {
-    annotations: 'annotations are not passed on',
+    annotations: 'annotations are not supported',
     blkio_config: ONE_HOST,
-    build: 'a cluster runs ready images; build the image, push it to a registry and name it in `image`',
+    build: 'a cluster runs prebuilt images; build the image, push it to a registry and name it in `image`',
     cgroup: ONE_HOST,
     cgroup_parent: ONE_HOST,
     cgroupns_mode: ONE_HOST,
@@ -88,10 +88,10 @@ export const serviceKeys: KeyTable = {
     develop: 'it is for development on one machine',
     device_cgroup_rules: ONE_HOST,
     domainname: 'put the domain into `hostname`',
-    external_links: 'join the services by a network instead',
-    links: 'services of one network find each other by name',
+    external_links: 'connect the services with a network instead',
+    links: 'services on the same network find each other by name',
     mac_address: ONE_HOST,
-    models: 'models are not provided',
+    models: 'models are not supported',
     oom_kill_disable: ONE_HOST,
     post_start: 'hooks are not run',
     pre_stop: 'hooks are not run',
@@ -103,14 +103,14 @@ export const serviceKeys: KeyTable = {
     use_api_socket: ONE_HOST,
     userns_mode: ONE_HOST,
     uts: ONE_HOST,
-    volume_driver: 'give the driver with the volume, under top-level `volumes`',
+    volume_driver: 'set the driver on the volume, under top-level `volumes`',
   },
   refused: {
     volumes_from: 'name a volume under top-level `volumes` and mount it in both services',
   },
 };
 
-/** swarmd's own keys of a service for further containers, by their member of the spec. */
+/** The extension keys for init containers and sidecars, by spec field. */
 export const podKeys = { initContainers: 'x-init-containers', sidecars: 'x-sidecars' } as const;
 
 const OF_TASK = [
@@ -126,7 +126,7 @@ const OF_TASK = [
   'mem_reservation',
 ];
 
-/** Of an init container or a sidecar. */
+/** Keys of an init container or a sidecar. */
 export const podContainerKeys: KeyTable = {
   ...serviceKeys,
   known: [...serviceKeys.known.filter((key) => key !== 'deploy' && !OF_TASK.includes(key)), 'sidecar'],
@@ -155,15 +155,15 @@ export const updateKeys: KeyTable = {
   known: ['parallelism', 'delay', 'failure_action', 'monitor', 'max_failure_ratio', 'order'],
 };
 
-/** Of `deploy.x-rebalance`, swarmd's own: other readers of compose files pass over it. */
+/** Keys of the extension `deploy.x-rebalance`. */
 export const rebalanceKeys: KeyTable = { known: ['max_moves', 'margin', 'cooldown'] };
 
-/** Of `deploy.x-schedule`, swarmd's own. */
+/** Keys of the extension `deploy.x-schedule`. */
 export const scheduleKeys: KeyTable = {
   known: ['cron', 'time_zone', 'when_running', 'start_deadline', 'suspended'],
 };
 
-/** Of `deploy.x-autoscale`, swarmd's own. */
+/** Keys of the extension `deploy.x-autoscale`. */
 export const autoscaleKeys: KeyTable = {
   known: ['min', 'max', 'cpu', 'memory', 'grow_max', 'shrink_max', 'shrink_after'],
 };
@@ -173,27 +173,27 @@ export const restartKeys: KeyTable = { known: ['condition', 'delay', 'max_attemp
 export const resourcesKeys: KeyTable = { known: ['limits', 'reservations'] };
 export const limitsKeys: KeyTable = {
   known: ['cpus', 'memory', 'pids'],
-  ignored: { devices: 'devices are only reserved', generic_resources: 'generic resources are only reserved' },
+  ignored: { devices: 'devices can only be reserved', generic_resources: 'generic resources can only be reserved' },
 };
 export const reservationsKeys: KeyTable = {
   known: ['cpus', 'memory', 'generic_resources', 'devices'],
   ignored: {
-    pids: 'processes are only limited; put it under limits',
+    pids: 'processes cannot be reserved; put it under limits',
   },
 };
 
 export const placementKeys: KeyTable = { known: ['constraints', 'preferences', 'max_replicas_per_node'] };
 
-/** Of an entry of `deploy.placement.x-affinities`. */
+/** Keys of an entry of `deploy.placement.x-affinities`. */
 export const affinityKeys: KeyTable = { known: ['kind', 'service', 'label', 'topology', 'required'] };
 
 export const healthKeys: KeyTable = {
   known: ['test', 'interval', 'timeout', 'retries', 'start_period', 'start_interval', 'disable'],
 };
 
-/** Of `x-artifacts`, swarmd's own. */
+/** Keys of an entry of the extension `x-artifacts`. */
 export const artifactKeys: KeyTable = { known: ['source', 'target', 'sha256', 'unpack'] };
-/** Of `x-probes`, swarmd's own. */
+/** Keys of the extension `x-probes`. */
 export const probesKeys: KeyTable = { known: ['startup', 'readiness', 'liveness'] };
 export const probeKeys: KeyTable = {
   known: [
@@ -212,7 +212,7 @@ export const httpProbeKeys: KeyTable = { known: ['port', 'path', 'scheme', 'head
 export const portKeys: KeyTable = {
   known: ['name', 'target', 'published', 'host_ip', 'protocol', 'mode'],
   ignored: {
-    app_protocol: 'the protocol above the port is not used',
+    app_protocol: 'the application protocol is not used',
   },
 };
 
@@ -221,7 +221,7 @@ export const volumeMountKeys: KeyTable = {
 };
 export const imageMountKeys: KeyTable = {
   known: [],
-  refused: { subpath: 'the whole image is mounted; mount it and use the folder inside' },
+  refused: { subpath: 'the whole image is mounted; mount it and use the directory inside' },
 };
 export const bindKeys: KeyTable = {
   known: ['propagation', 'create_host_path', 'recursive'],
@@ -235,8 +235,8 @@ export const tmpfsKeys: KeyTable = { known: ['size', 'mode'] };
 export const serviceNetworkKeys: KeyTable = {
   known: ['aliases', 'ipv4_address', 'ipv6_address', 'driver_opts'],
   ignored: {
-    link_local_ips: 'addresses are given by the cluster',
-    mac_address: 'addresses are given by the cluster',
+    link_local_ips: 'the cluster allocates addresses',
+    mac_address: 'the cluster allocates addresses',
     priority: 'networks are joined in the order given',
     gw_priority: 'networks are joined in the order given',
     interface_name: 'interfaces are named by the engine',
@@ -263,7 +263,7 @@ export const ipamKeys: KeyTable = {
 };
 export const ipamConfigKeys: KeyTable = {
   known: ['subnet', 'gateway', 'ip_range'],
-  ignored: { aux_addresses: 'keep addresses back with ip_range' },
+  ignored: { aux_addresses: 'reserve addresses with ip_range' },
 };
 
 export const volumeKeys: KeyTable = {
@@ -273,7 +273,7 @@ export const volumeKeys: KeyTable = {
 export const payloadKeys: KeyTable = {
   known: ['name', 'file', 'environment', 'content', 'external', 'labels', 'template_driver'],
   refused: {
-    driver: 'secret drivers are not supported; give the value in `file` or `environment`',
+    driver: 'secret drivers are not supported; provide the value in `file` or `environment`',
   },
   ignored: { driver_opts: 'secret drivers are not supported' },
 };
@@ -283,7 +283,7 @@ export const loggingKeys: KeyTable = { known: ['driver', 'options'] };
 export const ulimitKeys: KeyTable = { known: ['soft', 'hard', 'single'] };
 export const envFileKeys: KeyTable = {
   known: ['path', 'required'],
-  ignored: { format: 'values are taken as written' },
+  ignored: { format: 'values are always literal' },
 };
 export const deviceKeys: KeyTable = { known: ['source', 'target', 'permissions'] };
 export const deviceRequestKeys: KeyTable = {

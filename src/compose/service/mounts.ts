@@ -1,4 +1,4 @@
-/** Volumes and tmpfs of a service as mounts of its tasks. */
+/** Converts a service's `volumes` and `tmpfs` to mounts. */
 import { STACK_LABEL } from '../../model/objects.ts';
 import type { Mount } from '../../model/spec.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
@@ -25,7 +25,6 @@ import { bindKeys, imageMountKeys, tmpfsKeys, volumeMountKeys, volumeOptionKeys 
 import { isHostPath, parseVolumeShort, PROPAGATIONS } from './volume-syntax.ts';
 import type { MappingNode, Mark, YamlNode } from '../yaml/tree.ts';
 
-/** The mounts of `volumes` and `tmpfs`. */
 export function readMounts(
   service: MappingNode,
   path: string,
@@ -167,11 +166,11 @@ function refuseForeignOptions(node: MappingNode, path: string, type: string): vo
   for (const other of ['bind', 'volume', 'tmpfs', 'image']) {
     const entry = node.entries.get(other);
     if (other === type || entry === undefined || get(node, other) === undefined) continue;
-    throw composeError(entry.mark, `${path}.${other}: these options do not go with a mount of type ${type}`);
+    throw composeError(entry.mark, `${path}.${other}: these options cannot be used with a mount of type ${type}`);
   }
 }
 
-/** How a bind mount's own mounts come along, as docker's words and the engine's options. */
+/** Maps the values of `bind.recursive`, which controls submounts, to the engine's bind options. */
 const RECURSION = {
   enabled: {},
   disabled: { nonRecursive: true },

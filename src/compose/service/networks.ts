@@ -1,4 +1,4 @@
-/** The networks of a service: `networks`, and what `network_mode` can mean in a cluster. */
+/** Reads a service's `networks` and `network_mode`. */
 import type { NetworkId } from '../../model/ids.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { NetworkAttachmentConfig, PortConfig, RuntimeKind } from '../../model/spec.ts';
@@ -19,7 +19,7 @@ import {
 import { serviceNetworkKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 
-/** Attachments to `networks`, or to the stack's own network. */
+/** The attachments to `networks`, or else to the stack's default network. */
 export function readServiceNetworks(
   name: string,
   service: MappingNode,
@@ -46,15 +46,15 @@ export function readServiceNetworks(
     }
     const target = network?.name ?? defaultNetworkName;
     const given = value === null || isNull(value) ? { aliases: [] } : readAttachment(value, at, context);
-    // The node's own networks have no names to give.
+    // Predefined networks have no DNS aliases, so the service's name is not added.
     const aliases = NODE_NETWORKS.has(target) ? given.aliases : [...new Set([...given.aliases, name])];
     return { ...given, target: target as NetworkId, aliases };
   });
-  // In the order of names: moving a line in the file is then no change of the service.
+  // Sorted, so that reordering the file does not change the spec.
   return attachments.sort((a, b) => (a.target < b.target ? -1 : 1));
 }
 
-/** Networks every engine has of its own. */
+/** The engine's predefined networks. */
 const NODE_NETWORKS: ReadonlySet<string> = new Set(['host', 'bridge', 'none', 'default']);
 
 function readAttachment(
@@ -74,7 +74,7 @@ function readAttachment(
   };
 }
 
-/** Why a mode that is none of the node's own networks has no effect. */
+/** Why a `network_mode` other than a predefined network has no effect. */
 const modeWarnings: readonly (readonly [RegExp, string])[] = [
   [
     /^(service|container):/,
@@ -85,8 +85,7 @@ const modeWarnings: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Attachments by `network_mode` alone: to the node's own network or to none. Null where `networks` says; a mode that a
- * cluster cannot honour is a warning.
+ * The attachments that `network_mode` implies; null if `networks` applies instead. An unsupported mode is a warning.
  */
 export function readNetworkMode(
   service: MappingNode,
@@ -104,14 +103,14 @@ export function readNetworkMode(
     return null;
   }
   if (get(service, 'networks') !== undefined) {
-    throw composeError(mark, `${at}: a service on network "${mode}" can be on no other; remove its networks`);
+    throw composeError(mark, `${at}: a service on network "${mode}" cannot join other networks; remove them`);
   }
   if (runtime === 'docker') return [{ target: mode as NetworkId, aliases: [] }];
   if (mode === 'none') throw composeError(mark, `${at}: a process always has a network`);
   return [];
 }
 
-/** Published ports of a service that is on the node's own network, or on none. */
+/** The published ports that remain valid with a predefined `network_mode`; warns about the others. */
 export function portsOnNode(
   ports: readonly PortConfig[],
   mode: string,
@@ -122,9 +121,9 @@ export function portsOnNode(
   const kept = ports.filter(({ publishMode }) => publishMode === 'host' && mode === 'host');
   if (kept.length < ports.length) {
     const why =
-      mode === 'host' ? 'what the task opens is open on its node alone' : 'nobody can reach the task';
+      mode === 'host' ? 'the task listens directly on its node' : 'the task is unreachable';
     const mark = service.entries.get('ports')?.mark ?? service.mark;
-    warn(context.warnings, mark, `${path}.ports`, `left out with \`network_mode: ${mode}\`: ${why}`);
+    warn(context.warnings, mark, `${path}.ports`, `ignored with \`network_mode: ${mode}\`: ${why}`);
   }
   return kept;
 }

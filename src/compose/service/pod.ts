@@ -1,4 +1,4 @@
-/** `x-init-containers` and `x-sidecars` of a service: mappings from names to what a service says of its container. */
+/** Reads `x-init-containers` and `x-sidecars`: mappings from a container's name to service-style container keys. */
 import type { PodContainer, TaskSpec } from '../../model/spec.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
 import { bool, checkKeys, compact, mapping, optional } from '../yaml/reader.ts';
@@ -8,7 +8,7 @@ import { readEngineSettings } from './engine.ts';
 import { podContainerKeys, podKeys } from './keys.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 
-/** The further containers of a service's tasks, in the order of the file. */
+/** The init containers and sidecars of a service, in file order. */
 export function readPod(
   service: MappingNode,
   path: string,

@@ -12,7 +12,7 @@ interface Range {
 export function parsePortShort(value: string): Result<readonly PortConfig[]> {
   const bad = (why: string): { ok: false; reason: string } =>
     refuse(
-      `"${value}" is not a port: ${why}; write it like 8080:80, 127.0.0.1:8080:80, 53:53/udp or 8000-8002:80-82`,
+      `invalid port "${value}": ${why}; expected a value such as 8080:80, 127.0.0.1:8080:80, 53:53/udp or 8000-8002:80-82`,
     );
   const slash = value.lastIndexOf('/');
   const protocol = parseProtocol(slash < 0 ? 'tcp' : value.slice(slash + 1));
@@ -66,7 +66,7 @@ export function mergeHostIps(ports: readonly PortConfig[]): PortConfig[] {
   return merged;
 }
 
-/** Whether two ports lead from the same number to the same target in the same mode. */
+/** Whether two ports have the same published port, protocol, target and mode. */
 export function samePort(a: PortConfig, b: PortConfig): boolean {
   return samePublishedPort(a, b) && a.targetPort === b.targetPort && a.publishMode === b.publishMode;
 }
@@ -101,7 +101,7 @@ function splitAddress(text: string): { address: string; published: string; targe
   return rest.length > 1 && canonicalHostIp(address) === null ? null : { address, published, target };
 }
 
-/** Whether two ports ask for the same place; ports without a number never do. */
+/** Whether two ports claim the same published port and protocol; dynamically allocated ones never do. */
 export function samePublishedPort(a: PortConfig, b: PortConfig): boolean {
   return a.publishedPort !== 0 && a.publishedPort === b.publishedPort && a.protocol === b.protocol;
 }

@@ -1,4 +1,4 @@
-/** `x-probes` and `x-artifacts` of a service, swarmd's own: other readers of compose files pass over them. */
+/** Reads the extensions `x-probes` and `x-artifacts` of a service. */
 import type { Artifact, Probe, ProbeAction, Probes } from '../../model/spec.ts';
 import { composeError, didYouMean } from '../compose-error.ts';
 import type { Declared, LoadContext } from '../load-context.ts';
@@ -87,7 +87,7 @@ function readStatus(
   return { statusMin: Number(match[1]), statusMax: Number(match[2] ?? match[1]) };
 }
 
-/** What a process is made of: a source alone, or a mapping. Relative paths are from the compose file. */
+/** The files that a process task needs, each a source or a mapping. Relative paths start at the compose file. */
 export function readArtifacts(
   service: MappingNode,
   path: string,

@@ -1,4 +1,4 @@
-/** One service of a compose file as a service spec. Networks are names until resolved. */
+/** Converts one compose service to a service spec. Networks are referenced by name until resolved. */
 import { defaultServiceSpec, defaultTaskSpec } from '../../model/defaults.ts';
 import { STACK_LABEL } from '../../model/objects.ts';
 import { isLoopback } from '../../model/network/port-addresses.ts';
@@ -52,10 +52,9 @@ import { portsOnNode, readNetworkMode, readServiceNetworks } from './networks.ts
 import { readPod } from './pod.ts';
 import type { MappingNode, YamlNode } from '../yaml/tree.ts';
 
-/** Label with the image as the file gives it. */
+/** Service label with the image as written in the file, before it is pinned to a digest. */
 export const STACK_IMAGE_LABEL = 'com.docker.stack.image';
 
-/** The spec of the service `name`. */
 export function readService(
   name: string,
   service: MappingNode,
@@ -71,7 +70,7 @@ export function readService(
   const image = runtime === 'docker' ? optional(service, path, 'image', text) : undefined;
   const mode = readEndpointMode(deploy, path);
   const onNode = readNetworkMode(service, path, runtime, context);
-  // A process uses its node's network unless it asks for others.
+  // A process uses its node's network unless it lists networks.
   const networks =
     onNode ??
     (runtime === 'process' && get(service, 'networks') === undefined
@@ -124,7 +123,7 @@ export function readService(
   };
 }
 
-/** Start order has no meaning in a cluster: services wait for each other by retrying. The form is still checked. */
+/** Validates only the syntax of `depends_on`: a cluster has no start order, and services retry their dependencies. */
 function checkDependsOn(service: MappingNode, path: string): void {
   const node = get(service, 'depends_on');
   if (node === undefined || node.kind === 'mapping') return;
@@ -161,7 +160,7 @@ function readPorts(
         context.warnings,
         item.mark,
         at,
-        `the port answers only on a node that has the address ${address}`,
+        `the port is reachable only on a node that has the address ${address}`,
       );
     }
     for (const port of ports) {

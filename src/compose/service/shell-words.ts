@@ -1,6 +1,6 @@
 /**
- * A command line split into words: quotes, backslashes and comments as in a shell, nothing expanded. Inside
- * double quotes a backslash takes any next character as it is, as the tools compose files were written for do.
+ * Splits a command line into words, with a shell's quotes, backslashes and comments but no expansion. Unlike in a
+ * shell, and as in Docker, a backslash inside double quotes escapes any character.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';
 

@@ -9,14 +9,14 @@ export interface ShortVolume {
   readonly readOnly: boolean;
   readonly propagation?: NonNullable<Mount['bindPropagation']>;
   readonly noCopy?: boolean;
-  /** Options that are not known. */
+  /** Unrecognized options, which the caller warns about. */
   readonly unknown: readonly string[];
 }
 
 /** Propagation modes of bind mounts. */
 export const PROPAGATIONS = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rslave'] as const;
 
-/** Options that engines accept and that change nothing here: labelling, consistency, read-write. */
+/** Valid options without effect here: SELinux labels, consistency, read-write and nosuid. */
 const WITHOUT_EFFECT = new Set(['rw', 'z', 'Z', 'cached', 'delegated', 'consistent', 'nosuid']);
 
 /** Parses the short syntax. A source that starts with `.`, `/` or `~` is a host path, any other a volume's name. */

@@ -1,8 +1,8 @@
 /**
- * Typed readers over YAML nodes. Each takes the path of the value for its error, which names file, line and key.
+ * Typed readers for YAML nodes. Each takes the value's path, so that its error names the file, line and key.
  *
- * They accept what the Compose specification allows a value to be written as: numbers and booleans also as quoted
- * texts (variables always give texts), lists of `NAME=value` for mappings.
+ * They accept every notation of the Compose specification: numbers and booleans as strings (interpolation always yields
+ * strings), and lists of `NAME=value` for mappings.
  */
 import { nearestName } from '../../base/nearest-name.ts';
 import type { Result } from '../../base/result.ts';
@@ -13,11 +13,11 @@ import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantiti
 import { splitShellWords } from '../service/shell-words.ts';
 import type { MappingNode, Mark, ScalarNode, YamlNode } from './tree.ts';
 
-/** Something in a file that was accepted but not honoured, or that may not be what was meant. */
+/** A setting that was accepted but is ignored, or is probably unintended. */
 export interface StackWarning {
   readonly file: string;
   readonly line: number;
-  /** `services.web.build`; '' where no key is at fault. */
+  /** The key's path, such as `services.web.build`; '' if there is none. */
   readonly key: string;
   readonly message: string;
 }
@@ -33,7 +33,7 @@ type WithoutUndefined<T> = { [K in keyof T as undefined extends T[K] ? never : K
   [K in keyof T as undefined extends T[K] ? K : never]?: Exclude<T[K], undefined>;
 };
 
-/** The object without its members of value undefined. */
+/** The object without its undefined members. */
 export function compact<T extends object>(value: T): WithoutUndefined<T> {
   return Object.fromEntries(Object.entries(value).filter(([, v]) => v !== undefined)) as WithoutUndefined<T>;
 }
@@ -48,7 +48,7 @@ export function get(mapping: MappingNode, key: string): YamlNode | undefined {
   return isNull(value) ? undefined : value;
 }
 
-/** Reads `key` with `read` when it is there. */
+/** Reads `key` with `read` if it is present. */
 export function optional<T>(
   mapping: MappingNode,
   path: string,
@@ -59,7 +59,7 @@ export function optional<T>(
   return value === undefined ? undefined : read(value, path === '' ? key : `${path}.${key}`);
 }
 
-/** What a mapping may hold: keys that are read, and keys that are known but have no effect (with the reason). */
+/** The keys of a mapping: `known` ones are read, and `ignored` ones produce a warning with the given reason. */
 export interface KeyTable {
   readonly known: readonly string[];
   readonly ignored?: Readonly<Record<string, string>>;
@@ -67,7 +67,7 @@ export interface KeyTable {
   readonly refused?: Readonly<Record<string, string>>;
 }
 
-/** Refuses unknown keys, naming the nearest known one, and warns of those that have no effect, our own extensions too. */
+/** Throws for unknown and rejected keys, and warns about ignored keys and misplaced extensions. */
 export function checkKeys(mapping: MappingNode, path: string, table: KeyTable, warnings: Warnings): void {
   for (const [key, entry] of mapping.entries) {
     if (table.known.includes(key)) continue;
@@ -104,7 +104,7 @@ function kindName(node: YamlNode): string {
   return node.value === null ? 'empty' : `"${node.text}"`;
 }
 
-/** An error saying what the value must be and what it is. */
+/** An error that states the expected and the actual value. */
 export function wrongKind(node: YamlNode, path: string, wanted: string): Error {
   return composeError(node.mark, `${path} must be ${wanted}, but is ${kindName(node)}`);
 }
@@ -127,18 +127,18 @@ function scalar(node: YamlNode, path: string, wanted: string): ScalarNode {
   return node;
 }
 
-/** How a scalar reads as text: numbers and booleans in their normal form. */
+/** A scalar as a string; numbers and booleans are normalized. */
 export function scalarText(node: ScalarNode): string {
   return typeof node.value === 'string' ? node.value : node.value === null ? '' : String(node.value);
 }
 
 export function text(node: YamlNode, path: string): string {
-  return scalarText(scalar(node, path, 'a text'));
+  return scalarText(scalar(node, path, 'a string'));
 }
 
 /** Text as written: `0.10` and `3.0` keep their digits. */
 export function writtenText(node: YamlNode, path: string): string {
-  return scalar(node, path, 'a text').text;
+  return scalar(node, path, 'a string').text;
 }
 
 export function bool(node: YamlNode, path: string): boolean {
@@ -157,7 +157,7 @@ export function decimal(node: YamlNode, path: string): number {
   return number;
 }
 
-/** A whole number of at least `min`. A text with a leading 0 is octal, as file modes are written. */
+/** Reads an integer of at least `min`. A string with a leading 0 is octal, as in file modes. */
 export function integer(min: number): (node: YamlNode, path: string) => number {
   return (node, path) => {
     const { value } = scalar(node, path, 'a whole number');
@@ -180,7 +180,7 @@ export function choice<const T extends string>(choices: readonly T[]): (node: Ya
   };
 }
 
-/** Unwraps a parser's result, adding file, line and key to a refusal. */
+/** Unwraps a parser's result; a failure is thrown with file, line and key. */
 export function parsed<T>(result: Result<T>, mark: Mark, path: string): T {
   if (result.ok) return result.value;
   throw composeError(mark, `${path}: ${result.reason}`);
@@ -204,7 +204,7 @@ export function textList(node: YamlNode, path: string): string[] {
   return itemsOf(node, path).map(([item, at]) => text(item, at));
 }
 
-/** One text or a list of them. */
+/** A string or a list of strings. */
 export function textOrList(node: YamlNode, path: string): string[] {
   return node.kind === 'sequence' ? textList(node, path) : [text(node, path)];
 }
@@ -220,7 +220,7 @@ export function nullableMap(node: YamlNode, path: string): Map<string, string | 
   if (node.kind === 'sequence') {
     for (const [item, at] of itemsOf(node, path)) {
       if (item.kind === 'mapping')
-        throw composeError(item.mark, `${at} must be NAME=value; for NAME: value leave out the dash`);
+        throw composeError(item.mark, `${at} must be NAME=value; for NAME: value omit the dash`);
       const entry = text(item, at);
       const equals = entry.indexOf('=', 1);
       result.set(equals < 0 ? entry : entry.slice(0, equals), equals < 0 ? null : entry.slice(equals + 1));
@@ -235,7 +235,7 @@ export function nullableMap(node: YamlNode, path: string): Map<string, string | 
   return result;
 }
 
-/** A command: a list of words, or a text split as a shell does. */
+/** A command: a list of words, or a string that is split as in a shell. */
 export function command(node: YamlNode, path: string): string[] {
   if (node.kind === 'sequence') return textList(node, path);
   return parsed(splitShellWords(text(node, path)), node.mark, path);

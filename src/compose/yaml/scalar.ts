@@ -1,6 +1,6 @@
 /**
- * The type of a plain YAML scalar, as the tools people write compose files for see it: YAML 1.2 words for null
- * and booleans (`yes` and `no` stay texts), and octal numbers with a leading 0 as in file modes.
+ * Resolves the type of a plain YAML scalar as Docker does: YAML 1.2 nulls and booleans (`yes` and `no` stay strings),
+ * and octal integers with a leading 0, as in file modes.
  */
 
 export type ScalarValue = string | number | boolean | null;
@@ -9,7 +9,6 @@ const NULLS = new Set(['', '~', 'null', 'Null', 'NULL']);
 const TRUES = new Set(['true', 'True', 'TRUE']);
 const FALSES = new Set(['false', 'False', 'FALSE']);
 
-/** Gives an unquoted scalar its type. */
 export function resolvePlainScalar(text: string): ScalarValue {
   if (NULLS.has(text)) return null;
   if (TRUES.has(text)) return true;

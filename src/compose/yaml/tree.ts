@@ -1,26 +1,26 @@
 /**
- * YAML text as a tree in which every node knows its file and line.
+ * Parses YAML into a tree whose nodes carry their file and line.
  *
- * Invariants: keys are unique within a mapping; `<<` merge keys are already resolved; aliases share nodes, and
- * the number of nodes a walk of the tree meets is bounded, so that a small file cannot make a huge one.
+ * - Keys are unique within a mapping, and `<<` merge keys are already resolved.
+ * - Aliases share nodes, and the expanded size is limited to prevent a "billion laughs" attack.
  */
 import * as yaml from 'js-yaml';
 import { composeError } from '../compose-error.ts';
 import { resolvePlainScalar, type ScalarValue } from './scalar.ts';
 
-/** Where something stands. Lines and columns count from 1. */
+/** A source location. Lines and columns start at 1. */
 export interface Mark {
   readonly file: string;
   readonly line: number;
   readonly column: number;
-  /** A key begins where its mapping does; this is the key. */
+  /** Distinguishes the first key of a mapping from the mapping, which starts at the same position. */
   readonly isKey?: true;
 }
 
 export interface ScalarNode {
   readonly kind: 'scalar';
   readonly value: ScalarValue;
-  /** The decoded text, before a type was given to it. */
+  /** The decoded text, before type resolution. */
   readonly text: string;
   readonly mark: Mark;
   readonly tag: string;
@@ -47,10 +47,10 @@ export interface MappingNode {
 
 export type YamlNode = ScalarNode | SequenceNode | MappingNode;
 
-/** Nodes one file may expand to, aliases counted as often as they are used. */
+/** Maximum number of nodes in one file, with aliases expanded. */
 export const YAML_NODES_MAX = 200_000;
 
-/** Bytes (UTF-16 units) one compose file may have. */
+/** Maximum length of one file, in UTF-16 code units. */
 export const YAML_TEXT_MAX = 4 * 1024 * 1024;
 
 interface Composer {
@@ -61,15 +61,15 @@ interface Composer {
   readonly lineStarts: readonly number[];
   readonly anchors: Map<string, { readonly node: YamlNode; readonly size: number }>;
   index: number;
-  /** Where the last value read ends: an empty one has no place of its own. */
+  /** End offset of the last value; it locates an empty value, which has no offset. */
   end: number;
-  /** Nodes met so far, aliases expanded. */
+  /** Nodes read so far, with aliases expanded. */
   size: number;
 }
 
 /**
- * Parses one YAML document; null for an empty one. Throws SwarmdError COMPOSE with file and line. Of a key that is given
- * twice, the second is passed over where `isKnown` says so.
+ * Parses one YAML document; null if it is empty. Throws COMPOSE with file and line. A duplicate key is skipped instead
+ * if `isKnown` returns true for it, which error recovery uses.
  */
 export function parseYaml(
   file: string,
@@ -96,7 +96,7 @@ export function parseYaml(
   if (documents > 1) {
     throw composeError(
       { file, line: 1, column: 1 },
-      'the file holds more than one YAML document (`---`); split it',
+      'the file contains more than one YAML document (`---`); split it',
     );
   }
   if (documents === 0) return null;
@@ -166,7 +166,7 @@ function endOf(event: yaml.Event): number {
   return event.type === yaml.EVENT_ID.SCALAR ? event.valueEnd : offsetOf(event);
 }
 
-/** Moves on to the dash of the next item of a list, which is all there is of an empty one. */
+/** Advances to the dash of the next list item if that is empty, so that it gets a location. */
 function skipToItem(composer: Composer): void {
   const next = composer.events[composer.index];
   if (next?.type !== yaml.EVENT_ID.SCALAR || next.valueStart >= 0) return;
@@ -245,7 +245,7 @@ function composeMapping(composer: Composer, event: yaml.MappingEvent): MappingNo
     const key = composeNode(composer);
     const start = keyEvent === undefined ? key.mark : markAt(composer, offsetOf(keyEvent));
     const mark: Mark = { ...start, isKey: true };
-    if (key.kind !== 'scalar') throw composeError(mark, 'a key must be a plain text, not a list or mapping');
+    if (key.kind !== 'scalar') throw composeError(mark, 'a key must be a string, not a list or mapping');
     const value = composeNode(composer);
     if (isMergeKey(keyEvent, key)) {
       merges.push(value);
@@ -270,7 +270,7 @@ function isMergeKey(event: yaml.Event | undefined, key: ScalarNode): boolean {
   return event?.type === yaml.EVENT_ID.SCALAR && event.style === yaml.SCALAR_STYLE.PLAIN && key.text === '<<';
 }
 
-/** Adds what a `<<` names and the mapping does not have itself; of several, the first wins. */
+/** Adds the entries of a `<<` value that the mapping lacks; of several sources, the first wins. */
 function mergeInto(entries: Map<string, MappingEntry>, merged: YamlNode): void {
   if (merged.kind === 'scalar') {
     if (merged.value === null) return;

@@ -1,4 +1,4 @@
-/** PURE: puts the results of all nodes together: their hosts, their state, versions, clocks, and the pairs between them. */
+/** Combines the results of all nodes into findings on hosts, node states, versions, clocks and node pairs. */
 import type { NodeView } from '../../model/api.ts';
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import {
@@ -18,7 +18,7 @@ export const SKEW_FAULT_MS = 3_600_000;
 
 /** What a run gathered from a daemon in a cluster. */
 export interface ClusterFacts {
-  /** The daemon that was asked; null if it could not examine itself. */
+  /** The daemon that the command is connected to; null if it could not examine itself. */
   readonly own: {
     readonly nodeId: string;
     readonly address: string;
@@ -58,7 +58,7 @@ export function checkCluster(facts: ClusterFacts): Finding[] {
   ]);
 }
 
-/** Sorted by name. The leader's results replace those of the daemon that was asked. */
+/** Sorted by name. The leader's results replace those of the connected daemon. */
 function sitesOf({ own, nodes, cluster }: ClusterFacts): Site[] {
   const sites = new Map<string, Site>();
   for (const { id, description, status } of nodes ?? [])

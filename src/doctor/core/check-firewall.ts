@@ -1,4 +1,4 @@
-/** PURE: which traffic of swarmd a host's firewall drops, and the commands that allow it. */
+/** Determines which of swarmd's traffic a host's firewall drops, and the commands that allow it. */
 import { DATA_PATH_PORT } from '../../model/defaults.ts';
 import { type Check, type Firewall, WIREGUARD_DEVICE, WIREGUARD_PORT } from '../../model/doctor.ts';
 import { check, shellWord } from './checks.ts';
@@ -12,7 +12,7 @@ export interface Port {
 
 interface NeededPort extends Port {
   readonly purpose: string;
-  /** What it means if the port is blocked. */
+  /** The severity if the port is blocked. */
   readonly status: 'fault' | 'warning';
 }
 

@@ -1,4 +1,4 @@
-/** PURE: turns the facts of a host into checks. Every check id appears at least once. */
+/** Evaluates the facts of a host. Every check id appears at least once in the result. */
 import type { Check } from '../../model/doctor.ts';
 import { check, counted, shellWord } from './checks.ts';
 import type { CertificateFacts, DiskFacts, HostFacts, KernelFeature } from './host-facts.ts';
@@ -198,7 +198,7 @@ function judgeCertificate({ kind, notBeforeMs, notAfterMs }: CertificateFacts, n
   if (kind !== 'node')
     return notAfterMs - nowMs < NOTICE_MS[kind] ? check(id, 'warning', message, REPLACE[kind]) : null;
   if (nowMs - notBeforeMs < RENEWAL_OVERDUE * (notAfterMs - notBeforeMs)) return null;
-  const remedy = 'Make sure that swarmd runs and reaches a manager; its log says why the renewal fails.';
+  const remedy = 'Make sure that swarmd runs and reaches a manager; its log shows why the renewal fails.';
   return check(id, 'warning', `${message} and should have been renewed`, remedy);
 }
 

@@ -1,4 +1,4 @@
-/** PURE: judges what nodes measured between one another: ports, the overlay and the path MTU. */
+/** Evaluates the measurements between pairs of nodes: ports, the overlay and the path MTU. */
 import { MTU_OPTION } from '../../model/defaults.ts';
 import {
   type CheckStatus,
@@ -19,7 +19,7 @@ import {
   VXLAN_PORT,
 } from './check-firewall.ts';
 
-/** A node with whatever was measured on it. */
+/** A node and its measurements. */
 export interface Site {
   readonly nodeId: string;
   readonly name: string;
@@ -76,7 +76,7 @@ function isAmong(pairs: readonly Pair[], a: Site, b: Site): boolean {
   return pairs.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
 }
 
-/** The failures; without any, one finding that says how many pairs passed. */
+/** The failures or, if there are none, one finding with the number of pairs that passed. */
 function orElse(
   failures: Finding[],
   id: string,

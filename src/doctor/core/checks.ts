@@ -1,4 +1,4 @@
-/** PURE: constructors and wording that all checks share. */
+/** Constructors and formatting shared by all checks. */
 import type { Check, CheckStatus } from '../../model/doctor.ts';
 
 /** Names listed in a message; the rest are counted. */

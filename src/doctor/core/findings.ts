@@ -1,4 +1,4 @@
-/** PURE: the findings of a run, and how failures between many pairs of nodes become few findings. */
+/** The findings of a run, and the grouping of many failed node pairs into few findings. */
 import type { Check } from '../../model/doctor.ts';
 
 export interface Finding extends Check {

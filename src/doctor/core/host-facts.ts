@@ -1,4 +1,4 @@
-/** What is observed on a host, as plain data. A failed `Result` says why something could not be observed. */
+/** Observations of a host, as plain data. A failed `Result` holds the reason why one could not be made. */
 import type { Result } from '../../base/result.ts';
 import type { RuleSet } from './rule-set.ts';
 
@@ -9,7 +9,7 @@ export interface MemberFacts {
   readonly hasPeers: boolean;
   /** The mode chosen when the daemon started. */
   readonly networkMode: 'overlay' | 'host-ports';
-  /** What the daemon lacked at its start, in words; empty if nothing. */
+  /** Description of the features that were missing when the daemon started; empty if none. */
   readonly lackedAtStart: string;
   /** Whether DNS queries of tasks go to a listener of the host, as on a node without nftables, and so pass its INPUT chain. */
   readonly servesDnsOnHost: boolean;
@@ -62,7 +62,7 @@ export interface HostFacts {
   readonly firewall: Result<readonly RuleSet[]>;
   readonly disks: Result<readonly DiskFacts[]>;
   readonly isClockSynchronized: Result<boolean>;
-  /** A failure has status `fault` if a file is damaged, and `skipped` if it may not be read. */
+  /** A failure has status `fault` if a file is damaged, and `skipped` if reading it is not permitted. */
   readonly certificates: Result<
     readonly CertificateFacts[],
     { readonly status: 'fault' | 'skipped'; readonly message: string }

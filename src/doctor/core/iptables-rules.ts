@@ -1,7 +1,6 @@
 /**
- * PURE: reads the output of `iptables -S`, which also holds the rules of ufw.
- *
- * Only INPUT is read: swarmd has its own chains in FORWARD, so the policy there does not affect tasks.
+ * Parses the output of `iptables -S`, which includes the rules of ufw. Only INPUT is evaluated: swarmd has its own
+ * chains in FORWARD, so the policy there does not affect tasks.
  */
 import type { Firewall } from '../../model/doctor.ts';
 import {
@@ -23,7 +22,7 @@ const VERDICTS = new Map<string, Action>([
   ['REJECT', 'drop'],
   ['RETURN', 'return'],
 ]);
-/** Options that are no conditions. */
+/** Options that are not match conditions. */
 const IGNORED = new Set(['-m', '--comment']);
 
 export function readIptables(output: string, tool: 'iptables' | 'iptables-legacy'): RuleSet {

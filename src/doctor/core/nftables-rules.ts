@@ -1,4 +1,4 @@
-/** PURE: reads the output of `nft -j list ruleset` (libnftables-json(5)), which also holds the rules of firewalld. */
+/** Parses the output of `nft -j list ruleset` (libnftables-json(5)), which includes the rules of firewalld. */
 import { record, text } from '../../network/plan/json.ts';
 import {
   type Action,

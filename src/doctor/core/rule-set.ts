@@ -1,8 +1,8 @@
 /**
- * PURE: firewall rules in one form for iptables and nftables, and what they do to the first packet of a connection.
+ * A common model of iptables and nftables rules, and its evaluation for the first packet of a connection.
  *
- * The evaluation is three-valued. A condition that is not understood, or that depends on the source address, may or may not
- * hold, and both branches are followed. A packet therefore counts as blocked only if every branch drops it.
+ * The evaluation is three-valued. A condition that is not understood, or that depends on the source address, may or may
+ * not hold, and both branches are followed. A packet therefore counts as blocked only if every branch drops it.
  */
 import type { Firewall } from '../../model/doctor.ts';
 

@@ -215,7 +215,7 @@ describe('network_mode', () => {
     assert.match(plan.warnings[0]?.message ?? '', /open on its node alone/);
     const cutOff = modeOf('none', ', ports: [{target: 81, published: 81, mode: host}]');
     assert.deepEqual(cutOff.services[0]?.endpoint.ports, []);
-    assert.match(cutOff.warnings[0]?.message ?? '', /nobody can reach the task/);
+    assert.match(cutOff.warnings[0]?.message ?? '', /the task is unreachable/);
   });
 
   it('an external network of such a name is the same', () => {

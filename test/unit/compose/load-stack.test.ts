@@ -116,7 +116,7 @@ networks:
     );
     const wrong = (config: string, reason: RegExp): void =>
       assert.throws(() => load(`services: {a: {image: x, deploy: {x-autoscale: ${config}}}}`), reason);
-    wrong('{cpu: 70%}', /x-autoscale needs the most tasks there may be: max: 10/);
+    wrong('{cpu: 70%}', /x-autoscale needs the maximum number of tasks, such as max: 10/);
     wrong('{max: 5, cpu: much}', /x-autoscale\.cpu: "much" is not a number of CPUs; .* or like 70%/);
     wrong('{max: 5, cpus: 1}', /unknown key .*x-autoscale\.cpus.* Did you mean "cpu"/);
   });
@@ -453,7 +453,7 @@ describe('warnings', () => {
     const plan = load('services: {web: {image: x, environment: {A: "$NO", B: "${NO}"}}}');
     assert.deepEqual(
       plan.warnings.map(({ message }) => message),
-      ['the variable NO is not set; an empty text takes its place'],
+      ['the variable NO is not set; using an empty string'],
     );
   });
 
@@ -461,7 +461,7 @@ describe('warnings', () => {
     const { warnings } = load('services: {web: {image: x, ports: ["127.0.0.1:80:80", "10.1.2.3:81:81"]}}');
     assert.deepEqual(
       warnings.map(({ message }) => message),
-      ['the port answers only on a node that has the address 10.1.2.3'],
+      ['the port is reachable only on a node that has the address 10.1.2.3'],
     );
   });
 });
