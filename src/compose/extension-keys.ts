@@ -3,8 +3,7 @@
  * would otherwise be ignored silently.
  */
 import { nearestName } from '../base/nearest-name.ts';
-import type { KeyTable } from './yaml/reader.ts';
-import { deployKeys, placementKeys, portKeys, rootKeys, serviceKeys } from './service/keys.ts';
+import { deployKeys, type KeyTable, placementKeys, portKeys, rootKeys, serviceKeys } from './service/keys.ts';
 
 /** For each mapping with extensions: its key table, its path below the service, and its extension keys. */
 const PLACES: readonly (readonly [KeyTable, string, readonly string[]])[] = [

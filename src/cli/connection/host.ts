@@ -77,3 +77,17 @@ export async function withApi<T>(
     api.close();
   }
 }
+
+/** Calls `work` with a connection to the daemon at a local socket and closes it. */
+export async function withLocalApi<T>(
+  cli: CliEnv,
+  socketPath: string,
+  work: (api: ApiConnection) => Promise<T>,
+): Promise<T> {
+  const api = cli.connect(`unix://${socketPath}`);
+  try {
+    return await work(api);
+  } finally {
+    api.close();
+  }
+}

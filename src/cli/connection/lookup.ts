@@ -1,5 +1,6 @@
 /** Resolves the names of cluster objects to ids. */
 import { SwarmdError } from '../../base/errors.ts';
+import type { NodeView } from '../../model/api.ts';
 import { predefinedNetwork } from '../../model/network/predefined-networks.ts';
 import type { Config, Network, Secret } from '../../model/objects.ts';
 import { didYouMean } from '../../compose/compose-error.ts';
@@ -77,6 +78,25 @@ export async function forEachRef(
     }
   }
   return exitCode;
+}
+
+/** Looks up a node by name or id; `self` is the node of the connected daemon. */
+export async function inspectNode(cli: CliEnv, api: ApiConnection, ref: string): Promise<NodeView> {
+  const options = { signal: cli.interrupt };
+  if (ref === 'self') {
+    const { nodeId } = await api.call('info', {}, options);
+    return api.call('node.inspect', { ref: nodeId }, options);
+  }
+  try {
+    return await api.call('node.inspect', { ref }, options);
+  } catch (error) {
+    const nodes = await api.call('node.list', {}, options);
+    throw withNearestName(
+      error,
+      ref,
+      nodes.map((node) => node.description.hostname),
+    );
+  }
 }
 
 /** Adds a "did you mean" hint to a NOT_FOUND error; other errors are returned unchanged. */

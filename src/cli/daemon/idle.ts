@@ -8,6 +8,7 @@ import { liveOwner } from '../../daemon/data-dir/lock.ts';
 import type { NodeOptions, StartMode } from '../../daemon/types.ts';
 import { formatAddress } from '../../rpc/address.ts';
 import { fullName, type SwarmdCommand, UsageError } from '../command.ts';
+import { withLocalApi } from '../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../context.ts';
 import { daemonSettingsOf } from '../flags/daemon.ts';
 import { localSocketOf } from './data-dir.ts';
@@ -46,14 +47,11 @@ export async function findIdleDaemon(
 }
 
 async function infoAt(cli: CliEnv, socket: string): Promise<InfoView | null> {
-  const api = cli.connect(`unix://${socket}`);
   try {
-    return await api.call('info', {}, { signal: cli.interrupt });
+    return await withLocalApi(cli, socket, (api) => api.call('info', {}, { signal: cli.interrupt }));
   } catch (error) {
     if (error instanceof SwarmdError) return null;
     throw error;
-  } finally {
-    api.close();
   }
 }
 

@@ -7,6 +7,7 @@ import { isExposed, EXPOSED_METRICS_WARNING } from '../../daemon/metrics/exposur
 import type { NodeOptions, RunningNode, StartMode, StopOptions } from '../../daemon/types.ts';
 import { fullName, type SwarmdCommand } from '../command.ts';
 import { namedConfigPath } from './config-file.ts';
+import { withLocalApi } from '../connection/host.ts';
 import type { ApiConnection, BackgroundDaemon, CliEnv } from '../context.ts';
 import { daemonSettingsOf, addressChangeOf, nodeOptionsOf } from '../flags/daemon.ts';
 import { printError, printLine } from '../output/format.ts';
@@ -31,6 +32,15 @@ type Announce = (
   node: Pick<RunningNode, 'nodeId' | 'advertised' | 'socketPath'>,
 ) => Promise<void>;
 
+/** Everything needed to start a daemon, in the foreground or the background. */
+interface Launch {
+  readonly cli: CliEnv;
+  readonly command: SwarmdCommand;
+  readonly options: NodeOptions;
+  readonly mode: StartMode;
+  readonly announce: Announce;
+}
+
 /** Starts a daemon as the flags specify and calls `announce`. Returns when the daemon has exited or is detached. */
 export async function runDaemon(
   cli: CliEnv,
@@ -41,94 +51,54 @@ export async function runDaemon(
   const { checkConfigFile } = await import('./config-file-check.ts');
   checkConfigFile(command, cli);
   const options = nodeOptionsOf(command, cli);
+  const launch = { cli, command, options, mode, announce };
+  const isDetached = command.opts<{ detach?: boolean }>().detach === true;
+  const start = isDetached ? runInBackground : runInForeground;
   if (mode.kind === 'resume' || mode.kind === 'force-new-cluster')
-    return await start(cli, command, { ...options, move: addressChangeOf(command, cli) }, mode, announce);
+    return await start({ ...launch, options: { ...options, move: addressChangeOf(command, cli) } });
   const { startMembership, findIdleDaemon } = await import('./idle.ts');
-  const enterIdleDaemon = async (): Promise<boolean> => {
+  const reuseIdleDaemon = async (): Promise<boolean> => {
     const socketPath = await findIdleDaemon(cli, command, options);
     if (socketPath === null) return false;
-    const api = cli.connect(`unix://${socketPath}`);
-    try {
-      const { nodeId, advertiseAddress: advertised } = await startMembership(
-        api,
-        command,
-        options,
-        mode,
-        cli,
-      );
-      await announce(api, { nodeId, advertised, socketPath });
-      return true;
-    } finally {
-      api.close();
-    }
+    await withLocalApi(cli, socketPath, async (api) => {
+      const info = await startMembership(api, command, options, mode, cli);
+      await announce(api, { nodeId: info.nodeId, advertised: info.advertiseAddress, socketPath });
+    });
+    return true;
   };
-  if (await enterIdleDaemon()) return 0;
+  if (await reuseIdleDaemon()) return 0;
   try {
-    return await start(cli, command, options, mode, announce);
+    return await start(launch);
   } catch (error) {
     const isLocked = error instanceof SwarmdError && error.code === 'LOCKED';
     // A daemon that started at the same moment may have taken the lock first.
-    if ((isLocked || isDetached(command)) && (await enterIdleDaemon())) return 0;
-    throw isLocked ? await memberError(cli, options, error) : error;
+    if ((isLocked || isDetached) && (await reuseIdleDaemon())) return 0;
+    throw isLocked ? await memberError(launch, error) : error;
   }
-}
-
-function isDetached(command: SwarmdCommand): boolean {
-  return command.opts<{ detach?: boolean }>().detach === true;
-}
-
-function start(
-  cli: CliEnv,
-  command: SwarmdCommand,
-  options: NodeOptions,
-  mode: StartMode,
-  announce: Announce,
-): Promise<number> {
-  return (isDetached(command) ? runInBackground : runHere)(cli, command, options, mode, announce);
 }
 
 /** Replaces the data directory's lock error with a clearer one if the daemon that holds it is a cluster member. */
-async function memberError(
-  cli: CliEnv,
-  { socketPath }: NodeOptions,
-  error: SwarmdError,
-): Promise<SwarmdError> {
-  const api = cli.connect(`unix://${socketPath}`);
-  try {
-    const { role } = await api.call('info', {}, { signal: cli.interrupt });
-    if (role === 'none') return error;
-    const ways =
-      'run "swarmd leave" first, or use another --data-dir for a second node on this machine';
-    return new SwarmdError('LOCKED', `This node is already part of a swarm, as ${role}; ${ways}`, {
-      cause: error,
-    });
-  } catch {
-    return error;
-  } finally {
-    api.close();
-  }
+async function memberError({ cli, options }: Launch, error: SwarmdError): Promise<SwarmdError> {
+  const info = await withLocalApi(cli, options.socketPath, (api) =>
+    api.call('info', {}, { signal: cli.interrupt }).catch(() => null),
+  );
+  if (info === null || info.role === 'none') return error;
+  const advice = 'run "swarmd leave" first, or use another --data-dir for a second node on this machine';
+  const message = `This node is already part of a swarm, as ${info.role}; ${advice}`;
+  return new SwarmdError('LOCKED', message, { cause: error });
 }
 
-async function runHere(
-  cli: CliEnv,
-  command: SwarmdCommand,
-  options: NodeOptions,
-  mode: StartMode,
-  announce: Announce,
-): Promise<number> {
+async function runInForeground({ cli, command, options, mode, announce }: Launch): Promise<number> {
   const { fromFile } = daemonSettingsOf(command, cli);
   const node = await cli.startNode(options, mode);
   saveOptions(options, fromFile);
   // The parent command prints the announcement, which contains a token and must stay out of the log.
   if (cli.env[BACKGROUND] !== undefined) return waitForExit(cli, node);
-  const api = cli.connect(`unix://${node.socketPath}`);
   try {
-    await announce(api, node);
+    await withLocalApi(cli, node.socketPath, (api) => announce(api, node));
   } catch (error) {
     await node.stop();
     throw error;
-  } finally {
-    api.close();
   }
   printLine(
     cli,
@@ -180,16 +150,9 @@ function backgroundArgs(command: SwarmdCommand, cli: CliEnv, options: NodeOption
   return [...words, ...placeArgs(command, cli, options), ...args, ...command.args];
 }
 
-async function runInBackground(
-  cli: CliEnv,
-  command: SwarmdCommand,
-  options: NodeOptions,
-  mode: StartMode,
-  announce: Announce,
-): Promise<number> {
+async function runInBackground({ cli, command, options, mode, announce }: Launch): Promise<number> {
   const logFile = join(options.dataDir, 'swarmd.log');
-  const api = cli.connect(`unix://${options.socketPath}`);
-  try {
+  return await withLocalApi(cli, options.socketPath, async (api) => {
     if (await answers(cli, api)) {
       throw new SwarmdError('LOCKED', `a daemon is already running with the data directory ${options.dataDir}`);
     }
@@ -203,9 +166,7 @@ async function runInBackground(
     if (metrics !== undefined && !metrics.isKnown && isExposed(metrics))
       printError(cli, `warning: ${EXPOSED_METRICS_WARNING}`);
     return 0;
-  } finally {
-    api.close();
-  }
+  });
 }
 
 async function answers(cli: CliEnv, api: ApiConnection): Promise<boolean> {

@@ -1,5 +1,12 @@
 /** The keys of each mapping in a compose file: supported, ignored with a warning, or rejected. */
-import type { KeyTable } from '../yaml/reader.ts';
+
+/** The keys of a mapping: `known` ones are read, and `ignored` ones produce a warning with the given reason. */
+export interface KeyTable {
+  readonly known: readonly string[];
+  readonly ignored?: Readonly<Record<string, string>>;
+  /** Keys that would change the meaning of the file if they were ignored. */
+  readonly refused?: Readonly<Record<string, string>>;
+}
 
 const ONE_HOST = 'it belongs to a single host and has no effect in a cluster';
 const USE_DEPLOY = 'use deploy.resources';

@@ -10,6 +10,7 @@ import { composeError, didYouMean } from '../compose-error.ts';
 import { extensionWarning } from '../extension-keys.ts';
 import { containsError } from '../collect-errors.ts';
 import { parseBytes, parseDurationMs, parseNanoCpus } from '../../model/quantities.ts';
+import type { KeyTable } from '../service/keys.ts';
 import { splitShellWords } from '../service/shell-words.ts';
 import type { MappingNode, Mark, ScalarNode, YamlNode } from './tree.ts';
 
@@ -57,14 +58,6 @@ export function optional<T>(
 ): T | undefined {
   const value = get(mapping, key);
   return value === undefined ? undefined : read(value, path === '' ? key : `${path}.${key}`);
-}
-
-/** The keys of a mapping: `known` ones are read, and `ignored` ones produce a warning with the given reason. */
-export interface KeyTable {
-  readonly known: readonly string[];
-  readonly ignored?: Readonly<Record<string, string>>;
-  /** Keys that would change the meaning of the file if they were ignored. */
-  readonly refused?: Readonly<Record<string, string>>;
 }
 
 /** Throws for unknown and rejected keys, and warns about ignored keys and misplaced extensions. */

@@ -12,7 +12,6 @@ import * as client from '../../../src/http/client.ts';
 import type { Decoder } from '../../../src/http/docker/go-json.ts';
 import * as dockerSchema from '../../../src/http/docker/schema.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
-import type { KeyTable } from '../../../src/compose/yaml/reader.ts';
 import * as composeKeys from '../../../src/compose/service/keys.ts';
 import { TestCli } from '../../support/cli.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
@@ -108,7 +107,7 @@ function commandFacts(command: SwarmdCommand, path: string): string[] {
 }
 
 function composeFacts(tables: Readonly<Record<string, object>>): string[] {
-  return Object.entries<Partial<KeyTable>>(tables).flatMap(([name, { known = [], ignored = {} }]) => [
+  return Object.entries<Partial<composeKeys.KeyTable>>(tables).flatMap(([name, { known = [], ignored = {} }]) => [
     ...known.map((key) => `${name} reads ${key}`),
     ...[...known, ...Object.keys(ignored)].map((key) => `${name} accepts ${key}`),
   ]);

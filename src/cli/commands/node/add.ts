@@ -18,7 +18,6 @@ import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { CliEnv } from '../../context.ts';
 import { CLUSTER_PORT, parseAddress } from '../../flags/daemon.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { withApi } from '../../connection/host.ts';
 import { printError, printLine } from '../../output/format.ts';
 import {
   applyChange,
@@ -27,10 +26,10 @@ import {
   rememberAddress,
   report,
   type Rollout,
-  rolloutSettings,
   waitUntilReady,
   withAdvice,
   withHostApi,
+  withRollout,
 } from './host.ts';
 
 /** The parsed command line. */
@@ -45,8 +44,8 @@ interface Request {
 export async function addNode(cli: CliEnv, command: SwarmdCommand, url: string): Promise<number> {
   const flags = new FlagReader(command.opts());
   const request = requestOf(command, flags, url);
-  const settings = await rolloutSettings(cli, flags);
-  return await withApi(command, cli, async (api) => {
+  return await withRollout(cli, command, async (rollout) => {
+    const { api } = rollout;
     const options = { signal: cli.interrupt };
     // A daemon that cannot add nodes fails here, before the host is touched.
     const nodes = await api.call('node.list', {}, options);
@@ -54,7 +53,7 @@ export async function addNode(cli: CliEnv, command: SwarmdCommand, url: string):
     report(cli, request.address.host, 'connecting');
     const shell = await RootShell.open(request.address, cli.sshSettings(), cli.interrupt);
     try {
-      await addHost({ ...settings, api }, shell, request, { manager, nodes });
+      await addHost(rollout, shell, request, { manager, nodes });
       return 0;
     } finally {
       shell.close();
@@ -138,7 +137,7 @@ async function prepareHost(
 ): Promise<{ readonly dataDir: string; readonly hasSystemd: boolean }> {
   const { cli } = rollout;
   report(cli, address.host, 'checking the host');
-  const found = await inspectHost(rollout, shell, (config) => configuredDataDir(config, shell.name));
+  const found = await inspectHost(rollout, shell, null);
   const config = withSettings(found.machine.config, settings);
   const dataDir = configuredDataDir(config, shell.name);
   // The directory given with --node-data-dir may hold a node, too.

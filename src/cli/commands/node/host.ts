@@ -18,8 +18,10 @@ import { printable } from '../../../remote/text.ts';
 import { Tunnel } from '../../../remote/tunnel.ts';
 import { isHealthy } from '../../../remote/upgrade-order.ts';
 import { parseYaml } from '../../../compose/yaml/tree.ts';
+import type { SwarmdCommand } from '../../command.ts';
+import { withApi } from '../../connection/host.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
-import type { FlagReader } from '../../flags/values.ts';
+import { FlagReader } from '../../flags/values.ts';
 import { retryOnConflict } from '../../connection/conflict-retry.ts';
 import { formatBytes, printLine } from '../../output/format.ts';
 
@@ -40,11 +42,17 @@ export interface Rollout {
   readonly timeoutMs: number;
 }
 
-/** Reads `--binary` and `--timeout`. */
-export async function rolloutSettings(cli: CliEnv, flags: FlagReader): Promise<Omit<Rollout, 'api'>> {
+/** Reads `--binary` and `--timeout`, connects to the manager, and calls `work`. */
+export async function withRollout(
+  cli: CliEnv,
+  command: SwarmdCommand,
+  work: (rollout: Rollout) => Promise<number>,
+): Promise<number> {
+  const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? NODE_READY_MS;
   const paths = flags.list('binary').map((path) => resolve(cli.cwd, path));
-  return { cli, timeoutMs, binaries: await BinarySet.load(paths, cli.executable) };
+  const binaries = await BinarySet.load(paths, cli.executable);
+  return await withApi(command, cli, (api) => work({ cli, api, binaries, timeoutMs }));
 }
 
 /** Prints one line of progress about a host. */
@@ -52,11 +60,11 @@ export function report(cli: CliEnv, name: string, text: string): void {
   printLine(cli, printable(`${name}: ${text}`));
 }
 
-/** Inspects a host and picks its executable. `dataDirOf` finds the data directory, given the configuration file. */
+/** Inspects a host and picks its executable. A null `dataDir` is read from its configuration file. */
 export async function inspectHost(
   { cli, binaries }: Rollout,
   shell: RootShell,
-  dataDirOf: (config: string) => string,
+  dataDir: string | null,
 ): Promise<InspectedHost & { readonly binary: Binary }> {
   const { name } = shell;
   const machine = await inspectMachine(shell, cli.interrupt);
@@ -65,7 +73,7 @@ export async function inspectHost(
     name,
     machine,
     binary,
-    daemon: await inspectDaemon(shell, dataDirOf(machine.config), cli.interrupt),
+    daemon: await inspectDaemon(shell, dataDir ?? configuredDataDir(machine.config, name), cli.interrupt),
   };
 }
 

@@ -8,7 +8,7 @@ import { matchesFilter, matchesLabels, parseFilters } from '../../flags/filters.
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { retryOnConflict } from '../../connection/conflict-retry.ts';
-import { forEachRef, withNearestName } from '../../connection/lookup.ts';
+import { forEachRef, inspectNode } from '../../connection/lookup.ts';
 import { naturalCompare, printError, printInspect, printLine, printList } from '../../output/format.ts';
 import { printFailure } from '../../output/errors.ts';
 import { prettyNode } from '../../output/pretty.ts';
@@ -29,25 +29,6 @@ export function registerNode(program: SwarmdCommand, run: Run): void {
   registerRole(node, run, 'demote', 'worker');
   registerPs(node, run);
   registerRemove(node, run);
-}
-
-/** Looks up a node by name or id; `self` is the node of the connected daemon. */
-export async function inspectNode(cli: CliEnv, api: ApiConnection, ref: string): Promise<NodeView> {
-  const options = { signal: cli.interrupt };
-  if (ref === 'self') {
-    const { nodeId } = await api.call('info', {}, options);
-    return api.call('node.inspect', { ref: nodeId }, options);
-  }
-  try {
-    return await api.call('node.inspect', { ref }, options);
-  } catch (error) {
-    const nodes = await api.call('node.list', {}, options);
-    throw withNearestName(
-      error,
-      ref,
-      nodes.map((node) => node.description.hostname),
-    );
-  }
 }
 
 function withRolloutFlags(command: SwarmdCommand): SwarmdCommand {

@@ -23,23 +23,22 @@ import {
 import { fullName, type SwarmdCommand, UsageError } from '../../command.ts';
 import type { Endpoint, CliEnv } from '../../context.ts';
 import { FlagReader } from '../../flags/values.ts';
-import { endpointOf, isRemote, withApi } from '../../connection/host.ts';
+import { endpointOf, isRemote } from '../../connection/host.ts';
+import { inspectNode } from '../../connection/lookup.ts';
 import { formatTable, printLine } from '../../output/format.ts';
 import {
   applyChange,
-  configuredDataDir,
   inspectHost,
   rememberAddress,
   report,
   type Rollout,
-  rolloutSettings,
   SSH_LABEL,
   waitForCluster,
   waitUntilReady,
   withAdvice,
   withHostApi,
+  withRollout,
 } from './host.ts';
-import { inspectNode } from './node.ts';
 
 /** A node to upgrade and its address. */
 interface Target {
@@ -72,9 +71,8 @@ export async function upgradeNodes(
 ): Promise<number> {
   const flags = new FlagReader(command.opts());
   const pairs = flags.list('ssh').map((text) => parsePair(command, text));
-  const settings = await rolloutSettings(cli, flags);
-  return await withApi(command, cli, async (api) => {
-    const rollout = { ...settings, api };
+  return await withRollout(cli, command, async (rollout) => {
+    const { api } = rollout;
     const { version } = rollout.binaries;
     const { order, skipped } = await selectNodes(rollout, refs);
     const given = new Map<string, SshAddress>();
@@ -156,7 +154,7 @@ async function upgradeTargets(
       const host = await inspectHost(
         rollout,
         shell,
-        (config) => target.dataDir ?? configuredDataDir(config, shell.name),
+        target.dataDir,
       );
       steps.push({ ...target, shell, change: planUpgrade(host, target.node.id, host.binary) });
     }
