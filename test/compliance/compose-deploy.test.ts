@@ -198,9 +198,9 @@ const unloadable: readonly { readonly why: RegExp; readonly files: string }[] = 
   // They are to be merged with another file.
   { why: /has no `image`\./, files: '075 079 085 091 165 179' },
   { why: /the network "elk" is not declared/, files: '067 069 071' },
-  { why: /include\[0\]: there is no file/, files: '051' },
+  { why: /include\[0\]: no such file: /, files: '051' },
   { why: /volumes_from is not supported/, files: '053 155' },
-  { why: /configs\.prometheus\.file: there is no file/, files: '171' },
+  { why: /configs\.prometheus\.file: no such file: /, files: '171' },
   // The recorded environment holds placeholders.
   { why: /external must be true or false, but is "val-variable"/, files: '049' },
   { why: /type must be one of .* but is "val-docker-socket-type"/, files: '193 195 197 199 201' },
@@ -256,7 +256,7 @@ test('every public file loads, or says why not', {
     if (plan instanceof SwarmdError) {
       assert.ok(reason !== undefined, `${id}: ${plan.message}`);
       assert.match(plan.message, reason, id);
-      assert.match(plan.message, /^([0-9]+ mistakes in the files:\n {2})?compose\.yml:[0-9]+: /, id);
+      assert.match(plan.message, /^([0-9]+ errors in the files:\n {2})?compose\.yml:[0-9]+: /, id);
     } else assert.equal(reason, undefined, `${id} is listed but loads`);
   }
 });

@@ -121,7 +121,7 @@ test('a machine that leaves and joins again gets its database back', async () =>
 
 test('node rm names the data, and the start without it shows', async () => {
   const { stderr } = await manager.cli(['node', 'rm', '--force', 'h2']);
-  assert.match(stderr, /gave up volume s_data of s_db: its data stays on h2/);
+  assert.match(stderr, /abandoned volume s_data of s_db: its data stays on h2/);
   await expectLog('start');
   await expectPs(/h1 +Running .*starts on an empty volume s_data; its data is on h2, which was removed/);
 });

@@ -148,7 +148,7 @@ describe('a manager and a worker', () => {
   test('a folder that belongs to a cluster can be run only as what it is', async () => {
     const inUse = await Promise.all([worker.attempt('daemon'), worker.attempt('init', ...NODE_FLAGS)]);
     assertRefused(inUse[0], /in use by another swarmd daemon \(pid \d+\)/);
-    assertRefused(inUse[1], /already part of a swarm, as worker; leave that first/);
+    assertRefused(inUse[1], /already part of a swarm, as worker; run "swarmd leave" first/);
     const before = worker.taskProcesses();
     assert.equal(before.length, 2);
     await worker.stop();
@@ -175,7 +175,7 @@ describe('a manager and a worker', () => {
     const pid = Number(/in the background \(process (\d+)\)/.exec(made.stdout)?.[1]);
     try {
       assert.match(await daemon.run('node', 'ls'), /Leader/);
-      assertRefused(await daemon.attempt('daemon', '--detach'), /a daemon already runs|in use by another/);
+      assertRefused(await daemon.attempt('daemon', '--detach'), /a daemon is already running|in use by another/);
       await daemon.run('leave', '--force');
       await waitFor('the daemon to end', () => !existsSync(`/proc/${pid}`));
     } finally {

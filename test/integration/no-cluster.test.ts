@@ -84,7 +84,7 @@ describe('daemons in no cluster', () => {
     await docker(first, 'swarm', 'leave', '--force');
     assert.equal(await stateOf(first), 'inactive false');
     const refusal = await first.attempt('init', '--engine-host', 'none');
-    assert.match(refusal.stderr, /goes on as it was started; leave out --engine-host/);
+    assert.match(refusal.stderr, /keeps its startup options; omit --engine-host/);
     const { code, stdout } = await first.attempt('init', '--task-history-limit', '3');
     assert.deepEqual([code, /its first manager/.test(stdout)], [0, true], stdout);
     assert.notEqual((await first.call('info', {})).clusterId, clusterId);

@@ -77,7 +77,7 @@ describe('the majority of the managers is lost for good', () => {
     });
     assert.match(refusal, /2 of 3 managers must be up/);
     const inUse = await three.attempt('init', '--force-new-cluster', '--engine-host', 'none');
-    assert.match(inUse.stderr, /in use by another swarmd daemon|already runs/, 'not while its daemon runs');
+    assert.match(inUse.stderr, /in use by another swarmd daemon|already running/, 'not while its daemon runs');
     const wrong = await worker.attempt('init', '--force-new-cluster', '--engine-host', 'none');
     assert.equal(wrong.code, 1);
     const empty = await cluster
@@ -89,7 +89,7 @@ describe('the majority of the managers is lost for good', () => {
     await three.start('init', '--force-new-cluster', '--dns-addr', '127.0.0.1:0', '--engine-host', 'none');
     // It answers a moment before it says so.
     await waitFor('the announcement', () =>
-      /Cluster forced: this machine .* is its only manager now/.test(three.log()),
+      /Cluster forced: this machine .* is now its only manager/.test(three.log()),
     );
     await membersKnown([three], 1);
     const { spec } = await three.call('service.inspect', { ref: 'kept' });

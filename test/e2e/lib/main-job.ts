@@ -85,7 +85,7 @@ export async function checkQuickstart(installed: Installed, dataDir: string): Pr
   const quickstart = host.spawn([...command, 'quickstart', '--data-dir', dataDir], 'quickstart', { env });
   await waitFor(
     'the sample',
-    () => !quickstart.running || quickstart.output().includes('Stop with Ctrl-C'),
+    () => !quickstart.running || quickstart.output().includes('Press Ctrl-C to stop'),
     SLOW,
   );
   assert.ok(quickstart.running, quickstart.output());

@@ -52,7 +52,7 @@ describe('stack deploy', () => {
     assert.equal(exitCode, 1);
     assert.match(
       stderr,
-      /^Error: 2 mistakes in the files:\n {2}stdin:3: services\.web\.deploy\.replicas: expected/,
+      /^Error: 2 errors in the files:\n {2}stdin:3: services\.web\.deploy\.replicas: expected/,
     );
     assert.match(stderr, /\n {2}stdin:3: services\.web\.working_dir: 'rel' must be an absolute path\n$/);
     assert.deepEqual([cli.api.services.length, cli.api.networks.length], [0, 0]);

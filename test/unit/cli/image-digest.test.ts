@@ -26,7 +26,7 @@ test('an image is pinned to what its tag means when it is named', async () => {
 test('where no registry answers, the tag stays, with a warning; not for what was made here', async () => {
   const missing = cliWith({});
   const { stderr } = await missing.run('service', 'create', 'app:1');
-  assert.match(stderr, /no registry answers for app:1/);
+  assert.match(stderr, /cannot resolve the digest of app:1/);
   assert.equal(imageOf(missing), 'app:1');
   const local = cliWith({ '/images/app:1/json': { status: 200, body: { RepoDigests: [] } } });
   assert.equal((await local.run('service', 'create', 'app:1')).stderr, '');
@@ -64,7 +64,7 @@ test('a stack is pinned at every deploy, or where its file names another image; 
   await deploy('app:1');
   assert.equal(imageOf(cli), `app:1@${moved}`);
   digest = '';
-  assert.match(await deploy('app:1'), /no registry answers for app:1/);
+  assert.match(await deploy('app:1'), /cannot resolve the digest of app:1/);
   assert.equal(imageOf(cli), `app:1@${moved}`);
   await deploy('app:2', '--resolve-image', 'never');
   assert.equal(imageOf(cli), 'app:2');

@@ -91,7 +91,7 @@ describe('mistakes in compose files', () => {
       ],
     );
     const lost = 'include: [none.yml]\nservices: {web: {image: x, networks: [of-none]}}';
-    assert.deepEqual(told(lost), ['compose.yml:1: include[0]: there is no file /cwd/none.yml']);
+    assert.deepEqual(told(lost), ['compose.yml:1: include[0]: no such file: /cwd/none.yml']);
     assert.equal(told('servces:\n  web: {image: x, tyt: true}').length, 2);
   });
 

@@ -212,7 +212,7 @@ describe('network_mode', () => {
       plan.services[0]?.endpoint.ports.map(({ targetPort }) => targetPort),
       [81],
     );
-    assert.match(plan.warnings[0]?.message ?? '', /open on its node alone/);
+    assert.match(plan.warnings[0]?.message ?? '', /listens directly on its node/);
     const cutOff = modeOf('none', ', ports: [{target: 81, published: 81, mode: host}]');
     assert.deepEqual(cutOff.services[0]?.endpoint.ports, []);
     assert.match(cutOff.warnings[0]?.message ?? '', /the task is unreachable/);
@@ -239,7 +239,7 @@ describe('network_mode', () => {
       assert.match(plan.warnings[0]?.message ?? '', reason);
       assert.deepEqual(plan.services[0]?.task.networks, [{ target: 'stack_default', aliases: ['web'] }]);
     }
-    assert.throws(() => modeOf('host', ', networks: [default]'), /can be on no other/);
+    assert.throws(() => modeOf('host', ', networks: [default]'), /cannot join other networks/);
     assert.throws(() => modeOf('none', ', runtime: process, command: x'), /always has a network/);
   });
 });

@@ -160,7 +160,7 @@ networks:
     assert.throws(() => load('services: {web: {image: nginx}}', { stack: null }), /the stack has no name/);
     assert.throws(
       () => load('services: {web: {image: nginx}}', { stack: 'a b' }),
-      /"a b" is not a stack name/,
+      /invalid stack name "a b"/,
     );
   });
 
@@ -365,7 +365,7 @@ describe('errors name file, line and key', () => {
     [
       'both ways to write a variable at once',
       'services:\n  web:\n    image: x\n    environment:\n      - A: b',
-      /^compose\.yml:5: services\.web\.environment\[0\] must be NAME=value; .* leave out the dash$/,
+      /^compose\.yml:5: services\.web\.environment\[0\] must be NAME=value; .* omit the dash$/,
     ],
     ['services as a list', 'services: [web]', /^compose\.yml:1: services must be a mapping, but is a list$/],
     ['no image', 'services:\n  web: {build: .}', /^compose\.yml:2: services\.web has no `image`/],
@@ -373,7 +373,7 @@ describe('errors name file, line and key', () => {
     [
       'an unknown base',
       'services: {web: {image: x, extends: {service: wbe}}}',
-      /extends: there is no service "wbe"\. Did you mean "web"/,
+      /extends: no such service "wbe"\. Did you mean "web"/,
     ],
     [
       'a service that extends itself',
@@ -385,12 +385,12 @@ describe('errors name file, line and key', () => {
       'services: {web: {image: x, credential_spec: {file: a, registry: b}}}',
       /exactly one/,
     ],
-    ['swap below memory', 'services: {web: {image: x, mem_limit: 2g, memswap_limit: 1g}}', /below the limit/],
+    ['swap below memory', 'services: {web: {image: x, mem_limit: 2g, memswap_limit: 1g}}', /below the memory limit/],
     ['an alias bomb', bomb(), /aliases expand to more than/],
     [
       'a missing file',
       'services: {web: {image: x}}\nconfigs: {c: {file: ./none}}',
-      /^compose\.yml:2: configs\.c\.file: there is no file \/cwd\/none$/,
+      /^compose\.yml:2: configs\.c\.file: no such file: \/cwd\/none$/,
     ],
   ] as const) {
     it(title, () => {

@@ -30,8 +30,8 @@ TAG=\${NONE:-latest}`),
   it('are refused by line, without showing a password', () => {
     for (const [text, reason] of [
       ['A=1\nhunter2', /^line 2 is not NAME=value$/],
-      ['PASS="hunter2', /^line 1: the quote does not end/],
-      ['PASS=hunter2$', /^line 1: a "\$" begins no variable; put the value in single quotes$/],
+      ['PASS="hunter2', /^line 1: unterminated quote/],
+      ['PASS=hunter2$', /^line 1: invalid variable reference after "\$"; put the value in single quotes$/],
     ] as const) {
       const read = parseVariables(bytes(text), known);
       assert.match(read.ok ? '' : read.reason, reason);

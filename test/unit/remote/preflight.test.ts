@@ -118,7 +118,7 @@ test('a host gets the running executable or its sibling, by the ELF header and n
 });
 
 test('a checkout needs --binary, and that must be an executable of swarmd', async () => {
-  await assert.rejects(BinarySet.load([], null), /give --binary PATH/);
+  await assert.rejects(BinarySet.load([], null), /pass --binary PATH/);
   await assert.rejects(BinarySet.load(['/bin/sh'], null), /not an executable of swarmd/);
   await assert.rejects(BinarySet.load([join(directory, 'absent')], null), /cannot read /);
 });

@@ -30,14 +30,14 @@ describe('swarm commands', () => {
     assert.equal((await cli.run('swarm', 'update', ...harmless, '--task-history-limit', '1')).exitCode, 0);
     const { exitCode, stderr } = await cli.run('swarm', 'update', '--max-snapshots', '3');
     assert.equal(exitCode, 125);
-    assert.match(stderr, /the flag --max-snapshots is refused: old snapshots remove themselves/);
+    assert.match(stderr, /the flag --max-snapshots is refused: old snapshots are removed automatically/);
   });
 
   it('lock managers, show and replace their key, and unlock one', async () => {
     const cli = new TestCli();
     assert.match((await cli.run('swarm', 'unlock-key', '-q')).stderr, /the managers are not locked/);
     cli.api.unlockKey = 'SWMKEY-1-old';
-    assert.match((await cli.run('swarm', 'update', '--autolock')).stdout, /give this key:\n\n +SWMKEY-1-old/);
+    assert.match((await cli.run('swarm', 'update', '--autolock')).stdout, /enter this key:\n\n +SWMKEY-1-old/);
     assert.equal(cli.api.clusterSpec.autolock, true);
     assert.equal((await cli.run('swarm', 'unlock-key', '-q')).stdout, 'SWMKEY-1-old\n');
     assert.equal((await cli.run('swarm', 'unlock-key', '-q', '--rotate')).stdout, 'SWMKEY-1-new\n');

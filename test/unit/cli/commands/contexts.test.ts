@@ -82,7 +82,7 @@ test('invalid input changes nothing', async () => {
     ['context create default -H ssh://a', /already exists/],
     ['context create a/b -H ssh://a', /invalid context name/],
     ['context create new -H root@a', /invalid host .*: use .*ssh:\/\//],
-    ['context create new', /give the address/],
+    ['context create new', /a daemon address is required/],
     ['context update default -H ssh://a', /cannot be changed/],
     ['context update prod --cert-path x', /only to a tcp/],
     ['context use constructor', /does not exist/],

@@ -126,13 +126,13 @@ describe('init, join and daemon', () => {
   it('go on with a cluster by force, with other addresses if asked, and without settings of a new one', async () => {
     const { cli, started } = withDaemon(true);
     const { stdout } = await cli.run('init', '--force-new-cluster', '--advertise-addr', '10.0.0.9');
-    assert.match(stdout, /Cluster forced: this machine .* is its only manager now/);
-    assert.match(stdout, /let it leave and join again/);
+    assert.match(stdout, /Cluster forced: this machine .* is now its only manager/);
+    assert.match(stdout, /it must leave and join again/);
     assert.deepEqual(started[0]?.mode, { kind: 'force-new-cluster' });
     assert.deepEqual(started[0]?.options.move, { advertise: { host: '10.0.0.9', port: 0 } });
     const refused = await cli.run('init', '--force-new-cluster', '--task-history-limit', '9');
     assert.equal(refused.exitCode, 125);
-    assert.match(refused.stderr, /--task-history-limit sets up a new cluster/);
+    assert.match(refused.stderr, /--task-history-limit cannot be used with --force-new-cluster/);
     await cli.run('init', '--force-new-cluster=false');
     assert.deepEqual(started[1]?.mode, { kind: 'init' });
     assert.equal(started[1]?.options.move, undefined);
@@ -252,7 +252,7 @@ describe('--detach', () => {
     };
     const { exitCode, stderr } = await cli.run('init', '-d', '--data-dir', 'd');
     assert.equal(exitCode, 1);
-    assert.match(stderr, /ended with exit code 1; its last words:\nstarting\nError: the port is in use/);
+    assert.match(stderr, /exited with code 1; end of its log:\nstarting\nError: the port is in use/);
   });
 
   it('refuses a folder in which a daemon answers', async () => {
@@ -263,7 +263,7 @@ describe('--detach', () => {
       const cli = new TestCli();
       cli.startNode = () => Promise.reject(new SwarmdError('LOCKED', 'the folder is in use'));
       const again = await cli.run('init', ...flags);
-      assert.match(again.stderr, /already part of a swarm, as manager; leave that first with "swarmd leave"/);
+      assert.match(again.stderr, /already part of a swarm, as manager; run "swarmd leave" first/);
     }
   });
 });
@@ -336,11 +336,11 @@ describe('quickstart', () => {
   it('keeps running until Ctrl-C', async (t) => {
     const { cli, started } = prepared(t);
     cli.onOutput = (text) => {
-      if (text.includes('Stop with Ctrl-C')) cli.interrupt.abort(new SwarmdError('CANCELLED', 'interrupted'));
+      if (text.includes('Press Ctrl-C to stop')) cli.interrupt.abort(new SwarmdError('CANCELLED', 'interrupted'));
     };
     const { exitCode, stdout } = await cli.run('quickstart');
     assert.equal(exitCode, 0);
-    assert.match(stdout, /Stop with Ctrl-C/);
+    assert.match(stdout, /Press Ctrl-C to stop/);
     assert.deepEqual(started[0]?.stops[0], { stopTasks: true });
   });
 });

@@ -122,7 +122,7 @@ describe('into a running task', () => {
     for (const [args, message] of [
       [['web.1:none', '.'], /none is not there/],
       [['none', 'web.1:.'], /no none on this machine/],
-      [['web.1:copy', 'page'], /is a file/],
+      [['web.1:copy', 'page'], /cannot overwrite file page with a directory/],
       [['site', 'copy'], /in a task/],
     ] as const) {
       const { exitCode, stderr } = await cli.run('cp', ...args);

@@ -119,7 +119,7 @@ describe('stack deploy', () => {
       assert.match(
         stderr,
         new RegExp(
-          `a\\.yml:8: ${kind}s\\.pw: ${kind} shop_pw exists with other content, .*\`name: shop_pw_2\`\\n$`,
+          `a\\.yml:8: ${kind}s\\.pw: ${kind} shop_pw exists with different content, .*\`name: shop_pw_2\`\\n$`,
         ),
       );
       assert.equal(made(), before);
@@ -194,7 +194,7 @@ describe('stack deploy', () => {
       [1, 'Error: bad.yml:2: unknown key "services.web.imge". Did you mean "image"?\n'],
     );
     const missing = await cli.run('stack', 'deploy', '-c', 'none.yml', 's');
-    assert.deepEqual([missing.exitCode, missing.stderr], [1, 'Error: there is no file none.yml\n']);
+    assert.deepEqual([missing.exitCode, missing.stderr], [1, 'Error: no such file: none.yml\n']);
     const external = await cli.run('stack', 'deploy', '-c', 'ext.yml', 's');
     assert.equal(external.exitCode, 1);
     assert.match(
@@ -212,14 +212,14 @@ describe('stack deploy', () => {
     assert.equal(without.exitCode, 1);
     assert.match(without.stderr, /^warning: a\.yml:1: services\.web\.image: the variable TAG is not set/);
     assert.match(without.stderr, /PASS is missing a value/);
-    assert.match(without.stderr, /\n\.env has PASS, TAG; it is read with --env-file \.env\n$/);
+    assert.match(without.stderr, /\n\.env defines PASS, TAG; pass it with --env-file \.env\n$/);
     const deploy = ['stack', 'deploy', '-c', 'a.yml', '--env-file', '.env', 'shop'] as const;
     assert.equal((await cli.run(...deploy)).stderr.includes('TAG'), false);
     assert.deepEqual(cli.api.service('shop_web').spec.task.container.env, ['P=x y']);
     cli.env['PASS'] = 'mine';
     writeFileSync(join(cli.cwd, 'a.yml'), text.replace('app:', 'app:1'));
     const warned = await cli.run('stack', 'config', '-c', 'a.yml');
-    assert.match(warned.stderr, /^warning: \.env has TAG; it is read with --env-file \.env\n/);
+    assert.match(warned.stderr, /^warning: \.env defines TAG; pass it with --env-file \.env\n/);
     await cli.run(...deploy);
     assert.deepEqual(cli.api.service('shop_web').spec.task.container.env, ['P=mine']);
     writeFileSync(join(cli.cwd, '.env'), 'what is this');
@@ -339,7 +339,7 @@ describe('network, secret and config commands', () => {
     assert.equal((await cli.run('secret', 'rm', 'key')).stdout, 'key\n');
     assert.equal((await cli.run('network', 'rm', 'front', 'ghost')).exitCode, 1);
     const text = await cli.run('secret', 'create', 'key', 'hunter2');
-    assert.match(text.stderr, /there is no file hunter2; .* printf %s TEXT \| swarmd secret create NAME -\n/);
+    assert.match(text.stderr, /no such file: hunter2; .* printf %s TEXT \| swarmd secret create NAME -\n/);
   });
 
   it('never say what is in a secret when creation fails', async () => {
@@ -358,7 +358,7 @@ describe('the program', () => {
     const { exitCode, stdout } = await new TestCli().run('--help');
     assert.equal(exitCode, 0);
     for (const part of [
-      'Start here:',
+      'Getting started:',
       'First steps:',
       'swarmd quickstart',
       'swarmd init',
@@ -421,7 +421,7 @@ describe('the program', () => {
     }
     assert.match((await new TestCli().run('ls', '--port')).stderr, /unknown/);
     const files = await new TestCli().run('stack', 'deploy', 'a.yml', 'shop');
-    assert.match(files.stderr, /Files are given with -c\n/);
+    assert.match(files.stderr, /Pass compose files with -c\n/);
   });
 
   it('refuses too many arguments with 1', async () => {

@@ -109,7 +109,7 @@ test('wrong options are told together, and names that are taken or unknown', asy
   const { cli, does, refuses, objects } = setUp();
   assert.match(
     await refuses('install - --set SIZE=21 --set USRE=a'),
-    /no option USRE.*USER must be given \(who owns it\).*SIZE must be .* up to 20, but is "21"/s,
+    /unknown option USRE.*USER is required \(who owns it\).*SIZE must be .* up to 20, but is "21"/s,
   );
   assert.equal(objects(), 0);
   await does('install - shop --set USER=a');
@@ -129,14 +129,14 @@ test('wrong options are told together, and names that are taken or unknown', asy
 
 test('a package that is wrong, or reaches for what is not its own, leaves nothing', async () => {
   const cases: [from: string, to: string, RegExp][] = [
-    ['x-package', 'x-other', /is no package/],
+    ['x-package', 'x-other', /is not a package/],
     ['  version: 1.10\n', '', /needs a `version`/],
     ['default: 1', 'default: 0', /:6: x-package.options.SIZE.default must be/],
     ['generate: true', 'default: x', /unknown key "x-package.options.PASSWORD.default"/],
-    [', generate: true', '', /PASSWORD must be given/],
+    [', generate: true', '', /PASSWORD is required/],
     ['OWNER: $USER', 'OWNER: $PASSWORD', /PASSWORD must be the content of one secret/],
-    ['secrets: [password]', 'env_file: /etc/passwd', /reads no other file/],
-    ['secrets: [password]', 'volumes: ["./data:/data"]', /has no folder/],
+    ['secrets: [password]', 'env_file: /etc/passwd', /cannot read other files/],
+    ['secrets: [password]', 'volumes: ["./data:/data"]', /cannot use relative paths/],
     ['OWNER: $USER', 'OWNER: "${TOKEN:?}"', /TOKEN/],
     [
       '\nsecrets:',
@@ -166,9 +166,9 @@ test('over plain HTTP a package is taken only with its digest', async (t) => {
   const pinned = `describe --sha256 ${hash('sha256', PACKAGE)} ${at}`;
   const { does, refuses } = setUp();
   assert.match(await does(`${pinned}/moved`), /^db 1.10/);
-  assert.match(await refuses(`describe ${at}/db`), /use https, or give its digest/);
-  assert.match(await refuses(`describe --sha256 00 ${at}/db`), /is not the package/);
-  assert.match(await refuses(`${pinned}/none?token=x`), /\/none cannot be fetched: the server answers 404/);
+  assert.match(await refuses(`describe ${at}/db`), /use https, or pass the digest/);
+  assert.match(await refuses(`describe --sha256 00 ${at}/db`), /does not match --sha256/);
+  assert.match(await refuses(`${pinned}/none?token=x`), /cannot fetch \S+\/none: the server returned 404/);
   assert.match(await refuses(`${pinned}/large`), /more than 262144 bytes/);
-  assert.match(await refuses(`${pinned}/loop`), /redirects again and again/);
+  assert.match(await refuses(`${pinned}/loop`), /too many redirects/);
 });

@@ -63,7 +63,7 @@ describe('service create', () => {
     assert.match((await create('--autoscale', 'max=0')).stderr, /"max=0" needs a whole number of 1 or more/);
     assert.match(
       (await create('--autoscale', 'top=3')).stderr,
-      /"top=3" is none of off, min=N, max=N, cpu=70%/,
+      /invalid option "top=3": must be one of off, min=N, max=N, cpu=70%/,
     );
     assert.equal((await create('--autoscale', 'min=2,max=9,cpu=70%')).exitCode, 0);
     const config = { min: 2, max: 9, cpu: { percent: 70 }, shrinkAfterMs: 300_000 };
@@ -192,7 +192,7 @@ describe('service create', () => {
       [['--limit-memory', 'lots', 'x'], /--limit-memory: "lots" is not a size/],
       [['--update-order', 'sideways', 'x'], /--update-order takes one of stop-first, start-first/],
       [['-p', 'localhost:80:80', 'x'], /--publish: .* invalid IP address "localhost"/],
-      [['--tty=maybe', 'x'], /"maybe" is not true or false, for the flag --tty/],
+      [['--tty=maybe', 'x'], /invalid value "maybe" for --tty: must be true or false/],
       [['--replicas'], /argument missing/],
     ] as const) {
       const { exitCode, stderr } = await cli.run('service', 'create', ...args);
@@ -267,7 +267,7 @@ describe('service ls, ps and inspect', () => {
     assert.equal(await names('--filter', 'mode=global'), '');
     const bad = await cli.run('service', 'ls', '--filter', 'colour=red');
     assert.equal(bad.exitCode, 125);
-    assert.match(bad.stderr, /"colour" is not a filter here; known: id, label, mode, name/);
+    assert.match(bad.stderr, /invalid filter "colour": must be one of id, label, mode, name/);
   });
 
   it('indent the history of a slot', async () => {
