@@ -1,6 +1,6 @@
 /** The flags of `service create` and `service update`. */
 import type { SwarmdCommand } from '../command.ts';
-import { addPlacementFlags as addWishFlags, placementLists } from './placement.ts';
+import { addPlacementFlags, placementLists } from './placement.ts';
 import { addScheduleFlags } from './schedule.ts';
 
 type Mode = 'create' | 'update';
@@ -31,8 +31,8 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
   addListFlags(command, update, resourceLists);
   command.optionsGroup('Placement:');
   addListFlags(command, update, placeLists);
+  addScalingFlags(command);
   addPlacementFlags(command);
-  addWishFlags(command);
   command.optionsGroup('Jobs:');
   command.value('--max-concurrent <count>', 'maximum number of concurrent tasks of a job');
   addScheduleFlags(command, update);
@@ -100,7 +100,7 @@ function addHealthFlags(command: SwarmdCommand): void {
     .value('--liveness-probe <probe>', 'probe whose failure replaces the task (syntax of --readiness-probe)');
 }
 
-function addPlacementFlags(command: SwarmdCommand): void {
+function addScalingFlags(command: SwarmdCommand): void {
   command
     .value('--replicas-max-per-node <count>', 'maximum number of tasks per node (0: no limit)')
     .value(

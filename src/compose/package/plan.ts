@@ -18,7 +18,7 @@ import { substitute } from '../substitute.ts';
 /** Length of a generated secret: 165 bits in base 36. */
 const GENERATED_LENGTH = 32;
 /** A sentinel base directory, by which relative paths are detected and rejected. */
-const NO_FOLDER = '/swarmd-package-has-no-folder';
+const NO_FOLDER = '/swarmd-package-has-no-directory';
 
 /** The placeholder that replaces a secret's value while the file is loaded. */
 const standIn = (option: string): string => `<secret option ${option}>`;
