@@ -27,7 +27,7 @@ export interface Run {
   exitCode: number;
 }
 
-const TRUTHS: Readonly<Record<string, boolean>> = {
+const BOOLEAN_VALUES: Readonly<Record<string, boolean>> = {
   '': true,
   true: true,
   '1': true,
@@ -58,33 +58,34 @@ export class SwarmdCommand extends Command {
   /** Adds a subcommand. `usage` as in commander: `inspect <service...>`. */
   sub(usage: string, description: string): SwarmdCommand {
     const command = this.command(usage) as SwarmdCommand;
-    return command.description(description).showFailures();
+    return command.description(description).throwUsageErrors();
   }
 
   /** Converts commander's parse errors into UsageErrors that name the command. */
-  showFailures(): this {
+  throwUsageErrors(): this {
     return this.exitOverride((error) => {
       throw toUsageError(error, this);
     });
   }
 
   /** Adds a boolean flag, which also accepts `--name=false`. */
-  flag(names: string, description: string, byDefault?: boolean): this {
+  flag(names: string, description: string, defaultValue?: boolean): this {
     const long = /--([a-z0-9-]+)/.exec(names)?.[1] ?? '';
     this.#booleans.add(long);
     const option = new Option(names, description);
     this.addOption(option);
     // Not set as the option's default, which help would print.
-    if (byDefault !== undefined) this.setOptionValueWithSource(option.attributeName(), byDefault, 'default');
+    if (defaultValue !== undefined)
+      this.setOptionValueWithSource(option.attributeName(), defaultValue, 'default');
     if (!long.startsWith('no-')) this.addOption(new Option(`--no-${long}`).hideHelp());
     return this;
   }
 
   /** Adds a flag that takes a value. */
-  value(names: string, description: string, byDefault?: string): this {
-    return byDefault === undefined
+  value(names: string, description: string, defaultValue?: string): this {
+    return defaultValue === undefined
       ? this.option(names, description)
-      : this.option(names, description, byDefault);
+      : this.option(names, description, defaultValue);
   }
 
   /** Adds a repeatable flag; its value is always a list. */
@@ -141,14 +142,14 @@ export class SwarmdCommand extends Command {
       try {
         run.exitCode = await handler(this.args, this);
       } catch (error) {
-        throw await this.#inItsWords(error);
+        throw await this.#withFlagNames(error);
       }
     });
     return this;
   }
 
   /** Replaces spec field names in a manager's validation error with the flags that set them. */
-  async #inItsWords(error: unknown): Promise<unknown> {
+  async #withFlagNames(error: unknown): Promise<unknown> {
     if (!(error instanceof SwarmdError) || error.code !== 'INVALID_ARGUMENT') return error;
     const { withFlags } = await import('../compose/field-names.ts');
     const has = (flag: string): boolean => this.options.some((option) => option.long === `--${flag}`);
@@ -180,9 +181,12 @@ export class SwarmdCommand extends Command {
     const short = this.options.find((option) => option.short === token.slice(0, 2));
     const name = match?.[1] ?? short?.name() ?? '';
     if (match === null || !this.#booleans.has(name)) return token;
-    const value = TRUTHS[(match[2] ?? '').toLowerCase()];
+    const value = BOOLEAN_VALUES[(match[2] ?? '').toLowerCase()];
     if (value === undefined) {
-      throw new UsageError(`invalid value "${match[2]}" for --${name}: must be true or false`, fullName(this));
+      throw new UsageError(
+        `invalid value "${match[2]}" for --${name}: must be true or false`,
+        fullName(this),
+      );
     }
     if (value) return `--${name}`;
     return name.startsWith('no-') ? null : `--no-${name}`;
@@ -209,7 +213,7 @@ const ARGUMENT_CODES = new Set([
 ]);
 
 /** Commands under which an unknown subcommand may be a Docker command with another name here. */
-const BESIDE_DOCKER = new Set(['swarmd', 'swarmd service', 'swarmd stack']);
+const DOCKER_HINT_PARENTS = new Set(['swarmd', 'swarmd service', 'swarmd stack']);
 
 function toUsageError(error: CommanderError, at: Command): Error {
   // Commander also throws after it has printed help or the version.
@@ -220,7 +224,7 @@ function toUsageError(error: CommanderError, at: Command): Error {
   const word = /^unknown command '(.*)'$/.exec(what)?.[1] ?? '';
   const flag = /^unknown option '(--?[\w-]+)/.exec(what)?.[1] ?? '';
   const hint =
-    (BESIDE_DOCKER.has(command) ? dockerCommandHint(word) : undefined) ??
+    (DOCKER_HINT_PARENTS.has(command) ? dockerCommandHint(word) : undefined) ??
     dockerFlagHint(flag, has) ??
     (error.code === 'commander.excessArguments' && has('--compose-file')
       ? 'Pass compose files with -c'

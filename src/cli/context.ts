@@ -71,7 +71,7 @@ export interface CliEnv {
   readonly interrupt: AbortSignal;
   connect(endpoint: Endpoint | string): ApiConnection;
   /** Sends a Docker API GET request to the engine of the daemon at `endpoint`. */
-  askEngine(
+  queryEngine(
     endpoint: Endpoint,
     path: string,
     headers: Readonly<Record<string, string>>,
@@ -84,7 +84,7 @@ export interface CliEnv {
   /** Standard input and output as byte streams with back-pressure. */
   openStdio(): { readonly input: Readable; readonly output: Writable };
   sshSettings(): SshSettings;
-  openTyping(): KeyboardInput;
+  openKeyboard(): KeyboardInput;
   /** Reads one line of standard input; '' at the end of input. */
   readLine(): Promise<string>;
   /** Whether a TCP port of this machine can be listened on. */

@@ -34,7 +34,7 @@ export async function resolveImage(
   image: string,
   registryAuth?: string,
 ): Promise<ResolvedImage> {
-  const found = await askRegistry(cli, command, image, registryAuth);
+  const found = await queryRegistry(cli, command, image, registryAuth);
   if (found !== null) return found;
   printError(
     cli,
@@ -74,8 +74,8 @@ export async function pinStack(
   registryAuthOf: (image: string) => string | undefined,
 ): Promise<ServiceSpec[]> {
   const lookups = new Map<string, Promise<ResolvedImage>>();
-  const ask = async (image: string): Promise<ResolvedImage> => {
-    const found = await askRegistry(cli, command, image, registryAuthOf(image));
+  const query = async (image: string): Promise<ResolvedImage> => {
+    const found = await queryRegistry(cli, command, image, registryAuthOf(image));
     if (found !== null) return found;
     const others = 'others pull it by its tag and may get different ones';
     printError(
@@ -85,7 +85,7 @@ export async function pinStack(
     return { image };
   };
   const lookUp = (image: string): Promise<ResolvedImage> => {
-    const found = lookups.get(image) ?? ask(image);
+    const found = lookups.get(image) ?? query(image);
     lookups.set(image, found);
     return found;
   };
@@ -135,7 +135,7 @@ function commonPlatforms(lists: readonly Platforms[]): Platforms {
 }
 
 /** Resolves `image`. Returns it unchanged if no registry applies, and null if the lookup fails. */
-async function askRegistry(
+async function queryRegistry(
   cli: CliEnv,
   command: SwarmdCommand,
   image: string,
@@ -146,11 +146,11 @@ async function askRegistry(
   const timer = cli.clock.setTimer(RESOLVE_TIMEOUT_MS, () => timeout.abort());
   const signal = AbortSignal.any([cli.interrupt, timeout.signal]);
   const headers = registryAuth === undefined ? {} : { 'X-Registry-Auth': registryAuth };
-  const ask: AskEngine = (path) =>
-    cli.askEngine(endpointOf(command, cli), path, path.startsWith('/images/') ? {} : headers, signal);
+  const query: QueryEngine = (path) =>
+    cli.queryEngine(endpointOf(command, cli), path, path.startsWith('/images/') ? {} : headers, signal);
   let found: ResolvedImage | null = null;
   try {
-    found = await resolveWith(ask, image, (text) => printError(cli, `warning: ${text}`));
+    found = await resolveWith(query, image, (text) => printError(cli, `warning: ${text}`));
   } catch {
     cli.interrupt.throwIfAborted();
   } finally {
@@ -160,28 +160,28 @@ async function askRegistry(
   return found ?? (image.includes('@') ? { image } : null);
 }
 
-type AskEngine = (path: string) => Promise<{ readonly status: number; readonly body: unknown }>;
+type QueryEngine = (path: string) => Promise<{ readonly status: number; readonly body: unknown }>;
 
 async function resolveWith(
-  ask: AskEngine,
+  query: QueryEngine,
   image: string,
   warn: (text: string) => void,
 ): Promise<ResolvedImage | null> {
   const isPinned = image.includes('@');
-  const local = await ask(`/images/${image}/json`);
+  const local = await query(`/images/${image}/json`);
   // The daemon has no working engine, so nothing can be resolved.
   if (local.status !== 200 && local.status !== 404) return { image };
   const info = (local.body ?? {}) as ImageInfo;
   const origin = local.status === 404 || isPinned ? 'registry' : imageOrigin(image, info);
   const own = { image, platforms: [] };
   if (origin === 'local') return own;
-  const { status, body } = await ask(`/distribution/${image}/json`);
+  const { status, body } = await query(`/distribution/${image}/json`);
   const found = (body ?? {}) as DistributionInfo & { readonly message?: string };
   if (found.message?.includes('no container engine') === true) return { image };
   const digest = found.Descriptor?.digest;
   if (status !== 200 || digest === undefined) return null;
   if (origin === 'unknown' && digest !== info.Id) {
-    const pushed = await ask(`/distribution/${repositoryOf(image)}@${info.Id}/json`);
+    const pushed = await query(`/distribution/${repositoryOf(image)}@${info.Id}/json`);
     if ((pushed.body as DistributionInfo | null)?.Descriptor?.digest !== info.Id) {
       warn(
         `${image} is not pinned: this node has a build that is not in the registry; push it, or pull the registry's`,

@@ -5,7 +5,7 @@ import type { CliEnv } from './context.ts';
 import { reportFailure } from './output/errors.ts';
 import { withEscapedOutput } from './output/format.ts';
 import { systemEnv } from './system-env.ts';
-import { makeProgram } from './program.ts';
+import { createProgram } from './program.ts';
 
 /** `help service scale` as `service scale --help`: the parser's own `help` takes one word. */
 function withWholeHelp(argv: readonly string[]): string[] {
@@ -39,7 +39,7 @@ export async function main(argv: readonly string[], cli?: CliEnv): Promise<numbe
   const env = { ...withEscapedOutput(cli ?? (real as NonNullable<typeof real>).cli), jsonErrors: false };
   const run: Run = { cli: env, exitCode: 0 };
   try {
-    const program = makeProgram(run);
+    const program = createProgram(run);
     env.jsonErrors = requestsJson(program, argv.slice(2));
     await program.parseAsync(withWholeHelp(argv));
     return run.exitCode;

@@ -56,7 +56,7 @@ Every command has its own help: swarmd service create --help
 `;
 
 /** The command tree for one run. */
-export function makeProgram(run: Run): SwarmdCommand {
+export function createProgram(run: Run): SwarmdCommand {
   const { terminal } = run.cli;
   const program = new SwarmdCommand('swarmd')
     .description(
@@ -79,7 +79,7 @@ export function makeProgram(run: Run): SwarmdCommand {
     .configureHelp({ styleTitle: (title) => styled(run.cli, 'bold', title) })
     .helpCommand('help [command...]', 'show help for a command')
     .addHelpText('after', FIRST_STEPS)
-    .showFailures();
+    .throwUsageErrors();
   withConnectionFlags(program);
   registerQuickstart(program, run);
   registerInstall(program, run);

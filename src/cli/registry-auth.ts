@@ -111,14 +111,14 @@ function ofHelper({ env }: Caller, helper: string, key: string): object | null {
   }
   try {
     const options = { input: key, encoding: 'utf8', timeout: HELPER_TIMEOUT_MS, env } as const;
-    const answer = execFileSync(`docker-credential-${helper}`, ['get'], { ...options, stdio: 'pipe' });
-    const { Username = '', Secret = '' } = JSON.parse(answer) as { Username?: string; Secret?: string };
+    const response = execFileSync(`docker-credential-${helper}`, ['get'], { ...options, stdio: 'pipe' });
+    const { Username = '', Secret = '' } = JSON.parse(response) as { Username?: string; Secret?: string };
     // In the credential helper protocol, this user name marks an identity token.
     if (Username === '<token>') return { identitytoken: Secret };
     return { username: Username, password: Secret };
   } catch (error) {
-    const said = (error as { stdout?: string }).stdout ?? '';
-    if (said.includes('credentials not found')) return null;
+    const output = (error as { stdout?: string }).stdout ?? '';
+    if (output.includes('credentials not found')) return null;
     throw new SwarmdError(
       'UNAVAILABLE',
       `docker-credential-${helper} failed to return credentials: ${errorMessage(error)}`,

@@ -42,7 +42,7 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
     version,
     executable,
     interrupt: interrupt.signal,
-    askEngine: connections.askEngine,
+    queryEngine: connections.queryEngine,
     connect: connections.connect,
     sshSettings,
     openStdio: () => ({ input: process.stdin, output: process.stdout }),
@@ -53,7 +53,7 @@ export function systemEnv(): { readonly cli: CliEnv; close(): void } {
     },
     startBackground,
     readStdin,
-    openTyping,
+    openKeyboard,
     readLine,
     isPortFree,
     isPortOpen,
@@ -113,7 +113,7 @@ function startBackground(args: readonly string[], logFile: string): BackgroundDa
   return { pid: child.pid ?? 0, exitCode: () => exitCode };
 }
 
-function openTyping(): KeyboardInput {
+function openKeyboard(): KeyboardInput {
   const { stdin, stdout } = process;
   const listeners: (() => void)[] = [];
   return {

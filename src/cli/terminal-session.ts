@@ -21,15 +21,15 @@ export async function runTerminalSession(
   open: (size: TerminalSize | null) => TaskChannel,
   options: TerminalSessionOptions,
 ): Promise<number> {
-  const typing = options.stdin || options.tty ? cli.openTyping() : null;
+  const keyboard = options.stdin || options.tty ? cli.openKeyboard() : null;
   const state = { detached: false };
   try {
-    const channel = open(options.tty && typing !== null ? sizeOf(typing) : null);
-    if (typing !== null) {
-      if (options.tty) followSize(typing, channel);
-      if (options.tty && options.stdin) typing.setRaw(true);
+    const channel = open(options.tty && keyboard !== null ? sizeOf(keyboard) : null);
+    if (keyboard !== null) {
+      if (options.tty) followSize(keyboard, channel);
+      if (options.tty && options.stdin) keyboard.setRaw(true);
     }
-    if (typing !== null && options.stdin) void send(typing, channel, options, state);
+    if (keyboard !== null && options.stdin) void send(keyboard, channel, options, state);
     else channel.end();
     return await print(cli, channel);
   } catch (error) {
@@ -37,34 +37,35 @@ export async function runTerminalSession(
     printError(cli, 'detached; the process keeps running');
     return 0;
   } finally {
-    typing?.close();
+    keyboard?.close();
   }
 }
 
 /** Headless terminals (`script`, some CI runners) report zero rows and columns. */
-function sizeOf(typing: KeyboardInput): TerminalSize | null {
-  const size = typing.size();
+function sizeOf(keyboard: KeyboardInput): TerminalSize | null {
+  const size = keyboard.size();
   return size === null || size.columns < 1 || size.rows < 1 ? null : size;
 }
 
-function followSize(typing: KeyboardInput, channel: TaskChannel): void {
-  typing.onResize(() => {
-    const size = sizeOf(typing);
+function followSize(keyboard: KeyboardInput, channel: TaskChannel): void {
+  keyboard.onResize(() => {
+    const size = sizeOf(keyboard);
     // Channel errors surface where its output is read.
     if (size !== null) channel.write({ kind: 'resize', size }).catch(() => {});
   });
 }
 
 async function send(
-  typing: KeyboardInput,
+  keyboard: KeyboardInput,
   channel: TaskChannel,
   { tty, detachKeys }: TerminalSessionOptions,
   state: { detached: boolean },
 ): Promise<void> {
   const keys = new DetachKeyScanner(detachKeys);
   try {
-    for await (const typed of typing.input) {
-      const { bytes, detached } = tty && typing.isTty ? keys.take(typed) : { bytes: typed, detached: false };
+    for await (const typed of keyboard.input) {
+      const { bytes, detached } =
+        tty && keyboard.isTty ? keys.take(typed) : { bytes: typed, detached: false };
       if (bytes.length > 0) await channel.write({ kind: 'data', bytes });
       if (!detached) continue;
       state.detached = true;

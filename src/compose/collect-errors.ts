@@ -18,49 +18,54 @@ const TRIES_MAX = 3;
 /** The errors found so far, keyed by source location. */
 export interface CollectedErrors {
   /** Number of errors at each location. */
-  readonly times: Map<string, number>;
+  readonly attempts: Map<string, number>;
   /** The correction of each mistyped key. */
-  readonly meant: Map<string, string>;
+  readonly corrections: Map<string, string>;
   /** Mappings from which the recovery removed a key; errors about them are suppressed. */
-  readonly holes: Set<string>;
+  readonly prunedMappings: Set<string>;
   /** Characters read so far. */
   charactersRead: number;
 }
 
-function placeOf({ file, line, column, isKey }: Partial<Mark>): string {
+function locationKey({ file, line, column, isKey }: Partial<Mark>): string {
   return `${file}:${line}:${column}${isKey === true ? ' key' : ''}`;
 }
 
 /** Returns the result of `read`, or throws one error that lists all errors found. */
-export function readCollectingErrors<T>(read: (faults: CollectedErrors) => T): T {
-  const faults: CollectedErrors = { times: new Map(), meant: new Map(), holes: new Set(), charactersRead: 0 };
-  const mistakes: SwarmdError[] = [];
+export function readCollectingErrors<T>(read: (collected: CollectedErrors) => T): T {
+  const collected: CollectedErrors = {
+    attempts: new Map(),
+    corrections: new Map(),
+    prunedMappings: new Set(),
+    charactersRead: 0,
+  };
+  const errors: SwarmdError[] = [];
   for (;;) {
-    const result = attempt(read, faults);
+    const result = attempt(read, collected);
     if (!(result instanceof SwarmdError)) {
-      if (mistakes.length === 0) return result.value;
-      throw allOf(mistakes);
+      if (errors.length === 0) return result.value;
+      throw combineErrors(errors);
     }
-    const place = placeOf(result.details);
-    const times = faults.times.get(place) ?? 0;
-    if (times === 0 && !faults.holes.has(place)) mistakes.push(result);
+    const location = locationKey(result.details);
+    const attempts = collected.attempts.get(location) ?? 0;
+    if (attempts === 0 && !collected.prunedMappings.has(location)) errors.push(result);
     // An error without a location has no node to remove.
-    if (!('line' in result.details) || times === TRIES_MAX) throw allOf(mistakes);
-    const reasons = new Set(mistakes.map(reasonOf));
-    if (reasons.size === ERRORS_MAX || faults.charactersRead > REREADS_MAX)
-      throw allOf(mistakes, 'there may be more');
-    faults.times.set(place, times + 1);
+    if (!('line' in result.details) || attempts === TRIES_MAX) throw combineErrors(errors);
+    const reasons = new Set(errors.map(reasonOf));
+    if (reasons.size === ERRORS_MAX || collected.charactersRead > REREADS_MAX)
+      throw combineErrors(errors, 'there may be more');
+    collected.attempts.set(location, attempts + 1);
     const { meant } = result.details;
-    if (typeof meant === 'string') faults.meant.set(place, meant);
+    if (typeof meant === 'string') collected.corrections.set(location, meant);
   }
 }
 
 function attempt<T>(
-  read: (faults: CollectedErrors) => T,
-  faults: CollectedErrors,
+  read: (collected: CollectedErrors) => T,
+  collected: CollectedErrors,
 ): { readonly value: T } | SwarmdError {
   try {
-    return { value: read(faults) };
+    return { value: read(collected) };
   } catch (error) {
     if (error instanceof SwarmdError) return error;
     throw error;
@@ -68,11 +73,11 @@ function attempt<T>(
 }
 
 /** Combines errors in file and line order. A reason that repeats within a file is listed once, with its other lines. */
-function allOf(mistakes: readonly SwarmdError[], ...notes: readonly string[]): SwarmdError {
-  const [first] = mistakes as readonly [SwarmdError, ...SwarmdError[]];
-  if (mistakes.length === 1 && notes.length === 0) return first;
-  const files = mistakes.map(({ details }) => details['file']);
-  const inOrder = mistakes.toSorted(
+function combineErrors(errors: readonly SwarmdError[], ...notes: readonly string[]): SwarmdError {
+  const [first] = errors as readonly [SwarmdError, ...SwarmdError[]];
+  if (errors.length === 1 && notes.length === 0) return first;
+  const files = errors.map(({ details }) => details['file']);
+  const inOrder = errors.toSorted(
     ({ details: a }, { details: b }) =>
       files.indexOf(a['file']) - files.indexOf(b['file']) || Number(a['line']) - Number(b['line']),
   );
@@ -96,21 +101,21 @@ function reasonOf({ message, details }: SwarmdError): string {
 }
 
 /** Whether an error was found at this location. */
-export function isErrorSite(faults: CollectedErrors, mark: Mark): boolean {
-  return faults.times.has(placeOf(mark));
+export function isErrorSite(collected: CollectedErrors, mark: Mark): boolean {
+  return collected.attempts.has(locationKey(mark));
 }
 
 /** Tag of an invalid list item. Readers skip it, and the other items keep their indexes. */
-const FAULTY = '!faulty';
+const INVALID_TAG = '!faulty';
 
 /** Whether readers must skip this list item. */
 export function containsError(item: YamlNode): boolean {
-  return item.tag === FAULTY;
+  return item.tag === INVALID_TAG;
 }
 
 /** The file's tree with its invalid nodes removed or replaced. */
-export function withoutErrorSites(root: YamlNode, faults: CollectedErrors): YamlNode {
-  return faults.times.size === 0 ? root : pruned(root, [], null, faults);
+export function withoutErrorSites(root: YamlNode, collected: CollectedErrors): YamlNode {
+  return collected.attempts.size === 0 ? root : pruned(root, [], null, collected);
 }
 
 /** `path` holds the keys that lead to `node`, and `holder` is the location of the last one. */
@@ -118,34 +123,35 @@ function pruned(
   node: YamlNode,
   path: readonly string[],
   holder: Mark | null,
-  faults: CollectedErrors,
+  collected: CollectedErrors,
 ): YamlNode {
   if (node.kind === 'scalar') return node;
   if (node.kind === 'sequence') {
     const items = node.items.map((item, i) =>
-      isErrorSite(faults, item.mark)
-        ? { ...plain(placeOf(item.mark), item.mark), tag: FAULTY }
-        : pruned(item, [...path, String(i)], null, faults),
+      isErrorSite(collected, item.mark)
+        ? { ...plain(locationKey(item.mark), item.mark), tag: INVALID_TAG }
+        : pruned(item, [...path, String(i)], null, collected),
     );
     return { ...node, items };
   }
   const entries = new Map<string, MappingEntry>();
   let isUnclear = false;
   for (const [key, entry] of node.entries) {
-    const place = placeOf(entry.mark);
-    const times = faults.times.get(place) ?? faults.times.get(placeOf(entry.value.mark)) ?? 0;
-    const meant = times === 1 ? faults.meant.get(place) : undefined;
+    const location = locationKey(entry.mark);
+    const attempts =
+      collected.attempts.get(location) ?? collected.attempts.get(locationKey(entry.value.mark)) ?? 0;
+    const meant = attempts === 1 ? collected.corrections.get(location) : undefined;
     const name = meant === undefined || node.entries.has(meant) ? key : meant;
-    const whole = pruned(entry.value, [...path, name], entry.mark, faults);
-    const value = times === 0 || name !== key ? whole : instead(whole, [...path, key], times);
+    const whole = pruned(entry.value, [...path, name], entry.mark, collected);
+    const value = attempts === 0 || name !== key ? whole : placeholderFor(whole, [...path, key], attempts);
     if (value !== null) entries.set(name, { mark: entry.mark, value });
     else if (path.length > 0 && !isService(path)) {
-      faults.holes.add(placeOf(node.mark));
-      if (holder !== null) faults.holes.add(placeOf(holder));
+      collected.prunedMappings.add(locationKey(node.mark));
+      if (holder !== null) collected.prunedMappings.add(locationKey(holder));
     } else isUnclear ||= key === 'extends' || key === 'runtime';
   }
   const left = { ...node, entries };
-  return isUnclear ? completed(left) : left;
+  return isUnclear ? withRequiredKeys(left) : left;
 }
 
 function isService(path: readonly string[]): boolean {
@@ -153,21 +159,21 @@ function isService(path: readonly string[]): boolean {
 }
 
 /** A valid placeholder for an invalid value that is required or referenced elsewhere; null to remove the value. */
-function instead(value: YamlNode, path: readonly string[], times: number): YamlNode | null {
+function placeholderFor(value: YamlNode, path: readonly string[], attempts: number): YamlNode | null {
   const { mark } = value;
   const [section = '', , key = ''] = path;
   const isOfService = section === 'services';
-  if (times === TRIES_MAX) return null;
+  if (attempts === TRIES_MAX) return null;
   switch (path.length) {
     case 1:
       if (section === 'name') return plain('x', mark);
-      if (isOfService) return mappingOf({ x: completed(value) }, mark);
+      if (isOfService) return mappingOf({ x: withRequiredKeys(value) }, mark);
       return SECTIONS.has(section) ? mappingOf(Object.fromEntries(namesIn(value)), mark) : null;
     case 2:
-      if (isOfService) return completed(times === 1 ? value : plain('', mark));
+      if (isOfService) return withRequiredKeys(attempts === 1 ? value : plain('', mark));
       return SECTIONS.has(section) ? mappingOf({ external: plain('true', mark) }, mark) : null;
     case 3:
-      return isOfService && times === 1 && ESSENTIAL.includes(key) ? plain('x', mark) : null;
+      return isOfService && attempts === 1 && ESSENTIAL.includes(key) ? plain('x', mark) : null;
     default:
       return null;
   }
@@ -179,7 +185,7 @@ const SECTIONS: ReadonlySet<string> = new Set(['networks', 'volumes', 'secrets',
 const ESSENTIAL: readonly string[] = ['image', 'command', 'entrypoint'];
 
 /** The service with placeholders for the keys that it may require. */
-function completed(service: YamlNode): MappingNode {
+function withRequiredKeys(service: YamlNode): MappingNode {
   const { mark } = service;
   const whole = mappingOf({ image: plain('x', mark), command: plain('x', mark) }, mark);
   return service.kind === 'mapping'

@@ -95,14 +95,14 @@ export function contentChanged(
   return `${plan.declaredAt[kind].get(name)}: ${one} ${name} exists with different content, and ${kind} are immutable; choose a new name here, such as \`name: ${free()}\``;
 }
 
-function sameNetwork(found: NetworkSpec, wanted: NetworkSpec): boolean {
+function sameNetwork(found: NetworkSpec, desired: NetworkSpec): boolean {
   const shape = (spec: NetworkSpec): unknown => ({
     ...spec,
     labels: {},
     dockerEcho: undefined,
-    subnet: wanted.subnet && spec.subnet,
+    subnet: desired.subnet && spec.subnet,
   });
-  return sameValue(shape(found), shape(wanted));
+  return sameValue(shape(found), shape(desired));
 }
 
 /** The action for each service of the plan, and `problems` such as missing references or name conflicts. */
@@ -125,7 +125,9 @@ export function planServices(
       continue;
     }
     if (found.spec.labels[STACK_LABEL] !== plan.name) {
-      problems.push(`service ${named.name} already exists but does not belong to this stack; rename one of them`);
+      problems.push(
+        `service ${named.name} already exists but does not belong to this stack; rename one of them`,
+      );
       continue;
     }
     const [was, is] = [found.spec.mode.kind, named.mode.kind];

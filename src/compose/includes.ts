@@ -26,7 +26,7 @@ export interface FileReader {
   readonly environment: Lookup;
   readonly warnings: Warnings;
   /** Errors from earlier passes, whose nodes are skipped. */
-  readonly faults: CollectedErrors;
+  readonly errors: CollectedErrors;
   readonly directory: string;
   readonly home: string | undefined;
 }
@@ -37,7 +37,7 @@ const DEPTH_MAX = 20;
 /** Parses a file, interpolates its variables and resolves its `extends`. */
 export function readTreeOf(file: string, content: string, reader: FileReader): MappingNode {
   const start = { file, line: 1, column: 1 };
-  const tree = parseWithoutFaults(file, content, reader);
+  const tree = parseSkippingErrors(file, content, reader);
   if (tree === null) throw composeError(start, 'the file is empty; it needs at least `services:`');
   if (tree.kind !== 'mapping') {
     throw composeError(tree.mark, 'the file must be a mapping with `services:` at its top level');
@@ -46,10 +46,10 @@ export function readTreeOf(file: string, content: string, reader: FileReader): M
   return extended(filled as MappingNode, file, reader);
 }
 
-function parseWithoutFaults(file: string, content: string, { faults }: FileReader): YamlNode | null {
-  faults.charactersRead += content.length;
-  const tree = parseYaml(file, content, (mark) => isErrorSite(faults, mark));
-  return tree === null ? null : withoutErrorSites(tree, faults);
+function parseSkippingErrors(file: string, content: string, { errors }: FileReader): YamlNode | null {
+  errors.charactersRead += content.length;
+  const tree = parseYaml(file, content, (mark) => isErrorSite(errors, mark));
+  return tree === null ? null : withoutErrorSites(tree, errors);
 }
 
 function loadOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode {
@@ -119,7 +119,7 @@ function extendedService(
 /** Parses and interpolates another file without resolving its `extends`. */
 function parseOther(path: string, mark: Mark, at: string, reader: FileReader): MappingNode {
   const content = parsed(reader.readFile(path), mark, at);
-  const tree = parseWithoutFaults(path, Buffer.from(content).toString('utf8'), reader);
+  const tree = parseSkippingErrors(path, Buffer.from(content).toString('utf8'), reader);
   if (tree?.kind !== 'mapping') throw composeError(mark, `${at}: ${path} contains no services`);
   return interpolateTree(tree, reader.environment, reader.warnings) as MappingNode;
 }

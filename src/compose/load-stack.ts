@@ -86,10 +86,10 @@ export interface StackPlan {
 export function loadStack(input: LoadStackInput): StackPlan {
   const all: Warnings = [];
   try {
-    return readCollectingErrors((faults) => {
+    return readCollectingErrors((errors) => {
       const warnings: Warnings = [];
       try {
-        return readStack(input, faults, warnings);
+        return readStack(input, errors, warnings);
       } finally {
         all.push(...warnings);
       }
@@ -105,8 +105,8 @@ export function loadStack(input: LoadStackInput): StackPlan {
   }
 }
 
-function readStack(input: LoadStackInput, faults: CollectedErrors, warnings: Warnings): StackPlan {
-  const root = readTree(input, warnings, faults);
+function readStack(input: LoadStackInput, errors: CollectedErrors, warnings: Warnings): StackPlan {
+  const root = readTree(input, warnings, errors);
   checkKeys(root, '', rootKeys, warnings);
   const stack = input.stack ?? optional(root, '', 'name', text) ?? '';
   checkStackName(stack);
@@ -192,9 +192,9 @@ function externalNames(objects: ReadonlyMap<string, NamedObject>): string[] {
 }
 
 /** Parses, interpolates and merges the files, including those that they reference, into one mapping. */
-export function readTree(input: LoadStackInput, warnings: Warnings, faults: CollectedErrors): MappingNode {
+export function readTree(input: LoadStackInput, warnings: Warnings, errors: CollectedErrors): MappingNode {
   const { readFile, environment, directory, home, sources } = input;
-  const reader = { readFile, environment, directory, home, warnings, faults };
+  const reader = { readFile, environment, directory, home, warnings, errors };
   let merged: YamlNode | null = null;
   for (const source of sources) {
     const tree = readTreeOf(source.file, source.text, reader);
@@ -220,8 +220,8 @@ function checkVersion(root: MappingNode): void {
 function checkStackName(stack: string): void {
   if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(stack) && stack.length <= 63) return;
   if (stack === '') {
-    const ways = 'pass it after the files (-c compose.yml NAME), or set `name:` in one of them';
-    throw new SwarmdError('INVALID_ARGUMENT', `the stack has no name; ${ways}`);
+    const advice = 'pass it after the files (-c compose.yml NAME), or set `name:` in one of them';
+    throw new SwarmdError('INVALID_ARGUMENT', `the stack has no name; ${advice}`);
   }
   throw new SwarmdError(
     'INVALID_ARGUMENT',

@@ -3,70 +3,68 @@ import type { LoadContext } from './load-context.ts';
 import { absolutePath } from './paths.ts';
 import type { MappingEntry, MappingNode, YamlNode } from './yaml/tree.ts';
 
-type Folder = Pick<LoadContext, 'directory' | 'home'>;
-type Change = (node: YamlNode, folder: Folder) => YamlNode;
+type Base = Pick<LoadContext, 'directory' | 'home'>;
+type Change = (node: YamlNode, base: Base) => YamlNode;
 
-const file: Change = (node, folder) => {
+const file: Change = (node, base) => {
   if (node.kind !== 'scalar' || node.value === null) return node;
-  const path = absolutePath(folder, node.text);
+  const path = absolutePath(base, node.text);
   return { ...node, text: path, value: path };
 };
 
-const hostPath: Change = (node, folder) =>
-  node.kind === 'scalar' && /^\.{1,2}(\/|$)/.test(node.text) ? file(node, folder) : node;
+const hostPath: Change = (node, base) =>
+  node.kind === 'scalar' && /^\.{1,2}(\/|$)/.test(node.text) ? file(node, base) : node;
 
 /** The source of a short volume, when it is a relative path. */
-const shortVolume: Change = (node, folder) => {
+const shortVolume: Change = (node, base) => {
   if (node.kind !== 'scalar' || !/^\.{1,2}(\/|:)/.test(node.text)) return node;
   const [source = '', ...rest] = node.text.split(':');
-  const value = [absolutePath(folder, source), ...rest].join(':');
+  const value = [absolutePath(base, source), ...rest].join(':');
   return { ...node, text: value, value };
 };
 
-const profile: Change = (node, folder) => {
+const profile: Change = (node, base) => {
   const match =
     node.kind === 'scalar' ? /^(seccomp[:=])(?!unconfined$|builtin$|\/)(.+)$/.exec(node.text) : null;
   if (match === null || node.kind !== 'scalar') return node;
-  const value = `${match[1]}${absolutePath(folder, match[2] ?? '')}`;
+  const value = `${match[1]}${absolutePath(base, match[2] ?? '')}`;
   return { ...node, text: value, value };
 };
 
 function each(change: Change): Change {
-  return (node, folder) =>
+  return (node, base) =>
     node.kind === 'sequence'
-      ? { ...node, items: node.items.map((item) => change(item, folder)) }
-      : change(node, folder);
+      ? { ...node, items: node.items.map((item) => change(item, base)) }
+      : change(node, base);
 }
 
 function members(changes: Readonly<Record<string, Change>>): Change {
-  return (node, folder) => {
+  return (node, base) => {
     if (node.kind !== 'mapping') return node;
     const entries = new Map<string, MappingEntry>(node.entries);
     for (const [key, change] of Object.entries(changes)) {
       const entry = entries.get(key);
-      if (entry !== undefined) entries.set(key, { ...entry, value: change(entry.value, folder) });
+      if (entry !== undefined) entries.set(key, { ...entry, value: change(entry.value, base) });
     }
     return { ...node, entries };
   };
 }
 
 function values(change: Change): Change {
-  return (node, folder) =>
+  return (node, base) =>
     node.kind === 'mapping'
-      ? members(Object.fromEntries([...node.entries.keys()].map((key) => [key, change])))(node, folder)
+      ? members(Object.fromEntries([...node.entries.keys()].map((key) => [key, change])))(node, base)
       : node;
 }
 
 const longVolume = members({ source: hostPath });
-const envFile: Change = (node, folder) =>
-  node.kind === 'mapping' ? members({ path: file })(node, folder) : file(node, folder);
+const envFile: Change = (node, base) =>
+  node.kind === 'mapping' ? members({ path: file })(node, base) : file(node, base);
 const containerPaths = {
   env_file: each(envFile),
   label_file: each(file),
   security_opt: each(profile),
-  volumes: each((node, folder) =>
-    node.kind === 'mapping' ? longVolume(node, folder) : shortVolume(node, folder),
-  ),
+  volumes: each((node, base) => (node.kind === 'mapping' ? longVolume(node, base) : shortVolume(node, base))),
 };
 const podContainers = values(members(containerPaths));
 const service = members({
@@ -78,11 +76,11 @@ const payloads = values(members({ file }));
 const root = members({ services: values(service), secrets: payloads, configs: payloads });
 
 /** Rebases the paths of one service. */
-export function rebaseService(node: YamlNode, folder: Folder): YamlNode {
-  return service(node, folder);
+export function rebaseService(node: YamlNode, base: Base): YamlNode {
+  return service(node, base);
 }
 
 /** Rebases the paths of a whole file. */
-export function rebaseFile(node: MappingNode, folder: Folder): MappingNode {
-  return root(node, folder) as MappingNode;
+export function rebaseFile(node: MappingNode, base: Base): MappingNode {
+  return root(node, base) as MappingNode;
 }

@@ -56,18 +56,18 @@ export async function diagnose(
   const { value: info, error } = await request('info', {}, DAEMON_TIMEOUT_MS);
   if (info === null) {
     if (local === null || nodes.length > 0) throw error;
-    return hostReport(judgeAbsentDaemon(error, local), await local.examine());
+    return hostReport(checkAbsentDaemon(error, local), await local.examine());
   }
   if (nodes.length > 0 && info.role !== 'manager')
     throw new SwarmdError('NOT_A_MANAGER', 'only a manager can examine other nodes');
   const [own, rest] = await Promise.all([
     request('node.doctor', {}, DAEMON_TIMEOUT_MS),
     info.role === 'manager'
-      ? askLeader(request, nodes)
+      ? queryLeader(request, nodes)
       : { nodes: null, cluster: null, notes: workerNotes(info) },
   ]);
   const examination = own.value ?? (await local?.examine()) ?? null;
-  const daemon = judgeDaemon(info, own.error, examination !== null);
+  const daemon = checkDaemon(info, own.error, examination !== null);
   if (info.role === 'none') return hostReport(daemon, examination);
   const advertised = parseAddress(info.advertiseAddress);
   const address = advertised.ok ? advertised.value.host : '';
@@ -106,7 +106,7 @@ function hostReport(daemon: Check, examination: NodeExamination | null): Report 
   };
 }
 
-function judgeAbsentDaemon(error: SwarmdError, { isMember, hasDaemonOfRoot }: LocalHost): Check {
+function checkAbsentDaemon(error: SwarmdError, { isMember, hasDaemonOfRoot }: LocalHost): Check {
   if (error.code === 'PERMISSION_DENIED')
     return check(DAEMON, 'skipped', `${error.message}; the cluster was not checked`, 'sudo swarmd doctor');
   if (!['ENOENT', 'ECONNREFUSED'].includes(systemErrorCode(error.cause) ?? ''))
@@ -124,7 +124,7 @@ function judgeAbsentDaemon(error: SwarmdError, { isMember, hasDaemonOfRoot }: Lo
   return check(DAEMON, 'fault', 'this host is a member of a cluster, but its daemon does not run', remedy);
 }
 
-function judgeDaemon(info: InfoView, error: SwarmdError | null, isHostChecked: boolean): Check {
+function checkDaemon(info: InfoView, error: SwarmdError | null, isHostChecked: boolean): Check {
   const { version, role } = info;
   if (info.isLocked === true) return check(DAEMON, 'fault', 'this manager is locked', 'swarmd swarm unlock');
   if (error === null)
@@ -156,7 +156,7 @@ function workerNotes({ role }: InfoView): Check[] {
   return [check('cluster.nodes', 'skipped', message, 'For all nodes, run "swarmd doctor" on a manager.')];
 }
 
-async function askLeader(
+async function queryLeader(
   request: Request,
   refs: readonly string[],
 ): Promise<Omit<ClusterFacts, 'own'> & { readonly notes: readonly Check[] }> {

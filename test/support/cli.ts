@@ -66,13 +66,13 @@ export class TestCli {
         this.hosts.push(typeof endpoint === 'string' ? endpoint : endpoint.host);
         return this.api;
       },
-      askEngine: (_host, path, headers) => Promise.resolve(this.askEngine(path, headers)),
+      queryEngine: (_host, path, headers) => Promise.resolve(this.askEngine(path, headers)),
       startNode: this.startNode,
       startBackground: this.startBackground,
       readStdin: async () => Buffer.from(this.stdin),
       openStdio: () => ({ input: Readable.from([]), output: new PassThrough() }),
       sshSettings: () => ({ connectMs: 1_000, prompts: 'forbidden' }),
-      openTyping: () => this.typing,
+      openKeyboard: () => this.typing,
       readLine: async () => this.stdin.split('\n')[0] ?? '',
       isPortFree: async (port) => !this.takenPorts.has(port),
       isPortOpen: async () => true,

@@ -6,7 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { fullName, type SwarmdCommand } from '../../src/cli/command.ts';
-import { makeProgram } from '../../src/cli/program.ts';
+import { createProgram } from '../../src/cli/program.ts';
 import { TestCli } from './cli.ts';
 
 const page = fileURLToPath(new URL('../../docs/CLI.md', import.meta.url));
@@ -20,7 +20,7 @@ export function allCommands(): ReadonlyMap<string, SwarmdCommand> {
     if (command.commands.length === 0) found.set(fullName(command).replace(/^swarmd /, ''), command);
     for (const child of command.commands) visit(child as SwarmdCommand);
   };
-  visit(makeProgram({ cli: new TestCli().cliEnv(), exitCode: 0 }));
+  visit(createProgram({ cli: new TestCli().cliEnv(), exitCode: 0 }));
   return found;
 }
 

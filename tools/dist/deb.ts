@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { systemErrorCode } from '../../src/base/errors.ts';
 import { manPage } from '../../src/cli/output/man-page.ts';
 import { systemEnv } from '../../src/cli/system-env.ts';
-import { makeProgram } from '../../src/cli/program.ts';
+import { createProgram } from '../../src/cli/program.ts';
 import { completionFiles, configTemplate, unitFile } from '../../src/install/contents.ts';
 import { CONFIG_FILE, packageLayout } from '../../src/install/paths.ts';
 import { readProgramFile } from '../../src/system/program.ts';
@@ -96,7 +96,7 @@ function debianChangelog(version: string): string {
 function generateManPage(version: string): string {
   const real = systemEnv();
   try {
-    return manPage(makeProgram({ cli: real.cli, exitCode: 0 }), version);
+    return manPage(createProgram({ cli: real.cli, exitCode: 0 }), version);
   } finally {
     real.close();
   }

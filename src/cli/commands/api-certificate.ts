@@ -18,13 +18,13 @@ export function registerApiCertificate(program: SwarmdCommand, run: Run): void {
     .argument('<dir>', 'output directory for ca.pem, cert.pem and key.pem')
     .value('--name <name>', 'name of the client (default: client)')
     .helpGroup(helpGroups.cluster);
-  withConnectionFlags(command as SwarmdCommand).run(run, ([folder], self) => {
-    if (folder === undefined) throw new UsageError('an output directory is required', fullName(self), 1);
+  withConnectionFlags(command as SwarmdCommand).run(run, ([directory], self) => {
+    if (directory === undefined) throw new UsageError('an output directory is required', fullName(self), 1);
     return withApi(self, cli, async (api) => {
       const { name = 'client' } = self.opts<{ name?: string }>();
       const options = { signal: cli.interrupt };
       const issued = await api.call('cluster.certificate', { name, hosts: null }, options);
-      const path = resolve(cli.cwd, folder);
+      const path = resolve(cli.cwd, directory);
       mkdirSync(path, { recursive: true, mode: 0o700 });
       // Docker and its client libraries expect these file names.
       for (const [file, text] of [

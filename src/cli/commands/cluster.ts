@@ -21,7 +21,7 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
   withClusterFlags(withDaemonFlags(command as SwarmdCommand)).run(run, (_args, self) => {
     const isForced = self.opts<{ forceNewCluster?: boolean }>().forceNewCluster === true;
     const mode = { kind: isForced ? 'force-new-cluster' : 'init' } as const;
-    if (isForced) refuseClusterSettings(self);
+    if (isForced) rejectClusterSettings(self);
     return runDaemon(cli, self, mode, async (api, node) => {
       printLine(
         cli,
@@ -38,7 +38,7 @@ export function registerInit(program: SwarmdCommand, run: Run): void {
 }
 
 /** Rejects cluster settings together with `--force-new-cluster`, which would silently ignore them. */
-function refuseClusterSettings(command: SwarmdCommand): void {
+function rejectClusterSettings(command: SwarmdCommand): void {
   const pool = ['default-addr-pool', 'default-addr-pool-mask-length'];
   for (const name of [...pool, 'task-history-limit', 'dispatcher-heartbeat', 'cert-expiry']) {
     const option = command.options.find((one) => one.name() === name);
@@ -115,7 +115,7 @@ export function registerDaemon(program: SwarmdCommand, run: Run): void {
 const POLL_MS = 100;
 
 /** Waits until the daemon has stopped its tasks and exited: the next command may need its data directory and port. */
-async function untilGone(api: ApiConnection, nodeId: string, cli: CliEnv): Promise<void> {
+async function waitUntilStopped(api: ApiConnection, nodeId: string, cli: CliEnv): Promise<void> {
   const signal = cli.interrupt;
   try {
     // A daemon that a supervisor has restarted in the meantime reports no node id.
@@ -145,7 +145,7 @@ export function registerLeave(program: SwarmdCommand, run: Run): void {
         return await (await import('../daemon/leave-offline.ts')).leaveOffline(self, cli, error);
       }
       await api.call('node.leave', { force }, options);
-      await untilGone(api, nodeId, cli);
+      await waitUntilStopped(api, nodeId, cli);
       printLine(cli, 'This node left the cluster.');
       return 0;
     }),

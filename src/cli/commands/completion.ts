@@ -32,12 +32,16 @@ export function registerCompletion(program: SwarmdCommand, run: Run): void {
   command.run(run, async ([name], self) => {
     const shell = shells.find((one) => one === name);
     if (shell === undefined)
-      throw new UsageError(`invalid shell "${name ?? ''}": must be one of ${shells.join(', ')}`, fullName(self), 1);
+      throw new UsageError(
+        `invalid shell "${name ?? ''}": must be one of ${shells.join(', ')}`,
+        fullName(self),
+        1,
+      );
     cli.terminal.stdout.write(readProgramFile(`completions/swarmd.${shell}`));
     return 0;
   });
-  const asked = program.command('__complete', { hidden: true }) as SwarmdCommand;
-  asked.argument('<line>').run(run, async ([line = '']) => {
+  const hidden = program.command('__complete', { hidden: true }) as SwarmdCommand;
+  hidden.argument('<line>').run(run, async ([line = '']) => {
     for (const { value, text } of await candidatesAt(cli, program, line)) {
       printLine(cli, text === '' ? value : `${value}\t${text}`);
     }
@@ -50,16 +54,16 @@ async function candidatesAt(
   program: SwarmdCommand,
   line: string,
 ): Promise<readonly Candidate[]> {
-  takeConnection(program, line);
-  const wanted = completionTargetAt(program, line);
-  if (wanted.kind === 'files') return [{ value: ':files', text: '' }];
+  applyConnectionFlags(program, line);
+  const target = completionTargetAt(program, line);
+  if (target.kind === 'files') return [{ value: ':files', text: '' }];
   const current = /\S*$/.exec(line)?.[0] ?? '';
-  const candidates = wanted.kind === 'words' ? wanted.candidates : await namesOf(cli, program, wanted);
+  const candidates = target.kind === 'words' ? target.candidates : await namesOf(cli, program, target);
   return candidates.filter(({ value }) => value.startsWith(current));
 }
 
 /** Applies the connection flags in `line`, so that names come from the daemon that it addresses. */
-function takeConnection(program: SwarmdCommand, line: string): void {
+function applyConnectionFlags(program: SwarmdCommand, line: string): void {
   for (const [, flag, value] of line.matchAll(/\s(-H|--host|--context|--data-dir)[ =](\S+)(?=\s)/g)) {
     if (flag === '--data-dir') program.setOptionValue('dataDir', value);
     else if (flag === '--context') program.setOptionValue('context', value);
@@ -73,9 +77,9 @@ async function namesOf(
   program: SwarmdCommand,
   { of, prefix, suffix }: { readonly of: NameKind; readonly prefix: string; readonly suffix: string },
 ): Promise<readonly Candidate[]> {
-  const bound = new AbortController();
-  const timer = cli.clock.setTimer(NAMES_MS, () => bound.abort());
-  const signal = AbortSignal.any([cli.interrupt, bound.signal]);
+  const timeout = new AbortController();
+  const timer = cli.clock.setTimer(NAMES_MS, () => timeout.abort());
+  const signal = AbortSignal.any([cli.interrupt, timeout.signal]);
   try {
     const names = of === 'context' ? contextNames(cli) : await clusterNames(cli, program, of, signal);
     return [...new Set(names)]

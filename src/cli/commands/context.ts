@@ -11,16 +11,16 @@ export function registerContext(program: SwarmdCommand, run: Run): void {
     'manage named daemon addresses: create, ls, use, show, inspect, update, rm',
   );
   group.helpGroup(helpGroups.cluster);
-  const does = (action: Action, command: SwarmdCommand): void => {
+  const bind = (action: Action, command: SwarmdCommand): void => {
     command.run(run, async (args, self) =>
       (await import('./context-actions.ts'))[action](run.cli, self, args),
     );
   };
-  does(
+  bind(
     'create',
     withFields(group.sub('create <name>', 'create a context')).value('--from <context>', 'copy this context'),
   );
-  does(
+  bind(
     'list',
     group
       .sub('ls', 'list contexts')
@@ -28,16 +28,16 @@ export function registerContext(program: SwarmdCommand, run: Run): void {
       .value('--format <format>', 'table, json, or a template such as "{{.Name}}"')
       .flag('-q, --quiet', 'print only names'),
   );
-  does('use', group.sub('use <context>', 'select the context for later commands; "default" is this machine'));
-  does('show', group.sub('show', 'print the name of the context in effect'));
-  does(
+  bind('use', group.sub('use <context>', 'select the context for later commands; "default" is this machine'));
+  bind('show', group.sub('show', 'print the name of the context in effect'));
+  bind(
     'inspect',
     group
       .sub('inspect [context...]', 'show details of contexts')
       .value('-f, --format <format>', 'json or a template such as "{{.Host}}"'),
   );
-  does('update', withFields(group.sub('update <context>', 'update a context')));
-  does(
+  bind('update', withFields(group.sub('update <context>', 'update a context')));
+  bind(
     'remove',
     group
       .sub('rm <context...>', 'remove contexts')
@@ -60,6 +60,6 @@ function registerDialStdio(program: SwarmdCommand, run: Run): void {
   command
     .description('serve the local daemon on standard input and output, for ssh:// addresses')
     .argument('[path]', "the daemon's socket")
-    .showFailures()
+    .throwUsageErrors()
     .run(run, async ([path], self) => (await import('./dial-stdio.ts')).dialStdio(run.cli, self, path));
 }

@@ -74,7 +74,7 @@ function renamed(header: Headers, name: string): Headers {
   return header;
 }
 
-async function isFolder(path: string): Promise<boolean | null> {
+async function isDirectory(path: string): Promise<boolean | null> {
   return stat(path).then(
     (found) => found.isDirectory(),
     () => null,
@@ -95,22 +95,20 @@ async function copyOut(
     for await (const piece of bytes) cli.terminal.stdout.write(piece);
     return;
   }
-  const here = resolve(cli.cwd, target);
-  const exists = await isFolder(here);
-  if (exists === null && (target.endsWith('/') || (await isFolder(dirname(here))) !== true)) {
+  const localPath = resolve(cli.cwd, target);
+  const exists = await isDirectory(localPath);
+  if (exists === null && (target.endsWith('/') || (await isDirectory(dirname(localPath))) !== true)) {
     channel.destroy();
-    throw new SwarmdError(
-      'NOT_FOUND',
-      `no such directory on this machine: ${dirname(here)}`,
-    );
+    throw new SwarmdError('NOT_FOUND', `no such directory on this machine: ${dirname(localPath)}`);
   }
   if (exists === false && file.isFolder) {
     channel.destroy();
     throw new SwarmdError('INVALID_ARGUMENT', `cannot overwrite file ${target} with a directory`);
   }
   const { extract } = await import('tar-fs');
-  const [folder, name] = exists === true ? [here, file.name] : [dirname(here), basename(here)];
-  await pipeline(Readable.from(bytes), extract(folder, { map: (header) => renamed(header, name) }));
+  const [directory, name] =
+    exists === true ? [localPath, file.name] : [dirname(localPath), basename(localPath)];
+  await pipeline(Readable.from(bytes), extract(directory, { map: (header) => renamed(header, name) }));
 }
 
 async function copyIn(
@@ -120,19 +118,21 @@ async function copyIn(
   ref: string,
   path: string,
 ): Promise<void> {
-  const here = source === '-' ? null : resolve(cli.cwd, source);
-  if (here !== null && (await isFolder(here)) === null)
+  const localPath = source === '-' ? null : resolve(cli.cwd, source);
+  if (localPath !== null && (await isDirectory(localPath)) === null)
     throw new SwarmdError('NOT_FOUND', `no such file or directory on this machine: ${source}`);
   const target =
-    here === null ? { folder: path, name: '' } : await targetIn(cli, api, ref, path, basename(here));
-  const purpose = { kind: 'copy-in', path: target.folder } as const;
+    localPath === null
+      ? { directory: path, name: '' }
+      : await targetIn(cli, api, ref, path, basename(localPath));
+  const purpose = { kind: 'copy-in', path: target.directory } as const;
   const channel = api.openChannel({ ref, purpose }, { signal: cli.interrupt });
   const { pack } = await import('tar-fs');
   const archive =
-    here === null
-      ? (cli.openTyping().input as AsyncIterable<Uint8Array>)
-      : pack(dirname(here), {
-          entries: [basename(here)],
+    localPath === null
+      ? (cli.openKeyboard().input as AsyncIterable<Uint8Array>)
+      : pack(dirname(localPath), {
+          entries: [basename(localPath)],
           // Local user ids mean nothing inside the task, so ownership is reset.
           map: (header) => Object.assign(renamed(header, target.name), { uid: 0, gid: 0 }),
         });
@@ -152,16 +152,16 @@ async function targetIn(
   ref: string,
   path: string,
   name: string,
-): Promise<{ readonly folder: string; readonly name: string }> {
+): Promise<{ readonly directory: string; readonly name: string }> {
   const purpose = { kind: 'copy-out', path } as const;
   const channel = api.openChannel({ ref, purpose }, { signal: cli.interrupt });
   try {
     const { file } = await openArchive(channel);
-    if (file.isFolder) return { folder: path, name };
+    if (file.isFolder) return { directory: path, name };
   } catch (error) {
     if (!(error instanceof SwarmdError) || error.code !== 'NOT_FOUND' || path.endsWith('/')) throw error;
   } finally {
     channel.destroy();
   }
-  return { folder: posix.dirname(path), name: posix.basename(path) };
+  return { directory: posix.dirname(path), name: posix.basename(path) };
 }

@@ -17,8 +17,8 @@ export function registerDashboard(program: SwarmdCommand, run: Run): void {
 
 async function dashboard(cli: CliEnv, command: SwarmdCommand): Promise<number> {
   const { interrupt: signal, clock } = cli;
-  const asked = new FlagReader(command.opts()).integer('port', 0, 65_535);
-  const port = asked ?? ((await cli.isPortFree(PORT)) ? PORT : 0);
+  const requested = new FlagReader(command.opts()).integer('port', 0, 65_535);
+  const port = requested ?? ((await cli.isPortFree(PORT)) ? PORT : 0);
   // Loaded lazily to keep other commands' startup fast.
   const { serveDashboard } = await import('../../dashboard/server/server.ts');
   return await withApi(command, cli, async (api) => {

@@ -144,7 +144,10 @@ export function registerPortForward(program: SwarmdCommand, run: Run): void {
     const forwards = texts.map((text) => {
       const forward = parseForward(text);
       if (forward !== null) return forward;
-      throw new UsageError(`invalid port mapping "${text}": expected LOCAL:PORT, such as 8080:80`, fullName(self));
+      throw new UsageError(
+        `invalid port mapping "${text}": expected LOCAL:PORT, such as 8080:80`,
+        fullName(self),
+      );
     });
     return await withApi(self, run.cli, (api) => forwardPorts(run.cli, api, ref, forwards));
   });
@@ -166,7 +169,7 @@ async function forwardPorts(
         socket.once('close', () => sockets.delete(socket));
         const failed = (error: unknown): void =>
           printError(cli, `port ${forward.port}: ${errorMessage(error)}`);
-        carry(socket, api, ref, forward.port, cli.interrupt).catch(failed);
+        proxyConnection(socket, api, ref, forward.port, cli.interrupt).catch(failed);
       });
       servers.push(server);
       const port = await listen(server, forward);
@@ -196,7 +199,7 @@ function listen(server: Server, { host, localPort }: Forward): Promise<number> {
 }
 
 /** Proxies one connection, with half-close in each direction. */
-async function carry(
+async function proxyConnection(
   socket: Socket,
   api: ApiConnection,
   ref: string,
@@ -222,8 +225,8 @@ async function carry(
     }
     socket.end();
   } catch (error) {
-    const isOver = socket.destroyed;
+    const wasClosed = socket.destroyed;
     socket.destroy();
-    if (!isOver && !signal.aborted) throw error;
+    if (!wasClosed && !signal.aborted) throw error;
   }
 }

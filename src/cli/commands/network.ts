@@ -246,14 +246,14 @@ function registerPrune(parent: SwarmdCommand, run: Run): void {
   withConnectionFlags(command).run(run, (_args, self) =>
     withApi(self, cli, async (api) => {
       const options = { signal: cli.interrupt };
-      const wanted = pruneFilter(self.opts<{ filter: string[] }>().filter, cli.clock.nowMs());
+      const matches = pruneFilter(self.opts<{ filter: string[] }>().filter, cli.clock.nowMs());
       const [networks, services] = await Promise.all([
         api.call('network.list', { stack: null }, options),
         api.call('service.list', { stack: null }, options),
       ]);
       const used = new Set(services.flatMap(({ spec }) => spec.task.networks.map(({ target }) => target)));
       const unused = networks.filter(
-        (network) => !network.spec.ingress && !used.has(network.id) && wanted(network),
+        (network) => !network.spec.ingress && !used.has(network.id) && matches(network),
       );
       if (self.opts<{ force?: boolean }>().force !== true) {
         const question = `This will remove ${unused.length} networks that no service uses: ${unused.map(({ spec }) => spec.name).join(', ')}`;
@@ -340,9 +340,12 @@ function registerConnect(parent: SwarmdCommand, run: Run): void {
 /** Inspects a container on the daemon's engine, by name or id prefix. */
 async function inspectContainer(cli: CliEnv, endpoint: Endpoint, ref: string): Promise<InspectedContainer> {
   const path = `/containers/${encodeURIComponent(ref)}/json`;
-  const { status, body } = await cli.askEngine(endpoint, path, {}, cli.interrupt);
+  const { status, body } = await cli.queryEngine(endpoint, path, {}, cli.interrupt);
   const { Id: id, message } = (body ?? {}) as { Id?: string; message?: string };
   if (status === 200 && id !== undefined) return body as InspectedContainer;
   if (status === 404) throw new SwarmdError('NOT_FOUND', `No such container: ${ref} on this node`);
-  throw new SwarmdError('UNAVAILABLE', message ?? `the node's container engine is not responding (${status})`);
+  throw new SwarmdError(
+    'UNAVAILABLE',
+    message ?? `the node's container engine is not responding (${status})`,
+  );
 }

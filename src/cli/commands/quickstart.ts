@@ -81,7 +81,7 @@ async function quickstart(cli: CliEnv, command: SwarmdCommand): Promise<number> 
 }
 
 function optionsOf(cli: CliEnv, dataDir: string, logLevel: NodeOptions['logLevel']): NodeOptions {
-  const engineHost = engineThatIsThere(cli);
+  const engineHost = availableEngine(cli);
   return {
     dataDir,
     listen: { host: '127.0.0.1', port: 0 },
@@ -99,7 +99,7 @@ function optionsOf(cli: CliEnv, dataDir: string, logLevel: NodeOptions['logLevel
 }
 
 /** The engine's address, or null if its socket is missing: the sample needs no engine, so that deserves no warning. */
-function engineThatIsThere(cli: CliEnv): string | null {
+function availableEngine(cli: CliEnv): string | null {
   const host = engineHostFrom(undefined, cli);
   const socket = host?.startsWith('unix://') === true ? host.slice('unix://'.length) : null;
   return socket !== null && !existsSync(socket) ? null : host;
@@ -115,7 +115,7 @@ async function deploySample(
   const existing = await api.call('service.list', { stack: STACK }, call);
   // Manual changes such as scaling are kept as long as the compose file is unchanged.
   if (isDeployed(plan, existing)) {
-    for (const service of existing) await leaveForeignPorts(cli, api, service, foreign);
+    for (const service of existing) await moveOffForeignPorts(cli, api, service, foreign);
     return;
   }
   const services: ServiceSpec[] = [];
@@ -138,7 +138,7 @@ async function deploySample(
 }
 
 /** Moves the published ports of an existing service that other programs have taken. */
-async function leaveForeignPorts(
+async function moveOffForeignPorts(
   cli: CliEnv,
   api: ApiConnection,
   { id, spec }: ServiceView,
@@ -174,7 +174,7 @@ async function waitAndShow(
   const [port] = ready.flatMap(({ spec, endpoint }) =>
     spec.endpoint.ports.map(({ publishedPort }, i) => publishedPort || endpoint.ports[i]?.publishedPort),
   );
-  if (port !== undefined) await untilOpen(cli, port);
+  if (port !== undefined) await waitUntilOpen(cli, port);
   const shownDir = relative(cli.cwd, dataDir);
   printNext(cli, port, node, shownDir === '' || shownDir.startsWith('..') ? dataDir : shownDir);
   return 0;
@@ -217,7 +217,7 @@ function isDeployed(plan: StackPlan, existing: readonly ServiceView[]): boolean 
 }
 
 /** Waits until the published port accepts connections, which is shortly after the tasks run. */
-async function untilOpen(cli: CliEnv, port: number): Promise<void> {
+async function waitUntilOpen(cli: CliEnv, port: number): Promise<void> {
   const deadline = cli.clock.monotonicMs() + OPEN_MS;
   while (!(await cli.isPortOpen(port))) {
     if (cli.clock.monotonicMs() > deadline) {
@@ -248,10 +248,10 @@ async function withFreePorts(
   const found: PortConfig[] = [];
   for (const [i, port] of ports.entries()) {
     const kept = before[i]?.publishedPort;
-    const wanted = kept ?? port.publishedPort;
-    const published = kept === undefined || foreign.has(kept) ? await freePort(cli, wanted) : kept;
-    if (published !== wanted)
-      printLine(cli, `Port ${wanted} is taken by another program; using ${published} instead.`);
+    const desired = kept ?? port.publishedPort;
+    const published = kept === undefined || foreign.has(kept) ? await freePort(cli, desired) : kept;
+    if (published !== desired)
+      printLine(cli, `Port ${desired} is taken by another program; using ${published} instead.`);
     found.push(published === port.publishedPort ? port : { ...port, publishedPort: published });
   }
   return found;
@@ -273,19 +273,18 @@ function commandName({ executable, env }: CliEnv): string {
 }
 
 function printNext(cli: CliEnv, port: number | undefined, node: RunningNode, dataDir: string): void {
-  const say = (line: string): void => printLine(cli, line);
+  const print = (line: string): void => printLine(cli, line);
   const swarmd = `${commandName(cli)} --data-dir ${dataDir}`;
-  say('');
-  say('Everything runs.');
-  if (port !== undefined)
-    say(`\n  Open http://127.0.0.1:${port} (reload it: the tasks respond in turn)\n`);
-  say('Try in another terminal, in this directory:');
-  say(`  ${swarmd} dashboard`);
-  say(`  ${swarmd} service ls`);
-  say(`  ${swarmd} stack ps ${STACK}`);
-  say(`  ${swarmd} service scale ${STACK}_web=5`);
-  say(`  ${swarmd} service update --env-add GREETING=Hi ${STACK}_web`);
-  say(`  ${swarmd} service logs ${STACK}_web`);
-  say(`  ${swarmd} --help`);
-  say(`\nThe node is ${node.nodeId}, its files are in ${dataDir}.`);
+  print('');
+  print('Everything runs.');
+  if (port !== undefined) print(`\n  Open http://127.0.0.1:${port} (reload it: the tasks respond in turn)\n`);
+  print('Try in another terminal, in this directory:');
+  print(`  ${swarmd} dashboard`);
+  print(`  ${swarmd} service ls`);
+  print(`  ${swarmd} stack ps ${STACK}`);
+  print(`  ${swarmd} service scale ${STACK}_web=5`);
+  print(`  ${swarmd} service update --env-add GREETING=Hi ${STACK}_web`);
+  print(`  ${swarmd} service logs ${STACK}_web`);
+  print(`  ${swarmd} --help`);
+  print(`\nThe node is ${node.nodeId}, its files are in ${dataDir}.`);
 }

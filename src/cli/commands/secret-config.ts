@@ -35,7 +35,8 @@ const columns: readonly Column[] = [
 
 /** The `secret` or `config` commands. */
 export function registerFileObjects(program: SwarmdCommand, run: Run, kind: Kind): void {
-  const what = kind === 'secret' ? 'manage confidential files of services' : 'manage configuration files of services';
+  const what =
+    kind === 'secret' ? 'manage confidential files of services' : 'manage configuration files of services';
   const parent = program.sub(kind, `${what}: create, ls, inspect, rm`);
   registerCreate(parent, run, kind);
   registerList(parent, run, kind);
@@ -85,11 +86,11 @@ function registerCreate(parent: SwarmdCommand, run: Run, kind: Kind): void {
     };
     return withApi(self, cli, async (api) => {
       const options = { signal: cli.interrupt };
-      const made =
+      const created =
         kind === 'secret'
           ? await api.call('secret.create', { spec }, options)
           : await api.call('config.create', { spec }, options);
-      printLine(cli, made.id);
+      printLine(cli, created.id);
       return 0;
     });
   });

@@ -43,10 +43,7 @@ function registerSave(group: SwarmdCommand, run: Run): void {
         cli,
         `Saved cluster ${clusterId} at entry ${index}, term ${term}: ${bytes.length} bytes in ${path}.`,
       );
-      printLine(
-        cli,
-        'The file contains the root key and every secret of the cluster: store it securely.',
-      );
+      printLine(cli, 'The file contains the root key and every secret of the cluster: store it securely.');
       return 0;
     }),
   );
@@ -105,14 +102,14 @@ function registerRestore(group: SwarmdCommand, run: Run): void {
     const { readSnapshotFile } = await import('../../daemon/recovery/snapshot-file.ts');
     const file = await readSnapshotFile(resolve(cli.cwd, args[0] ?? ''));
     const { restoreSnapshot } = await import('../../daemon/recovery/restore.ts');
-    const made = await restoreSnapshot(file, options, systemRandom());
+    const restored = await restoreSnapshot(file, options, systemRandom());
     printLine(
       cli,
-      `Restored cluster ${made.clusterId} in ${options.dataDir}, as of entry ${made.index - 1}.`,
+      `Restored cluster ${restored.clusterId} in ${options.dataDir}, as of entry ${restored.index - 1}.`,
     );
     printLine(
       cli,
-      `Its only manager is this machine (${made.nodeId}) at ${made.advertised}; every other node counts as down until it connects.\n`,
+      `Its only manager is this machine (${restored.nodeId}) at ${restored.advertised}; every other node counts as down until it connects.\n`,
     );
     printLine(cli, `Run it with: swarmd daemon --data-dir ${options.dataDir}`);
     return 0;
@@ -123,7 +120,10 @@ export function registerLog(program: SwarmdCommand, run: Run): void {
   const { cli } = run;
   const group = program.sub('log', "examine a manager's Raft log: inspect");
   group.helpGroup(helpGroups.cluster);
-  const command = group.sub('inspect', 'summarize the Raft log in a data directory; its daemon must be stopped');
+  const command = group.sub(
+    'inspect',
+    'summarize the Raft log in a data directory; its daemon must be stopped',
+  );
   command
     .value('--data-dir <dir>', "the manager's data directory (env SWARMD_DATA_DIR)")
     .value('--entries <from..to>', 'also list these entries: 100..200, 100.. or ..200')
@@ -141,7 +141,8 @@ export function registerLog(program: SwarmdCommand, run: Run): void {
 
 function rangeOf(command: SwarmdCommand, text: string): { from: number; to: number } {
   const match = /^(\d{0,15})\.\.(\d{0,15})$/.exec(text) ?? /^(\d{1,15})$/.exec(text);
-  if (match === null) throw new UsageError(`--entries: invalid range "${text}": expected FROM..TO`, fullName(command));
+  if (match === null)
+    throw new UsageError(`--entries: invalid range "${text}": expected FROM..TO`, fullName(command));
   const from = match[1] === '' ? 1 : Number(match[1]);
   const last = match[2] ?? match[1];
   const to = last === '' ? from + OPEN_RANGE - 1 : Number(last);

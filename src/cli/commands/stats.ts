@@ -51,11 +51,11 @@ async function stats(cli: CliEnv, command: SwarmdCommand, service: string | null
   const isLive = flags.stream !== false && cli.terminal.isTty && flags.format === undefined;
   const { interrupt, clock } = cli;
   return withApi(command, cli, async (api) => {
-    let before = await look(api, service, interrupt);
+    let before = await sample(api, service, interrupt);
     try {
       for (;;) {
         await sleep(clock, STATS_INTERVAL_MS, interrupt);
-        const now = await look(api, service, interrupt);
+        const now = await sample(api, service, interrupt);
         if (isLive) printRaw(cli, HOME);
         printList(cli, statsRows(before, now, flags.trunc === false), COLUMNS, flags);
         if (isLive) printRaw(cli, CLEAR_REST);
@@ -72,7 +72,7 @@ async function stats(cli: CliEnv, command: SwarmdCommand, service: string | null
   });
 }
 
-function look(api: ApiConnection, service: string | null, signal: AbortSignal): Promise<TaskStatsView> {
+function sample(api: ApiConnection, service: string | null, signal: AbortSignal): Promise<TaskStatsView> {
   return api.call('task.stats', { service }, { signal });
 }
 

@@ -17,7 +17,10 @@ import { printUnlockKey, readUnlockKey } from '../daemon/unlock-key.ts';
 import { registerInit, registerJoin, registerJoinToken, registerLeave } from './cluster.ts';
 
 export function registerSwarm(program: SwarmdCommand, run: Run): void {
-  const swarm = program.sub('swarm', 'manage the cluster: init, join, leave, join-token, update, ca, unlock-key');
+  const swarm = program.sub(
+    'swarm',
+    'manage the cluster: init, join, leave, join-token, update, ca, unlock-key',
+  );
   swarm.helpGroup(helpGroups.cluster);
   registerInit(swarm, run);
   registerJoin(swarm, run);
@@ -129,13 +132,13 @@ function newRoot(
 
 /** Waits until every node has a certificate from the new root; false if interrupted. */
 async function waitForRenewal(cli: CliEnv, api: ApiConnection, quiet: boolean): Promise<boolean> {
-  let told = '';
+  let printed = '';
   while (!cli.interrupt.aborted) {
     const { rootRotation } = await api.call('cluster.inspect', {}, { signal: cli.interrupt });
     if (rootRotation === undefined) return true;
     const line = waitingLine(rootRotation.waitingFor);
-    if (!quiet && line !== told) printError(cli, line);
-    told = line;
+    if (!quiet && line !== printed) printError(cli, line);
+    printed = line;
     await sleep(cli.clock, POLL_MS, cli.interrupt).catch(() => {});
   }
   printError(cli, 'the rotation continues; "swarmd swarm ca" lists the pending nodes');

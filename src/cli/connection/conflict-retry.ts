@@ -5,12 +5,12 @@ export const CONFLICT_RETRIES_MAX = 10;
 
 /** Runs `change`, which reads and then writes, and retries it after a CONFLICT error. */
 export async function retryOnConflict<T>(change: () => Promise<T>): Promise<T> {
-  for (let overtaken = 0; ; overtaken++) {
+  for (let retries = 0; ; retries++) {
     try {
       return await change();
     } catch (error) {
-      const isOvertaken = error instanceof SwarmdError && error.code === 'CONFLICT';
-      if (!isOvertaken || overtaken === CONFLICT_RETRIES_MAX) throw error;
+      const isConflict = error instanceof SwarmdError && error.code === 'CONFLICT';
+      if (!isConflict || retries === CONFLICT_RETRIES_MAX) throw error;
     }
   }
 }
@@ -20,11 +20,11 @@ export function requireSameSpec(
   name: string,
   before: { readonly specVersion: number },
   now: { readonly specVersion: number },
-  again: string,
+  retryAdvice: string,
 ): void {
   if (now.specVersion === before.specVersion) return;
   throw new SwarmdError(
     'FAILED_PRECONDITION',
-    `update out of sequence: service ${name} was modified concurrently; ${again}`,
+    `update out of sequence: service ${name} was modified concurrently; ${retryAdvice}`,
   );
 }

@@ -25,7 +25,7 @@ export class Connections {
     return { ...api, logIn: async (signal) => await (await this.#tunnel(endpoint)).open(signal) };
   };
 
-  readonly askEngine: CliEnv['askEngine'] = (endpoint, path, headers, signal) =>
+  readonly queryEngine: CliEnv['queryEngine'] = (endpoint, path, headers, signal) =>
     askEngine(endpoint.host, path, headers, signal, this.#transport(endpoint));
 
   close(): void {

@@ -50,13 +50,13 @@ export async function fetchIds(
     api.call('secret.list', { stack: null }, options),
     listConfigs(api, null, cli.interrupt),
   ]);
-  const made: Network[] = [];
+  const created: Network[] = [];
   for (const name of new Set(used)) {
     const spec = predefinedNetwork(name);
     if (spec === null || networks.some((network) => network.spec.name === name)) continue;
-    made.push(await api.call('network.create', { spec }, options));
+    created.push(await api.call('network.create', { spec }, options));
   }
-  return idsOf([...networks, ...made], secrets, configs);
+  return idsOf([...networks, ...created], secrets, configs);
 }
 
 /**

@@ -15,13 +15,13 @@ import { localSocketOf } from './data-dir.ts';
 import { retryOnConflict } from '../connection/conflict-retry.ts';
 
 /** Flags that take effect only when the daemon process starts. */
-const ITS_OWN = [
+const STARTUP_FLAGS = [
   ...['socket', 'api-addr', 'api-certs', 'dns-addr', 'engine-host', 'node-generic-resource'],
   ...['metrics-addr', 'keep-images', 'keep-volumes', 'log-level', 'log-format'],
 ];
 
 /** How long `init` and `join` wait for a process that holds the data directory to respond or exit. */
-const ANSWER_WAIT_MS = 30_000;
+const STARTUP_WAIT_MS = 30_000;
 const POLL_MS = 100;
 
 /**
@@ -33,7 +33,7 @@ export async function findIdleDaemon(
   command: SwarmdCommand,
   { dataDir, socketPath }: NodeOptions,
 ): Promise<string | null> {
-  const deadline = cli.clock.monotonicMs() + ANSWER_WAIT_MS;
+  const deadline = cli.clock.monotonicMs() + STARTUP_WAIT_MS;
   for (;;) {
     // The daemon may listen on another socket than this command would use.
     for (const socket of new Set([socketPath, localSocketOf(command, cli)])) {
@@ -68,7 +68,7 @@ export async function startMembership(
     const option = command.options.find((one) => one.name() === name);
     return option !== undefined && command.getOptionValueSource(option.attributeName()) === 'cli';
   };
-  const late = ITS_OWN.filter(isGiven);
+  const late = STARTUP_FLAGS.filter(isGiven);
   if (late.length > 0) {
     throw new UsageError(
       `a daemon is already running with this data directory and keeps its startup options; omit --${late.join(', --')}, or stop it first`,
@@ -79,7 +79,7 @@ export async function startMembership(
   const { listen, advertise, dataPathAddress, availability } = options;
   const { flags } = daemonSettingsOf(command, cli);
   // Null keeps the value that the daemon was started with.
-  const place: EnterParams = {
+  const params: EnterParams = {
     listen: flags.has('listen-addr') ? formatAddress(listen.host, listen.port) : null,
     advertise: advertise.host === '' ? null : formatAddress(advertise.host, advertise.port),
     dataPath: dataPathAddress === '' ? null : dataPathAddress,
@@ -88,13 +88,13 @@ export async function startMembership(
   if (mode.kind === 'init') {
     const { clusterSpec, labels } = options;
     const spec = clusterSpec === undefined ? null : { ...defaultClusterSpec, ...clusterSpec };
-    const info = await api.call('node.init', { ...place, force: false, spec }, { signal });
+    const info = await api.call('node.init', { ...params, force: false, spec }, { signal });
     if (flags.has('label')) await setLabels(api, info.nodeId, labels, signal);
     return info;
   }
   const { token, remote } = mode;
   const remotes = [formatAddress(remote.host, remote.port)];
-  return await api.call('node.join', { ...place, token, remotes }, { signal });
+  return await api.call('node.join', { ...params, token, remotes }, { signal });
 }
 
 /** `node.init` takes no labels: the daemon uses those that it was started with. */

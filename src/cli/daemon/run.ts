@@ -102,13 +102,13 @@ async function runInForeground({ cli, command, options, mode, announce }: Launch
   }
   printLine(
     cli,
-    `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: swarmd daemon ${placeArgs(command, cli, options).join(' ')}`,
+    `swarmd runs. Stop it with Ctrl-C; its tasks keep running. Start it again with: swarmd daemon ${locationArgs(command, cli, options).join(' ')}`,
   );
   return waitForExit(cli, node);
 }
 
 /** The flags that make another process use the same data directory and configuration file. */
-function placeArgs(command: SwarmdCommand, cli: CliEnv, { dataDir }: NodeOptions): string[] {
+function locationArgs(command: SwarmdCommand, cli: CliEnv, { dataDir }: NodeOptions): string[] {
   const config = namedConfigPath(command, cli);
   return ['--data-dir', dataDir, ...(config === undefined ? [] : ['--config', config])];
 }
@@ -147,17 +147,20 @@ function backgroundArgs(command: SwarmdCommand, cli: CliEnv, options: NodeOption
     else if (value === !option.negate) args.push(name);
   }
   const words = fullName(command).split(' ').slice(1);
-  return [...words, ...placeArgs(command, cli, options), ...args, ...command.args];
+  return [...words, ...locationArgs(command, cli, options), ...args, ...command.args];
 }
 
 async function runInBackground({ cli, command, options, mode, announce }: Launch): Promise<number> {
   const logFile = join(options.dataDir, 'swarmd.log');
   return await withLocalApi(cli, options.socketPath, async (api) => {
-    if (await answers(cli, api)) {
-      throw new SwarmdError('LOCKED', `a daemon is already running with the data directory ${options.dataDir}`);
+    if (await isResponding(cli, api)) {
+      throw new SwarmdError(
+        'LOCKED',
+        `a daemon is already running with the data directory ${options.dataDir}`,
+      );
     }
     const daemon = cli.startBackground(backgroundArgs(command, cli, options), logFile);
-    const info = await untilAnswer(cli, api, daemon, logFile, mode);
+    const info = await waitUntilResponding(cli, api, daemon, logFile, mode);
     const { nodeId, advertiseAddress: advertised } = info;
     await announce(api, { nodeId, advertised, socketPath: options.socketPath });
     printLine(cli, `swarmd runs in the background (process ${daemon.pid}); its log is ${logFile}`);
@@ -169,7 +172,7 @@ async function runInBackground({ cli, command, options, mode, announce }: Launch
   });
 }
 
-async function answers(cli: CliEnv, api: ApiConnection): Promise<boolean> {
+async function isResponding(cli: CliEnv, api: ApiConnection): Promise<boolean> {
   try {
     await api.call('info', {}, { signal: cli.interrupt });
     return true;
@@ -179,7 +182,7 @@ async function answers(cli: CliEnv, api: ApiConnection): Promise<boolean> {
   }
 }
 
-async function untilAnswer(
+async function waitUntilResponding(
   cli: CliEnv,
   api: ApiConnection,
   daemon: BackgroundDaemon,

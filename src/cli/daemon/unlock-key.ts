@@ -14,21 +14,21 @@ export async function printUnlockKey(cli: CliEnv, api: ApiConnection): Promise<v
 
 /** Reads one line of standard input, without echo on a terminal. */
 export async function readUnlockKey(cli: CliEnv): Promise<string> {
-  const typing = cli.openTyping();
-  if (typing.isTty) {
+  const keyboard = cli.openKeyboard();
+  if (keyboard.isTty) {
     cli.terminal.stderr.write('Please enter unlock key: ');
-    typing.setRaw(true);
+    keyboard.setRaw(true);
   }
   let text = '';
   try {
-    for await (const bytes of typing.input) {
+    for await (const bytes of keyboard.input) {
       text += Buffer.from(bytes).toString('utf8');
       if (text.includes('\u0003')) throw new SwarmdError('CANCELLED', 'interrupted');
       if (/[\r\n]/.test(text)) break;
     }
   } finally {
-    typing.close();
-    if (typing.isTty) cli.terminal.stderr.write('\n');
+    keyboard.close();
+    if (keyboard.isTty) cli.terminal.stderr.write('\n');
   }
   return (text.split(/[\r\n]/)[0] ?? '').trim();
 }

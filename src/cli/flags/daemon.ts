@@ -26,7 +26,10 @@ export function withLocationFlags(command: SwarmdCommand): SwarmdCommand {
     .value('--data-dir <dir>', 'directory for identity, state and tasks (env SWARMD_DATA_DIR)')
     .value('--listen-addr <host:port>', `listen address for other nodes (default: 0.0.0.0:${CLUSTER_PORT})`)
     .value('--advertise-addr <host:port>', 'address advertised to other nodes (default: detected)')
-    .value('--data-path-addr <address>', 'address for traffic between tasks (default: the advertised address)');
+    .value(
+      '--data-path-addr <address>',
+      'address for traffic between tasks (default: the advertised address)',
+    );
 }
 
 /** Adds the flags every daemon command has. */
@@ -66,7 +69,8 @@ export function withDaemonFlags(command: SwarmdCommand): SwarmdCommand {
 /** Docker's cluster flags that `init` and `update` reject, each with the reason. */
 const refusedForClusters: Readonly<Record<string, string>> = {
   '--external-ca <url>': 'the managers always sign node certificates',
-  '--max-snapshots <count>': 'old snapshots are removed automatically; use `swarmd snapshot save` for backups',
+  '--max-snapshots <count>':
+    'old snapshots are removed automatically; use `swarmd snapshot save` for backups',
   '--snapshot-interval <count>': 'snapshots are triggered by the size of the log',
 };
 /** Docker's defaults for those flags, which are accepted. */
@@ -239,9 +243,9 @@ function apiAddressOf(
   if (given === undefined || given === 'none') return undefined;
   const { host, port } = parseAddress(command, 'api-addr', given, API_PORT);
   const address = { host: host === '' ? '0.0.0.0' : host, port };
-  const folder = flags.text('api-certs') ?? saved.apiCertificates;
-  if (folder === undefined) return address;
-  const file = (name: string): string => resolve(cli.cwd, folder, name);
+  const directory = flags.text('api-certs') ?? saved.apiCertificates;
+  if (directory === undefined) return address;
+  const file = (name: string): string => resolve(cli.cwd, directory, name);
   return { ...address, files: { cert: file('cert.pem'), key: file('key.pem'), ca: file('ca.pem') } };
 }
 

@@ -22,11 +22,11 @@ export function parseFilters(values: readonly string[], known: readonly string[]
     if (equals < 0) throw new UsageError(`invalid filter "${value}": expected KEY=VALUE`);
     if (!known.includes(key))
       throw new UsageError(`invalid filter "${key}": must be one of ${known.join(', ')}`);
-    const wanted = value.slice(equals + 1).trim();
+    const expected = value.slice(equals + 1).trim();
     const words = WORDS[key];
-    if (words !== undefined && !words.includes(wanted.toLowerCase()))
-      throw new UsageError(`the filter ${key} takes one of ${words.join(', ')}, not "${wanted}"`);
-    filters.set(key, [...(filters.get(key) ?? []), wanted]);
+    if (words !== undefined && !words.includes(expected.toLowerCase()))
+      throw new UsageError(`the filter ${key} takes one of ${words.join(', ')}, not "${expected}"`);
+    filters.set(key, [...(filters.get(key) ?? []), expected]);
   }
   return filters;
 }
@@ -39,9 +39,9 @@ export function matchesFilter(filters: Filters, key: string, test: (value: strin
 
 /** Whether all `label=name` or `label=name=value` filters hold. */
 export function matchesLabels(filters: Filters, key: string, labels: Labels): boolean {
-  return (filters.get(key) ?? []).every((wanted) => {
-    const equals = wanted.indexOf('=');
-    const name = equals < 0 ? wanted : wanted.slice(0, equals);
-    return Object.hasOwn(labels, name) && (equals < 0 || labels[name] === wanted.slice(equals + 1));
+  return (filters.get(key) ?? []).every((expected) => {
+    const equals = expected.indexOf('=');
+    const name = equals < 0 ? expected : expected.slice(0, equals);
+    return Object.hasOwn(labels, name) && (equals < 0 || labels[name] === expected.slice(equals + 1));
   });
 }

@@ -29,8 +29,8 @@ export function rebalanceOf(
   return config;
 }
 
-function wholeNumber(part: string, text: string, least: number): number {
+function wholeNumber(part: string, text: string, min: number): number {
   const value = /^[0-9]{1,6}$/.test(text) ? Number(text) : -1;
-  if (value < least) throw new UsageError(`--rebalance: "${part}" needs a whole number of ${least} or more`);
+  if (value < min) throw new UsageError(`--rebalance: "${part}" needs a whole number of ${min} or more`);
   return value;
 }

@@ -253,18 +253,20 @@ function changePorts(flags: FlagReader, before: readonly PortConfig[]): readonly
   const removals = flags.list('publish-rm').map((text) => {
     const match = /^(?:([0-9]+):)?([0-9]+)(?:\/(tcp|udp|sctp))?$/.exec(text);
     if (match === null)
-      throw new UsageError(`--publish-rm: invalid target port "${text}": expected a value such as 80 or 80/udp`);
+      throw new UsageError(
+        `--publish-rm: invalid target port "${text}": expected a value such as 80 or 80/udp`,
+      );
     return { target: Number(match[2]), protocol: match[3] ?? 'tcp' };
   });
   const added = flags.list('publish-add').flatMap((text) => parsePublish('publish-add', text));
   const kept = before.filter(
     (port) =>
       !removals.some((removal) => removal.target === port.targetPort && removal.protocol === port.protocol) &&
-      !added.some((other) => samePlace(other, port)),
+      !added.some((other) => sameMapping(other, port)),
   );
   return [...kept, ...mergeHostIps(added)];
 }
 
-function samePlace(a: PortConfig, b: PortConfig): boolean {
+function sameMapping(a: PortConfig, b: PortConfig): boolean {
   return a.targetPort === b.targetPort && a.protocol === b.protocol && a.publishedPort === b.publishedPort;
 }

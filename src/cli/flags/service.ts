@@ -30,7 +30,7 @@ export function addServiceFlags(command: SwarmdCommand, mode: Mode): void {
   addResourceFlags(command);
   addListFlags(command, update, resourceLists);
   command.optionsGroup('Placement:');
-  addListFlags(command, update, placeLists);
+  addListFlags(command, update, allPlacementLists);
   addScalingFlags(command);
   addPlacementFlags(command);
   command.optionsGroup('Jobs:');
@@ -107,10 +107,7 @@ function addScalingFlags(command: SwarmdCommand): void {
       '--rebalance <options>',
       'move tasks to nodes that join or return: on, off, or max-moves=1,margin=2,cooldown=1m',
     )
-    .value(
-      '--autoscale <options>',
-      'scale by resource usage: off, or min=2,max=10,cpu=70%,memory=300M',
-    );
+    .value('--autoscale <options>', 'scale by resource usage: off, or min=2,max=10,cpu=70%,memory=300M');
 }
 
 function addRestartFlags(command: SwarmdCommand): void {
@@ -123,10 +120,7 @@ function addRestartFlags(command: SwarmdCommand): void {
 
 function addUpdateFlags(command: SwarmdCommand, kind: 'update' | 'rollback'): void {
   command
-    .value(
-      `--${kind}-parallelism <count>`,
-      `tasks replaced at a time during the ${kind} (0: all)`,
-    )
+    .value(`--${kind}-parallelism <count>`, `tasks replaced at a time during the ${kind} (0: all)`)
     .value(`--${kind}-delay <duration>`, 'delay between batches')
     .value(
       `--${kind}-failure-action <action>`,
@@ -159,7 +153,7 @@ const resourceLists: readonly List[] = [
   ['', 'generic-resource', 'kind=count', 'reserve generic resources, such as gpu=1'],
 ];
 
-const placeLists: readonly List[] = [
+const allPlacementLists: readonly List[] = [
   ['', 'constraint', 'expression', 'placement constraint: node.role==worker, "node.labels.zone in (a, b)"'],
   ['', 'placement-pref', 'spread=key', 'spread tasks over the values of a label'],
   ...placementLists.map(([name, value, text]) => ['', name, value, text] as const),

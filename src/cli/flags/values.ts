@@ -240,9 +240,9 @@ function mountOptions(
   if (foreign !== undefined)
     throw new UsageError(`--${flag}: ${foreign} cannot be used with a mount of type ${type}`);
   if (type === 'bind') {
-    const wanted = pairs.get('bind-propagation');
-    const propagation = PROPAGATIONS.find((candidate) => candidate === wanted);
-    if (wanted !== undefined && propagation === undefined) {
+    const requested = pairs.get('bind-propagation');
+    const propagation = PROPAGATIONS.find((candidate) => candidate === requested);
+    if (requested !== undefined && propagation === undefined) {
       throw new UsageError(`--${flag}: bind-propagation must be one of ${PROPAGATIONS.join(', ')}`);
     }
     return propagation === undefined ? {} : { bindPropagation: propagation };

@@ -18,17 +18,17 @@ import { substitute } from '../substitute.ts';
 /** Length of a generated secret: 165 bits in base 36. */
 const GENERATED_LENGTH = 32;
 /** A sentinel base directory, by which relative paths are detected and rejected. */
-const NO_FOLDER = '/swarmd-package-has-no-directory';
+const NO_DIRECTORY = '/swarmd-package-has-no-directory';
 
 /** The placeholder that replaces a secret's value while the file is loaded. */
-const standIn = (option: string): string => `<secret option ${option}>`;
+const placeholder = (option: string): string => `<secret option ${option}>`;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 type Existing = Pick<ExistingObjects, 'services' | 'secrets'>;
 
 function variableOf({ options }: Package, values: OptionValues, name: string): string | undefined {
   const option = options.get(name);
-  return option?.type === 'secret' ? standIn(name) : (values.get(name) ?? option?.default);
+  return option?.type === 'secret' ? placeholder(name) : (values.get(name) ?? option?.default);
 }
 
 /** The package's notes with its options interpolated. */
@@ -54,10 +54,10 @@ export function planPackage(
     stack,
     environment: (name) => variableOf(from, values, name),
     readFile: () => refuse('a package cannot read other files; inline them with `content`'),
-    directory: NO_FOLDER,
-    home: NO_FOLDER,
+    directory: NO_DIRECTORY,
+    home: NO_DIRECTORY,
   });
-  if (JSON.stringify(plan.services).includes(NO_FOLDER))
+  if (JSON.stringify(plan.services).includes(NO_DIRECTORY))
     throw new SwarmdError(
       'COMPOSE',
       `${from.file}: a package cannot use relative paths; use absolute paths on the nodes, or use volumes`,
@@ -90,11 +90,11 @@ function secretOf(
   { services, networks, secrets, configs }: StackPlan,
   option: string,
 ): string {
-  const own = secrets.find(({ data }) => data === base64(standIn(option)));
+  const own = secrets.find(({ data }) => data === base64(placeholder(option)));
   const payloads = [...secrets, ...configs]
     .filter((spec) => spec !== own)
     .map(({ data }) => Buffer.from(data, 'base64').toString());
-  if (own !== undefined && !JSON.stringify([services, networks, payloads]).includes(standIn(option)))
+  if (own !== undefined && !JSON.stringify([services, networks, payloads]).includes(placeholder(option)))
     return own.name;
   throw new SwarmdError(
     'COMPOSE',

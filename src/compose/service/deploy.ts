@@ -80,13 +80,13 @@ export function readMode(
   service: MappingNode,
   deploy: MappingNode,
   path: string,
-  least: number,
+  defaultReplicas: number,
 ): ServiceMode {
   const kind = optional(deploy, `${path}.deploy`, 'mode', choice(MODES)) ?? 'replicated';
   const replicas =
     optional(deploy, `${path}.deploy`, 'replicas', integer(0)) ??
     optional(service, path, 'scale', integer(0));
-  if (kind === 'replicated') return { kind, replicas: replicas ?? least };
+  if (kind === 'replicated') return { kind, replicas: replicas ?? defaultReplicas };
   if (kind === 'replicated-job')
     return { kind, maxConcurrent: replicas ?? 1, totalCompletions: replicas ?? 1 };
   if (replicas === undefined) return { kind };
@@ -192,7 +192,8 @@ export function readAutoscale(
   const config = mapping(node, at);
   checkKeys(config, at, autoscaleKeys, context.warnings);
   const max = optional(config, at, 'max', integer(1));
-  if (max === undefined) throw composeError(config.mark, `${at} needs the maximum number of tasks, such as max: 10`);
+  if (max === undefined)
+    throw composeError(config.mark, `${at} needs the maximum number of tasks, such as max: 10`);
   return {
     ...defaultAutoscaleConfig,
     max,

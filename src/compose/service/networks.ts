@@ -29,11 +29,11 @@ export function readServiceNetworks(
   defaultNetworkName: string,
 ): NetworkAttachmentConfig[] {
   const node = get(service, 'networks');
-  const wanted = new Map<string, YamlNode | null>();
-  if (node?.kind === 'mapping') for (const [key, { value }] of node.entries) wanted.set(key, value);
-  else if (node !== undefined) for (const key of textList(node, `${path}.networks`)) wanted.set(key, null);
-  if (wanted.size === 0) return [{ target: defaultNetworkName as NetworkId, aliases: [name] }];
-  const attachments = [...wanted].map(([key, value]) => {
+  const requested = new Map<string, YamlNode | null>();
+  if (node?.kind === 'mapping') for (const [key, { value }] of node.entries) requested.set(key, value);
+  else if (node !== undefined) for (const key of textList(node, `${path}.networks`)) requested.set(key, null);
+  if (requested.size === 0) return [{ target: defaultNetworkName as NetworkId, aliases: [name] }];
+  const attachments = [...requested].map(([key, value]) => {
     const network = declared.networks.get(key);
     const at = `${path}.networks.${key}`;
     if (network === undefined && key !== 'default') {
@@ -120,8 +120,7 @@ export function portsOnNode(
 ): PortConfig[] {
   const kept = ports.filter(({ publishMode }) => publishMode === 'host' && mode === 'host');
   if (kept.length < ports.length) {
-    const why =
-      mode === 'host' ? 'the task listens directly on its node' : 'the task is unreachable';
+    const why = mode === 'host' ? 'the task listens directly on its node' : 'the task is unreachable';
     const mark = service.entries.get('ports')?.mark ?? service.mark;
     warn(context.warnings, mark, `${path}.ports`, `ignored with \`network_mode: ${mode}\`: ${why}`);
   }

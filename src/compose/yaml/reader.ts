@@ -98,8 +98,8 @@ function kindName(node: YamlNode): string {
 }
 
 /** An error that states the expected and the actual value. */
-export function wrongKind(node: YamlNode, path: string, wanted: string): Error {
-  return composeError(node.mark, `${path} must be ${wanted}, but is ${kindName(node)}`);
+export function wrongKind(node: YamlNode, path: string, expected: string): Error {
+  return composeError(node.mark, `${path} must be ${expected}, but is ${kindName(node)}`);
 }
 
 /** A mapping; null reads as an empty one. */
@@ -115,8 +115,8 @@ export function itemsOf(node: YamlNode, path: string): readonly (readonly [item:
   return node.items.flatMap((item, i) => (containsError(item) ? [] : [[item, `${path}[${i}]`] as const]));
 }
 
-function scalar(node: YamlNode, path: string, wanted: string): ScalarNode {
-  if (node.kind !== 'scalar' || node.value === null) throw wrongKind(node, path, wanted);
+function scalar(node: YamlNode, path: string, expected: string): ScalarNode {
+  if (node.kind !== 'scalar' || node.value === null) throw wrongKind(node, path, expected);
   return node;
 }
 

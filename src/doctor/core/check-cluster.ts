@@ -52,8 +52,8 @@ export function checkCluster(facts: ClusterFacts): Finding[] {
   const pairs = checkPairs(sites).filter(({ status }) => cluster !== null || status !== 'skipped');
   return merged([
     ...hosts,
-    ...(nodes === null ? [] : [...judgeNodes(nodes, cluster), judgeVersions(nodes), ...judgeWarnings(nodes)]),
-    ...(cluster === null ? [] : [...judgeClocks(cluster, sites), ...failedProbes(cluster, sites)]),
+    ...(nodes === null ? [] : [...checkNodes(nodes, cluster), checkVersions(nodes), ...checkWarnings(nodes)]),
+    ...(cluster === null ? [] : [...checkClocks(cluster, sites), ...failedProbes(cluster, sites)]),
     ...pairs,
   ]);
 }
@@ -88,10 +88,10 @@ function nameIn(sites: readonly Site[], nodeId: string): string {
   return sites.find((site) => site.nodeId === nodeId)?.name ?? nodeId;
 }
 
-function judgeNodes(nodes: readonly NodeView[], cluster: ClusterExamination | null): Finding[] {
+function checkNodes(nodes: readonly NodeView[], cluster: ClusterExamination | null): Finding[] {
   const id = 'cluster.nodes';
   const results = new Map(cluster?.nodes.map((result) => [result.nodeId, result]));
-  const found = nodes.flatMap((node) => judgeNode(node, results.get(node.id)) ?? []);
+  const found = nodes.flatMap((node) => checkNode(node, results.get(node.id)) ?? []);
   if (cluster !== null && cluster.omitted > 0) {
     const message = `${counted(cluster.omitted, 'node')} not checked: one run examines ${DOCTOR_NODES_MAX}`;
     found.push(finding(check(id, 'skipped', message, 'Name the others: swarmd doctor NODE...')));
@@ -100,7 +100,7 @@ function judgeNodes(nodes: readonly NodeView[], cluster: ClusterExamination | nu
   return found.length > 0 ? found : [finding(check(id, 'ok', summary))];
 }
 
-function judgeNode({ description, status, spec }: NodeView, result: NodeResult | undefined): Finding | null {
+function checkNode({ description, status, spec }: NodeView, result: NodeResult | undefined): Finding | null {
   const about = (level: Finding['status'], why: string, remedy: string): Finding =>
     finding(check('cluster.nodes', level, `not checked: ${why}`, remedy), [description.hostname]);
   if (status.state === 'down') {
@@ -121,7 +121,7 @@ function judgeNode({ description, status, spec }: NodeView, result: NodeResult |
   return null;
 }
 
-function judgeVersions(nodes: readonly NodeView[]): Finding {
+function checkVersions(nodes: readonly NodeView[]): Finding {
   const id = 'cluster.versions';
   // A node that has never connected has no version yet.
   const known = nodes.filter(({ description }) => description.swarmdVersion !== '');
@@ -135,7 +135,7 @@ function judgeVersions(nodes: readonly NodeView[]): Finding {
   );
 }
 
-function judgeWarnings(nodes: readonly NodeView[]): Finding[] {
+function checkWarnings(nodes: readonly NodeView[]): Finding[] {
   const id = 'cluster.warnings';
   const remedy = 'The node withdraws this warning by itself once the cause is gone.';
   const found = nodes
@@ -147,7 +147,7 @@ function judgeWarnings(nodes: readonly NodeView[]): Finding[] {
 }
 
 /** Clocks are compared with the median, so that a wrong clock on the leader does not put the blame on all others. */
-function judgeClocks(cluster: ClusterExamination, sites: readonly Site[]): Finding[] {
+function checkClocks(cluster: ClusterExamination, sites: readonly Site[]): Finding[] {
   const id = 'cluster.clock';
   const clocks = examined(cluster).map(({ nodeId, clock }) => ({ nodeId, ...clock }));
   const sorted = clocks.toSorted((a, b) => a.offsetMs - b.offsetMs);

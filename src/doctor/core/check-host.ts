@@ -37,18 +37,18 @@ const FEATURES: Readonly<Record<KernelFeature, { readonly modules: string; reado
 
 export function checkHost(facts: HostFacts): Check[] {
   return [
-    judgeEngine(facts),
-    ...judgeKernel(facts),
-    judgeTools(facts),
-    judgeCgroups(facts),
+    checkEngine(facts),
+    ...checkKernel(facts),
+    checkTools(facts),
+    checkCgroups(facts),
     ...checkFirewall(facts),
-    ...judgeDisks(facts),
-    judgeClock(facts),
-    ...judgeCertificates(facts),
+    ...checkDisks(facts),
+    checkClock(facts),
+    ...checkCertificates(facts),
   ];
 }
 
-function judgeEngine({ engine, member }: HostFacts): Check {
+function checkEngine({ engine, member }: HostFacts): Check {
   const id = 'host.engine';
   if (engine.kind === 'disabled')
     return check(id, 'ok', 'no engine is configured; only process tasks run here');
@@ -78,7 +78,7 @@ function judgeEngine({ engine, member }: HostFacts): Check {
   );
 }
 
-function judgeKernel({ kernel, member, missingTools }: HostFacts): Check[] {
+function checkKernel({ kernel, member, missingTools }: HostFacts): Check[] {
   const id = 'host.kernel';
   if (!kernel.ok) return [check(id, 'skipped', kernel.reason)];
   const { release, missing } = kernel.value;
@@ -98,7 +98,7 @@ function judgeKernel({ kernel, member, missingTools }: HostFacts): Check[] {
   return [check(id, 'ok', `Linux ${release} has VXLAN, bridges, nftables, br_netfilter and policy routing`)];
 }
 
-function judgeTools({ missingTools }: HostFacts): Check {
+function checkTools({ missingTools }: HostFacts): Check {
   const id = 'host.tools';
   if (missingTools.length === 0)
     return check(id, 'ok', `${Object.keys(TOOL_PACKAGES).join(', ')} are installed`);
@@ -107,7 +107,7 @@ function judgeTools({ missingTools }: HostFacts): Check {
   return check(id, 'warning', message, `apt-get install ${packages}\nThen restart swarmd.`);
 }
 
-function judgeCgroups({ cgroups }: HostFacts): Check {
+function checkCgroups({ cgroups }: HostFacts): Check {
   const id = 'host.cgroups';
   if (!cgroups.ok) {
     const remedy = 'mount -t cgroup2 none /sys/fs/cgroup';
@@ -125,11 +125,11 @@ function judgeCgroups({ cgroups }: HostFacts): Check {
   );
 }
 
-function judgeDisks({ disks }: HostFacts): Check[] {
-  return disks.ok ? disks.value.map(judgeDisk) : [check('host.disk', 'skipped', disks.reason)];
+function checkDisks({ disks }: HostFacts): Check[] {
+  return disks.ok ? disks.value.map(checkDisk) : [check('host.disk', 'skipped', disks.reason)];
 }
 
-function judgeDisk({ path, freeBytes, freeInodes, isReadOnly }: DiskFacts): Check {
+function checkDisk({ path, freeBytes, freeInodes, isReadOnly }: DiskFacts): Check {
   const id = 'host.disk';
   if (isReadOnly) {
     const remedy = `Look for disk errors with dmesg, then remount what this shows: findmnt -T ${shellWord(path)}`;
@@ -144,7 +144,7 @@ function judgeDisk({ path, freeBytes, freeInodes, isReadOnly }: DiskFacts): Chec
   return check(id, freeBytes < DISK_FAULT_BYTES ? 'fault' : 'warning', message, remedy);
 }
 
-function judgeClock({ isClockSynchronized }: HostFacts): Check {
+function checkClock({ isClockSynchronized }: HostFacts): Check {
   const id = 'host.clock';
   if (!isClockSynchronized.ok) return check(id, 'skipped', isClockSynchronized.reason);
   if (isClockSynchronized.value) return check(id, 'ok', 'the clock is synchronized');
@@ -163,7 +163,7 @@ const REPLACE = {
   API: 'Replace the certificate that the API is served with over TCP, and restart swarmd.',
 };
 
-function judgeCertificates({ certificates, nowMs }: HostFacts): Check[] {
+function checkCertificates({ certificates, nowMs }: HostFacts): Check[] {
   const id = 'host.certificates';
   if (!certificates.ok) {
     const { status, message } = certificates.reason;
@@ -177,7 +177,7 @@ function judgeCertificates({ certificates, nowMs }: HostFacts): Check[] {
     ];
   }
   if (certificates.value.length === 0) return [check(id, 'ok', 'there are none before init or join')];
-  const found = certificates.value.flatMap((certificate) => judgeCertificate(certificate, nowMs) ?? []);
+  const found = certificates.value.flatMap((certificate) => checkCertificate(certificate, nowMs) ?? []);
   if (found.length > 0) return found;
   const lifetimes = certificates.value.map(
     ({ kind, notAfterMs }) => `${kind} ${timeText(notAfterMs - nowMs)}`,
@@ -185,7 +185,7 @@ function judgeCertificates({ certificates, nowMs }: HostFacts): Check[] {
   return [check(id, 'ok', `valid for: ${lifetimes.join(', ')}`)];
 }
 
-function judgeCertificate({ kind, notBeforeMs, notAfterMs }: CertificateFacts, nowMs: number): Check | null {
+function checkCertificate({ kind, notBeforeMs, notAfterMs }: CertificateFacts, nowMs: number): Check | null {
   const id = 'host.certificates';
   const name = `the ${kind} certificate`;
   if (nowMs < notBeforeMs) {

@@ -62,12 +62,12 @@ export function checkPairs(sites: readonly Site[]): Finding[] {
   const open = frames.filter(({ arrived }) => arrived > 0);
   const narrow = open.filter(({ sent, arrived }) => arrived < sent);
   return [
-    ...judgeConnections('cluster', connections, narrow),
-    ...judgeConnections('consensus', connections, narrow),
-    ...judgeVxlan(frames, blocked),
-    ...judgeOverlay(true, overlay, []),
-    ...judgeOverlay(false, overlay, blocked),
-    ...judgeMtu(open, narrow),
+    ...checkConnections('cluster', connections, narrow),
+    ...checkConnections('consensus', connections, narrow),
+    ...checkVxlan(frames, blocked),
+    ...checkOverlay(true, overlay, []),
+    ...checkOverlay(false, overlay, blocked),
+    ...checkMtu(open, narrow),
   ];
 }
 
@@ -109,7 +109,7 @@ function blockedText(port: Port, end: 'from' | 'to', peers: string): string {
   return `${portName(port)} ${end === 'to' ? 'is not reached from' : 'does not get through to'} ${peers}`;
 }
 
-function judgeVxlan(probed: readonly Pair[], blocked: readonly Pair[]): Finding[] {
+function checkVxlan(probed: readonly Pair[], blocked: readonly Pair[]): Finding[] {
   const id = 'cluster.port.vxlan';
   const failures = blamed(id, blocked, (pairs, end, peers) => [
     'fault',
@@ -153,7 +153,7 @@ function unlessStopped(pairs: readonly Pair[]): string[] {
 }
 
 /** `narrow`: pairs that lose full-sized packets. */
-function judgeConnections(
+function checkConnections(
   purpose: ConnectionProbe['purpose'],
   all: readonly (Pair & ConnectionProbe)[],
   narrow: readonly Pair[],
@@ -191,7 +191,7 @@ function judgeConnections(
 }
 
 /** `blocked`: pairs whose VXLAN port is known to be blocked. */
-function judgeOverlay(
+function checkOverlay(
   encrypted: boolean,
   all: readonly (Pair & { readonly encrypted: boolean; readonly replied: boolean })[],
   blocked: readonly Pair[],
@@ -267,7 +267,7 @@ function measuredPairs(sites: readonly Site[]): MeasuredPair[] {
   );
 }
 
-function judgeMtu(pairs: readonly MeasuredPair[], narrow: readonly MeasuredPair[]): Finding[] {
+function checkMtu(pairs: readonly MeasuredPair[], narrow: readonly MeasuredPair[]): Finding[] {
   const id = 'cluster.mtu';
   const failures = blamed(id, narrow, (group, end, peers) => {
     const fits = Math.min(...group.map(({ arrived }) => arrived));

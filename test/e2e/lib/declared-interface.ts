@@ -7,7 +7,7 @@ import { globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SwarmdCommand } from '../../../src/cli/command.ts';
-import { makeProgram } from '../../../src/cli/program.ts';
+import { createProgram } from '../../../src/cli/program.ts';
 import * as client from '../../../src/http/client.ts';
 import type { Decoder } from '../../../src/http/docker/go-json.ts';
 import * as dockerSchema from '../../../src/http/docker/schema.ts';
@@ -20,7 +20,7 @@ import { importFrom } from '../../support/release.ts';
 /** Facts by the part of the interface that they describe. */
 export type Facts = Readonly<Record<string, readonly string[]>>;
 
-const program = makeProgram({ cli: new TestCli().cliEnv(), exitCode: 0 });
+const program = createProgram({ cli: new TestCli().cliEnv(), exitCode: 0 });
 const current = { program, TestCli, client, dockerSchema, metricDefinitions, composeKeys };
 type Modules = typeof current;
 
@@ -107,10 +107,12 @@ function commandFacts(command: SwarmdCommand, path: string): string[] {
 }
 
 function composeFacts(tables: Readonly<Record<string, object>>): string[] {
-  return Object.entries<Partial<composeKeys.KeyTable>>(tables).flatMap(([name, { known = [], ignored = {} }]) => [
-    ...known.map((key) => `${name} reads ${key}`),
-    ...[...known, ...Object.keys(ignored)].map((key) => `${name} accepts ${key}`),
-  ]);
+  return Object.entries<Partial<composeKeys.KeyTable>>(tables).flatMap(
+    ([name, { known = [], ignored = {} }]) => [
+      ...known.map((key) => `${name} reads ${key}`),
+      ...[...known, ...Object.keys(ignored)].map((key) => `${name} accepts ${key}`),
+    ],
+  );
 }
 
 /** Decoders hide their fields. A field is known if a wrong value in it is rejected, and the error names its type. */

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { COMMAND_LINE_ONLY } from '../../../src/cli/daemon/config-file-values.ts';
 import { configKeys } from '../../../src/cli/flags/daemon.ts';
-import { makeProgram } from '../../../src/cli/program.ts';
+import { createProgram } from '../../../src/cli/program.ts';
 import { lockDataDir } from '../../../src/daemon/data-dir/lock.ts';
 import type { NodeOptions } from '../../../src/daemon/types.ts';
 import { readProgramFile } from '../../../src/system/program.ts';
@@ -87,7 +87,7 @@ describe('the keys of the configuration file', () => {
   const keys = [...configKeys().keys()];
 
   it('cover every flag of daemon, init and join', () => {
-    const { commands } = makeProgram({ cli: cli.cliEnv(), exitCode: 0 });
+    const { commands } = createProgram({ cli: cli.cliEnv(), exitCode: 0 });
     const flags = commands
       .filter((command) => ['daemon', 'init', 'join'].includes(command.name()))
       .flatMap(({ options }) => options.filter(({ hidden }) => !hidden).map((option) => option.name()));

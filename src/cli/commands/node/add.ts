@@ -23,7 +23,7 @@ import {
   applyChange,
   configuredDataDir,
   inspectHost,
-  rememberAddress,
+  saveSshAddress,
   report,
   type Rollout,
   waitUntilReady,
@@ -36,7 +36,7 @@ import {
 interface Request {
   readonly address: SshAddress;
   readonly role: NodeSpec['role'];
-  readonly place: EnterParams;
+  readonly joinParams: EnterParams;
   /** Keys for the host's configuration file. */
   readonly settings: Readonly<Record<string, string>>;
 }
@@ -78,7 +78,7 @@ function requestOf(command: SwarmdCommand, flags: FlagReader, url: string): Requ
   return {
     address,
     role: flags.bool('manager') === true ? 'manager' : 'worker',
-    place: {
+    joinParams: {
       listen: flags.text('listen-addr') ?? null,
       advertise: flags.text('advertise-addr') ?? null,
       dataPath: flags.text('data-path-addr') ?? null,
@@ -109,7 +109,7 @@ async function addHost(
   try {
     const nodeId = await join(rollout, shell, dataDir, request, cluster.manager);
     report(cli, address.host, 'waiting for the node to be ready');
-    await rememberAddress(rollout, nodeId, address);
+    await saveSshAddress(rollout, nodeId, address);
     node = await waitUntilReady(rollout, nodeId);
   } catch (error) {
     throw withAdvice(
@@ -166,7 +166,7 @@ function join(
   { cli, api }: Rollout,
   shell: RootShell,
   dataDir: string,
-  { address, role, place }: Request,
+  { address, role, joinParams: place }: Request,
   manager: InfoView,
 ): Promise<string> {
   const options = { signal: cli.interrupt };

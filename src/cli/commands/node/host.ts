@@ -188,7 +188,7 @@ export async function waitUntilReady(rollout: Rollout, nodeId: string, version?:
 }
 
 /** Stores a node's ssh address in its labels, so that `node upgrade` finds it from any machine. */
-export async function rememberAddress(
+export async function saveSshAddress(
   { cli, api }: Rollout,
   nodeId: string,
   { url }: SshAddress,

@@ -29,7 +29,7 @@ import { formatTable, printLine } from '../../output/format.ts';
 import {
   applyChange,
   inspectHost,
-  rememberAddress,
+  saveSshAddress,
   report,
   type Rollout,
   SSH_LABEL,
@@ -151,11 +151,7 @@ async function upgradeTargets(
       report(cli, target.node.description.hostname, 'checking the host');
       const shell = await RootShell.open(target.address, cli.sshSettings(), cli.interrupt);
       shells.push(shell);
-      const host = await inspectHost(
-        rollout,
-        shell,
-        target.dataDir,
-      );
+      const host = await inspectHost(rollout, shell, target.dataDir);
       steps.push({ ...target, shell, change: planUpgrade(host, target.node.id, host.binary) });
     }
     if (isDryRun) await finishDryRun(rollout, targets);
@@ -233,7 +229,7 @@ async function runStep(rollout: Rollout, { node, address, shell, change }: Step)
   const { cli, api, binaries } = rollout;
   const options = { signal: cli.interrupt };
   const { hostname } = node.description;
-  if (address !== null) await rememberAddress(rollout, node.id, address);
+  if (address !== null) await saveSshAddress(rollout, node.id, address);
   // Read beforehand: the only manager cannot supply its key while it is locked.
   const { unlockKey } = await api.call('cluster.unlock-key', { rotate: false }, options);
   await applyChange(cli, shell, hostname, change);

@@ -118,16 +118,16 @@ export const rollback: Action = (cli, command, [stack = '', number]) =>
   withApi(command, cli, async (api) => {
     const found = await installed(cli, api, stack);
     const { revisions } = found;
-    const wanted =
+    const target =
       number === undefined ? revisions.at(-2) : revisions.find((one) => String(one.number) === number);
-    if (wanted === undefined) {
+    if (target === undefined) {
       const known = revisions.map((one) => one.number).join(', ');
       throw new SwarmdError(
         'NOT_FOUND',
         `${stack} has no revision ${number ?? 'to go back to'}; it has ${known}`,
       );
     }
-    const release = await readRevision(api, wanted, cli.interrupt);
+    const release = await readRevision(api, target, cli.interrupt);
     checkSecrecy(found.current.from, release.from, new Map());
     return await deploy(cli, command, api, found, release);
   });
@@ -214,10 +214,7 @@ async function givenValues(cli: CliEnv, command: SwarmdCommand): Promise<OptionV
   for (const entry of set) {
     const [, name = '', value = cli.env[name]] = /^([^=]*)(?:=(.*))?$/s.exec(entry) ?? [];
     if (value === undefined)
-      throw new UsageError(
-        `--set ${name}: not set in the environment; use NAME=VALUE`,
-        fullName(command),
-      );
+      throw new UsageError(`--set ${name}: not set in the environment; use NAME=VALUE`, fullName(command));
     values.set(name, value);
   }
   return values;

@@ -14,7 +14,7 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
     'package',
     'manage stack templates with options: describe, install, upgrade, rollback, ls, history, uninstall',
   );
-  const does = (action: keyof typeof actions, command: SwarmdCommand): void => {
+  const bind = (action: keyof typeof actions, command: SwarmdCommand): void => {
     command.run(run, async (args, self) => (await import('./actions.ts'))[action](run.cli, self, args));
   };
   const deploying = (command: SwarmdCommand): SwarmdCommand =>
@@ -27,7 +27,7 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
       .list('--options <file>', 'file of literal NAME=VALUE lines; --set takes precedence')
       .value(...SHA256);
 
-  does(
+  bind(
     'describe',
     parent
       .sub('describe', 'show the description and options of a package')
@@ -38,19 +38,19 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
     .sub('install', 'deploy a package as a new stack')
     .argument('<source>', SOURCE)
     .argument('[name]', "name of the stack (default: the package's)");
-  does('install', withDeployFlags(withOptions(install)));
+  bind('install', withDeployFlags(withOptions(install)));
   const upgrade = parent
     .sub('upgrade', 'change the version or the options of an installed package; other options are kept')
     .argument('<stack>', STACK)
     .argument('[source]', `${SOURCE} (default: the installed version)`)
     .list('--unset <NAME>', 'reset an option to its default');
-  does('upgrade', deploying(withOptions(upgrade)));
+  bind('upgrade', deploying(withOptions(upgrade)));
   const rollback = parent
     .sub('rollback', 'restore the version and options of an earlier revision; secrets are kept')
     .argument('<stack>', STACK)
     .argument('[revision]', 'revision number (default: the previous one)');
-  does('rollback', deploying(rollback));
-  does(
+  bind('rollback', deploying(rollback));
+  bind(
     'list',
     withConnectionFlags(
       parent
@@ -62,10 +62,10 @@ export function registerPackage(program: SwarmdCommand, run: Run): void {
   const history = parent
     .sub('history', 'list the revisions of an installed package')
     .argument('<stack>', STACK);
-  does('history', withConnectionFlags(history.value(...FORMAT)));
+  bind('history', withConnectionFlags(history.value(...FORMAT)));
   const uninstall = parent
     .sub('uninstall', 'remove an installed package with its secrets; volumes are kept')
     .alias('rm')
     .argument('<stack>', STACK);
-  does('uninstall', withConnectionFlags(uninstall));
+  bind('uninstall', withConnectionFlags(uninstall));
 }

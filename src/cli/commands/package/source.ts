@@ -32,23 +32,20 @@ export async function fetchPackage(
     );
   const digest = hash('sha256', text);
   if (sha256 !== undefined && sha256.toLowerCase() !== digest)
-    throw new SwarmdError(
-      'INVALID_ARGUMENT',
-      `${file} does not match --sha256: its digest is ${digest}`,
-    );
+    throw new SwarmdError('INVALID_ARGUMENT', `${file} does not match --sha256: its digest is ${digest}`);
   return readPackage(file, text);
 }
 
 /** Stops reading as soon as the body exceeds `PACKAGE_BYTES_MAX`. */
 async function download(url: URL, file: string, isPinned: boolean, interrupt: AbortSignal): Promise<string> {
   try {
-    const answer = await follow(
+    const response = await followRedirects(
       url,
       isPinned,
       AbortSignal.any([interrupt, AbortSignal.timeout(FETCH_TIMEOUT_MS)]),
     );
     let content = Buffer.alloc(0);
-    for await (const chunk of answer.body ?? []) {
+    for await (const chunk of response.body ?? []) {
       content = Buffer.concat([content, chunk]);
       if (content.length > PACKAGE_BYTES_MAX) break;
     }
@@ -60,16 +57,16 @@ async function download(url: URL, file: string, isPinned: boolean, interrupt: Ab
   }
 }
 
-async function follow(first: URL, isPinned: boolean, signal: AbortSignal): Promise<Response> {
+async function followRedirects(first: URL, isPinned: boolean, signal: AbortSignal): Promise<Response> {
   let url = first;
   for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
     if (url.protocol !== 'https:' && !isPinned)
       throw new Error('plain HTTP can be tampered with; use https, or pass the digest with --sha256');
-    const answer = await fetch(url, { signal, redirect: 'manual' });
-    if (answer.ok) return answer;
-    await answer.body?.cancel();
-    const next = answer.headers.get('location');
-    if (next === null) throw new Error(`the server returned ${answer.status} ${answer.statusText}`);
+    const response = await fetch(url, { signal, redirect: 'manual' });
+    if (response.ok) return response;
+    await response.body?.cancel();
+    const next = response.headers.get('location');
+    if (next === null) throw new Error(`the server returned ${response.status} ${response.statusText}`);
     url = new URL(next, url);
   }
   throw new Error('too many redirects');

@@ -46,13 +46,13 @@ export interface Deployed {
 
 /** Deploys the plan, and starts over if a concurrent deployment created one of its objects first. */
 export async function deployStack(...job: Parameters<typeof deployOnce>): Promise<Deployed> {
-  for (let overtaken = 0; ; overtaken++) {
+  for (let retries = 0; ; retries++) {
     try {
       return await deployOnce(...job);
     } catch (error) {
       // The object that exists now may be exactly what the plan needs.
-      const isOvertaken = error instanceof SwarmdError && error.code === 'ALREADY_EXISTS';
-      if (!isOvertaken || overtaken === CONFLICT_RETRIES_MAX) throw error;
+      const isConflict = error instanceof SwarmdError && error.code === 'ALREADY_EXISTS';
+      if (!isConflict || retries === CONFLICT_RETRIES_MAX) throw error;
     }
   }
 }
@@ -60,23 +60,23 @@ export async function deployStack(...job: Parameters<typeof deployOnce>): Promis
 async function deployOnce(
   cli: CliEnv,
   api: ApiConnection,
-  asked: StackPlan,
+  requested: StackPlan,
   options: DeployOptions,
 ): Promise<Deployed> {
-  const say: Say = (line) => {
+  const report: Report = (line) => {
     if (!options.quiet) printLine(cli, line);
   };
-  const { plan, services, needed, superseded } = await compare(cli, api, asked);
-  const made: StackObject[] = [];
+  const { plan, services, needed, superseded } = await compare(cli, api, requested);
+  const created: StackObject[] = [];
   try {
-    await makeNeeded(cli, api, needed, say, made);
-    const changed = await deployServices(cli, api, plan, services, options, say);
-    if (options.prune) await removeUnused(cli, api, superseded, say);
+    await createPrerequisites(cli, api, needed, report, created);
+    const changed = await deployServices(cli, api, plan, services, options, report);
+    if (options.prune) await removeUnused(cli, api, superseded, report);
     const before = new Map(services.map(({ spec, updateStatus }) => [spec.name, updateStatus]));
     return { changed: new Set(changed), before };
   } catch (error) {
     // Secrets and configs are immutable, so leftovers would block the next attempt.
-    if (isRejection(error)) await removeUnused(cli, api, made, say);
+    if (isRejection(error)) await removeUnused(cli, api, created, report);
     throw error;
   }
 }
@@ -85,19 +85,23 @@ async function deployOnce(
 export async function previewStack(
   cli: CliEnv,
   api: ApiConnection,
-  asked: StackPlan,
+  requested: StackPlan,
   { prune, withImages }: DeployOptions,
 ): Promise<void> {
-  const { plan, services, needed, superseded } = await compare(cli, api, asked);
+  const { plan, services, needed, superseded } = await compare(cli, api, requested);
   const named = { ...plan, services: await withImages(plan.services, services) };
-  const { changes, problems } = planServices(named, services, withNew(await fetchIds(cli, api), needed));
-  refuseProblems(plan, problems);
-  const made = (['secrets', 'configs', 'networks'] as const).flatMap((kinds) =>
+  const { changes, problems } = planServices(
+    named,
+    services,
+    withPlaceholderIds(await fetchIds(cli, api), needed),
+  );
+  throwIfProblems(plan, problems);
+  const created = (['secrets', 'configs', 'networks'] as const).flatMap((kinds) =>
     needed[kinds].map(({ name }) => `Would create ${kinds.slice(0, -1)} ${name}`),
   );
   const removed = prune ? servicesToPrune(plan, services) : [];
   for (const line of [
-    ...made,
+    ...created,
     ...removed.map(({ spec }) => `Would remove service ${spec.name}`),
     ...changes.map(previewLine),
     ...(prune ? superseded : []).map(({ kind, name }) => `Would remove ${kind} ${name}`),
@@ -114,7 +118,7 @@ function previewLine(change: ServiceChange): string {
 }
 
 /** Adds a placeholder id for each object that has yet to be created. */
-function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
+function withPlaceholderIds(ids: IdsByName, needed: Prerequisites): IdsByName {
   const add = <Id extends string>(
     known: ReadonlyMap<string, Id>,
     specs: readonly { readonly name: string }[],
@@ -132,7 +136,7 @@ function withNew(ids: IdsByName, needed: Prerequisites): IdsByName {
 async function compare(
   cli: CliEnv,
   api: ApiConnection,
-  asked: StackPlan,
+  requested: StackPlan,
 ): Promise<
   Omit<VersionedPlan, 'problems'> & { readonly services: readonly Service[]; readonly needed: Prerequisites }
 > {
@@ -144,9 +148,9 @@ async function compare(
     listConfigs(api, null, cli.interrupt),
   ]);
   const existing = { services, networks, secrets, configs };
-  const { plan, superseded, problems } = await chooseVersions(api, asked, existing, cli.interrupt);
+  const { plan, superseded, problems } = await chooseVersions(api, requested, existing, cli.interrupt);
   const needed = planPrerequisites(plan, existing);
-  refuseProblems(plan, [...needed.problems, ...problems]);
+  throwIfProblems(plan, [...needed.problems, ...problems]);
   for (const note of needed.notes) printError(cli, `warning: ${note}`);
   await warnOfRootProcesses(cli, api, plan.services);
   warnOfLocalVolumes(cli, 'compose', plan.services, services);
@@ -166,15 +170,15 @@ export function isRejection(error: unknown): boolean {
   return error instanceof SwarmdError && REFUSALS.has(error.code);
 }
 
-type Say = (line: string) => void;
+type Report = (line: string) => void;
 
 /** Creates the secrets, configs and networks that the services need, and appends each to `created`. */
-async function makeNeeded(
+async function createPrerequisites(
   cli: CliEnv,
   api: ApiConnection,
   needed: Prerequisites,
-  say: Say,
-  made: StackObject[],
+  report: Report,
+  created: StackObject[],
 ): Promise<void> {
   const call = { signal: cli.interrupt };
   const add = async (
@@ -182,8 +186,8 @@ async function makeNeeded(
     name: string,
     work: () => Promise<{ id: string }>,
   ): Promise<void> => {
-    made.push({ kind, name, id: (await work()).id });
-    say(`Creating ${kind} ${name}`);
+    created.push({ kind, name, id: (await work()).id });
+    report(`Creating ${kind} ${name}`);
   };
   for (const spec of needed.secrets)
     await add('secret', spec.name, () => api.call('secret.create', { spec }, call));
@@ -198,12 +202,12 @@ async function removeUnused(
   cli: CliEnv,
   api: ApiConnection,
   objects: readonly StackObject[],
-  say: Say,
+  report: Report,
 ): Promise<void> {
   for (const { kind, id, name } of objects) {
     try {
       await api.call(`${kind}.remove`, { ref: id }, { signal: cli.interrupt });
-      say(`Removing ${kind} ${name}`);
+      report(`Removing ${kind} ${name}`);
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
     }
@@ -220,60 +224,63 @@ async function deployServices(
   plan: StackPlan,
   services: readonly Service[],
   options: DeployOptions,
-  say: Say,
+  report: Report,
 ): Promise<readonly string[]> {
   const call = { signal: cli.interrupt };
   const named = { ...plan, services: await options.withImages(plan.services, services) };
   const { changes, problems } = planServices(named, services, await fetchIds(cli, api));
-  refuseProblems(plan, problems);
+  throwIfProblems(plan, problems);
   const removed = options.prune ? servicesToPrune(plan, services) : [];
   const steps = changes.map((change) => stepOf(cli, change, options.withRegistryAuth));
-  for (const [i, entry] of inEntries(steps).entries()) {
+  for (const [i, batch] of inBatches(steps).entries()) {
     const leaving = i === 0 ? removed : [];
-    const wishes = entry.flatMap(({ wish }) => wish ?? []);
+    const requests = batch.flatMap(({ request }) => request ?? []);
     const remove = leaving.map(({ id }) => id);
-    if (wishes.length + remove.length > 0)
-      await api.call('service.deploy', { services: wishes, remove }, call);
-    for (const { spec } of leaving) say(`Removing service ${spec.name}`);
-    for (const { line } of entry) say(line);
+    if (requests.length + remove.length > 0)
+      await api.call('service.deploy', { services: requests, remove }, call);
+    for (const { spec } of leaving) report(`Removing service ${spec.name}`);
+    for (const { line } of batch) report(line);
   }
-  return steps.flatMap(({ wish }) => wish?.spec.name ?? []);
+  return steps.flatMap(({ request }) => request?.spec.name ?? []);
 }
 
 /** The request for one service, null if it is up to date, and the line to print. */
 interface Step {
-  readonly wish: DeployedService | null;
+  readonly request: DeployedService | null;
   readonly line: string;
 }
 
 function stepOf(cli: CliEnv, change: ServiceChange, withRegistryAuth: boolean): Step {
   const { spec } = change;
-  if (change.kind === 'unchanged') return { wish: null, line: `Service ${spec.name} is up to date` };
+  if (change.kind === 'unchanged') return { request: null, line: `Service ${spec.name} is up to date` };
   const credentials = withRegistryAuth ? registryAuthFor(cli, spec.task.container.image) : {};
   if (change.kind === 'create')
-    return { wish: { spec, specVersion: null, ...credentials }, line: `Creating service ${spec.name}` };
+    return { request: { spec, specVersion: null, ...credentials }, line: `Creating service ${spec.name}` };
   const { id, specVersion } = change.existing;
-  return { wish: { spec, specVersion, ...credentials }, line: `Updating service ${spec.name} (id: ${id})` };
+  return {
+    request: { spec, specVersion, ...credentials },
+    line: `Updating service ${spec.name} (id: ${id})`,
+  };
 }
 
 /** Splits the steps into batches that each fit into one Raft entry. */
-function inEntries(steps: readonly Step[]): Step[][] {
-  const entries: Step[][] = [[]];
+function inBatches(steps: readonly Step[]): Step[][] {
+  const batches: Step[][] = [[]];
   let left = ENTRY_BYTES;
   for (const step of steps) {
     // Doubled, because a service also stores its previous spec.
-    const bytes = step.wish === null ? 0 : 2 * JSON.stringify(step.wish).length;
+    const bytes = step.request === null ? 0 : 2 * JSON.stringify(step.request).length;
     if (bytes > left && left < ENTRY_BYTES) {
-      entries.push([]);
+      batches.push([]);
       left = ENTRY_BYTES;
     }
-    entries.at(-1)?.push(step);
+    batches.at(-1)?.push(step);
     left -= bytes;
   }
-  return entries;
+  return batches;
 }
 
-function refuseProblems(plan: StackPlan, problems: readonly string[]): void {
+function throwIfProblems(plan: StackPlan, problems: readonly string[]): void {
   if (problems.length === 0) return;
   const lines = problems.map(escapeValue);
   const list = lines.length === 1 ? ` ${lines[0]}` : `\n  ${lines.join('\n  ')}`;

@@ -73,13 +73,13 @@ async function deploy(cli: CliEnv, command: SwarmdCommand, name: string | null):
 /**
  * Validates the flags and reports the plan's warnings. Returns a function that deploys the plan and resolves to the
  * exit code.
- * @param deploys applies the plan; not called in a dry run.
+ * @param apply applies the plan; not called in a dry run.
  */
 export function prepareDeployment(
   cli: CliEnv,
   command: SwarmdCommand,
   plan: StackPlan,
-  deploys = deployStack,
+  apply = deployStack,
 ): (api: ApiConnection) => Promise<number> {
   const flags = command.opts<DeployFlags>();
   const timeoutMs = unwrap('timeout', parseDurationMs(flags.timeout));
@@ -101,7 +101,7 @@ export function prepareDeployment(
       await previewStack(cli, api, plan, options);
       return 0;
     }
-    const { changed, before } = await deploys(cli, api, plan, options);
+    const { changed, before } = await apply(cli, api, plan, options);
     if (flags.detach) return 0;
     const names = plan.services.map((service) => service.name);
     const results = await waitForServices(cli, api, names, (name) => {
@@ -109,7 +109,10 @@ export function prepareDeployment(
       return { quiet, strict, watchMaxMs, timeoutMs, before: before.get(name) };
     });
     if (results.some(({ outcome }) => outcome.kind === 'interrupted')) {
-      printError(cli, `The deployment continues in the background. To follow it: swarmd stack ps ${plan.name}`);
+      printError(
+        cli,
+        `The deployment continues in the background. To follow it: swarmd stack ps ${plan.name}`,
+      );
     }
     const codes = results.map(({ ref, outcome }) =>
       outcome.kind === 'interrupted' ? 0 : reportOutcome(cli, outcome, strict, ref),

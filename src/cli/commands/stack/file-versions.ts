@@ -34,24 +34,26 @@ export interface VersionedPlan {
 /** Compares the plan's secrets and configs with those that exist; changes nothing. */
 export async function chooseVersions(
   api: ApiConnection,
-  asked: StackPlan,
+  requested: StackPlan,
   existing: ExistingObjects,
   signal: AbortSignal,
 ): Promise<VersionedPlan> {
-  let plan = asked;
+  let plan = requested;
   const others: StackObject[] = [];
   const problems: string[] = [];
   for (const kind of fileKinds) {
     const objects: readonly FileObject[] = existing[`${kind}s`];
-    for (const wanted of asked[`${kind}s`]) {
-      const { name } = wanted;
-      const versions = asked.versioned[`${kind}s`].has(name) ? versionsOf(asked, kind, name, objects) : [];
+    for (const desired of requested[`${kind}s`]) {
+      const { name } = desired;
+      const versions = requested.versioned[`${kind}s`].has(name)
+        ? versionsOf(requested, kind, name, objects)
+        : [];
       const candidates = versions.length > 0 ? versions : objects.filter(({ spec }) => spec.name === name);
-      const same = await firstLike(api, kind, candidates, wanted, signal);
+      const same = await findSameContent(api, kind, candidates, desired, signal);
       if (versions.length > 0)
         plan = withFileName(plan, kind, name, same?.spec.name ?? nextVersion(name, objects));
       else if (candidates.length > 0 && same === null)
-        problems.push(contentChanged(asked, `${kind}s`, name, objects));
+        problems.push(contentChanged(requested, `${kind}s`, name, objects));
       for (const { id, spec } of versions) if (id !== same?.id) others.push({ kind, id, name: spec.name });
     }
   }
@@ -65,7 +67,7 @@ export async function chooseVersions(
  * The first candidate with the same content. Secrets cannot be read back, so this sends a no-op update: the managers
  * reject it if the content differs, and write nothing otherwise.
  */
-async function firstLike(
+async function findSameContent(
   api: ApiConnection,
   kind: FileKind,
   candidates: readonly FileObject[],

@@ -142,19 +142,19 @@ export async function removeStack(
     ...configs.map(({ id, spec }) => ['config', id, spec.name] as const),
     ...networks.map(({ id, spec }) => ['network', id, spec.name] as const),
   ];
-  let isWhole = true;
+  let isComplete = true;
   for (const [kind, ref, name] of objects) {
     try {
-      await untilFree(cli, api, stack, () => api.call(`${kind}.remove`, { ref }, { signal }));
+      await retryWhileInUse(cli, api, stack, () => api.call(`${kind}.remove`, { ref }, { signal }));
       printLine(cli, `Removing ${kind} ${name}`);
     } catch (error) {
       if (!(error instanceof SwarmdError)) throw error;
       printFailure(cli, error);
-      isWhole = false;
+      isComplete = false;
     }
   }
-  if (!detach) await untilGone(cli, api, stack);
-  return isWhole;
+  if (!detach) await waitUntilRemoved(cli, api, stack);
+  return isComplete;
 }
 
 /** How long to retry removing a network, secret or config: while the stack has tasks, and after the last is gone. */
@@ -163,7 +163,7 @@ const LAST_RELEASE_MS = 2_000;
 const RETRY_MS = 250;
 
 /** Retries `work` while it fails because stopping tasks still use the object. */
-async function untilFree(
+async function retryWhileInUse(
   cli: CliEnv,
   api: ApiConnection,
   stack: string,
@@ -191,6 +191,6 @@ async function isGone(cli: CliEnv, api: ApiConnection, stack: string): Promise<b
   return (await api.call('task.list', params, { signal: cli.interrupt })).length === 0;
 }
 
-async function untilGone(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
+async function waitUntilRemoved(cli: CliEnv, api: ApiConnection, stack: string): Promise<void> {
   while (!(await isGone(cli, api, stack))) await sleep(cli.clock, RETRY_MS, cli.interrupt);
 }
