@@ -175,7 +175,10 @@ describe('a manager and a worker', () => {
     const pid = Number(/in the background \(process (\d+)\)/.exec(made.stdout)?.[1]);
     try {
       assert.match(await daemon.run('node', 'ls'), /Leader/);
-      assertRefused(await daemon.attempt('daemon', '--detach'), /a daemon is already running|in use by another/);
+      assertRefused(
+        await daemon.attempt('daemon', '--detach'),
+        /a daemon is already running|in use by another/,
+      );
       await daemon.run('leave', '--force');
       await waitFor('the daemon to end', () => !existsSync(`/proc/${pid}`));
     } finally {

@@ -77,7 +77,11 @@ describe('the majority of the managers is lost for good', () => {
     });
     assert.match(refusal, /2 of 3 managers must be up/);
     const inUse = await three.attempt('init', '--force-new-cluster', '--engine-host', 'none');
-    assert.match(inUse.stderr, /in use by another swarmd daemon|already running/, 'not while its daemon runs');
+    assert.match(
+      inUse.stderr,
+      /in use by another swarmd daemon|already running/,
+      'not while its daemon runs',
+    );
     const wrong = await worker.attempt('init', '--force-new-cluster', '--engine-host', 'none');
     assert.equal(wrong.code, 1);
     const empty = await cluster

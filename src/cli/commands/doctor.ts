@@ -1,4 +1,4 @@
-/** `doctor`: checks this host and the cluster, and says how to repair what is wrong. */
+/** `doctor`: checks this host and the cluster, and shows how to repair what is wrong. */
 import { helpGroups, type Run, type SwarmdCommand } from '../command.ts';
 import { withConnectionFlags } from '../connection/host.ts';
 

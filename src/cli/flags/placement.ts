@@ -16,10 +16,7 @@ export function addPlacementFlags(command: SwarmdCommand): void {
       '--volume-affinity <mode>',
       "wait for the node that has a task's volume: preferred (5 minutes) or required (indefinitely)",
     )
-    .value(
-      '--when-cut-off <action>',
-      'keep or stop the tasks on a node that cannot reach any manager',
-    );
+    .value('--when-cut-off <action>', 'keep or stop the tasks on a node that cannot reach any manager');
 }
 
 /** Repeatable flags, named as on `create`; `update` appends `-add` and `-rm`. */

@@ -83,5 +83,7 @@ function parseAction(flag: string, value: string, http: object): ProbeAction {
   if (value.startsWith('exec:') && isPlain) {
     return { kind: 'exec', command: unwrap(flag, splitShellWords(value.slice('exec:'.length))) };
   }
-  throw new UsageError(`--${flag}: invalid probe "${value}": must be one of http:8080/path, tcp:5432, exec:COMMAND, off`);
+  throw new UsageError(
+    `--${flag}: invalid probe "${value}": must be one of http:8080/path, tcp:5432, exec:COMMAND, off`,
+  );
 }

@@ -12,7 +12,10 @@ export function addScheduleFlags(command: SwarmdCommand, update: boolean): void 
       `cron schedule of a job: "0 3 * * *" (minute hour day month weekday) or @daily${update ? '; off removes it' : ''}`,
     )
     .value('--time-zone <zone>', 'time zone of the schedule, such as Europe/Paris (default: UTC)')
-    .value('--when-running <policy>', 'if the previous run is still active: forbid the new run, or replace the old')
+    .value(
+      '--when-running <policy>',
+      'if the previous run is still active: forbid the new run, or replace the old',
+    )
     .value('--start-deadline <duration>', 'how late a run may start (none: no limit)')
     .flag('--suspend', 'suspend scheduled runs until --resume');
   if (update) command.flag('--resume', 'resume scheduled runs; missed runs are skipped');

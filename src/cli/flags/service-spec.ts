@@ -232,8 +232,7 @@ export function healthOf(flags: FlagReader, before: HealthCheck | undefined): He
   const command = flags.text('health-cmd');
   // Commander gives --no-healthcheck as healthcheck: false.
   if (flags.bool('healthcheck') === false) {
-    if (command !== undefined)
-      throw new UsageError('--no-healthcheck and --health-cmd cannot be combined');
+    if (command !== undefined) throw new UsageError('--no-healthcheck and --health-cmd cannot be combined');
     return { test: ['NONE'] };
   }
   const given = compact({

@@ -89,10 +89,7 @@ function readImage(service: MappingNode, path: string, runtime: RuntimeKind): st
   const node = get(service, 'image');
   if (runtime === 'process') {
     if (get(service, 'command') === undefined && get(service, 'entrypoint') === undefined) {
-      throw composeError(
-        service.mark,
-        `${path} needs a \`command\` to run with \`runtime: process\``,
-      );
+      throw composeError(service.mark, `${path} needs a \`command\` to run with \`runtime: process\``);
     }
     return '';
   }

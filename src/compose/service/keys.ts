@@ -180,7 +180,10 @@ export const restartKeys: KeyTable = { known: ['condition', 'delay', 'max_attemp
 export const resourcesKeys: KeyTable = { known: ['limits', 'reservations'] };
 export const limitsKeys: KeyTable = {
   known: ['cpus', 'memory', 'pids'],
-  ignored: { devices: 'devices can only be reserved', generic_resources: 'generic resources can only be reserved' },
+  ignored: {
+    devices: 'devices can only be reserved',
+    generic_resources: 'generic resources can only be reserved',
+  },
 };
 export const reservationsKeys: KeyTable = {
   known: ['cpus', 'memory', 'generic_resources', 'devices'],

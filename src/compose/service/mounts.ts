@@ -166,7 +166,10 @@ function refuseForeignOptions(node: MappingNode, path: string, type: string): vo
   for (const other of ['bind', 'volume', 'tmpfs', 'image']) {
     const entry = node.entries.get(other);
     if (other === type || entry === undefined || get(node, other) === undefined) continue;
-    throw composeError(entry.mark, `${path}.${other}: these options cannot be used with a mount of type ${type}`);
+    throw composeError(
+      entry.mark,
+      `${path}.${other}: these options cannot be used with a mount of type ${type}`,
+    );
   }
 }
 

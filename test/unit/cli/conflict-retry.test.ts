@@ -85,7 +85,7 @@ describe('an object that changes while a command changes it', () => {
     await cli.run('service', 'update', '-d', '--image', 'nginx:3', 'shop_web');
     cli.api.meddlers.set('service.rollback', relabel);
     const rolledBack = await cli.run('service', 'rollback', '-d', 'shop_web');
-    assert.match(rolledBack.stderr, /somebody else changed service shop_web/);
+    assert.match(rolledBack.stderr, /service shop_web was modified concurrently/);
     assert.equal(cli.api.service('shop_web').spec.task.container.image, 'nginx:3');
   });
 

@@ -385,7 +385,11 @@ describe('errors name file, line and key', () => {
       'services: {web: {image: x, credential_spec: {file: a, registry: b}}}',
       /exactly one/,
     ],
-    ['swap below memory', 'services: {web: {image: x, mem_limit: 2g, memswap_limit: 1g}}', /below the memory limit/],
+    [
+      'swap below memory',
+      'services: {web: {image: x, mem_limit: 2g, memswap_limit: 1g}}',
+      /below the memory limit/,
+    ],
     ['an alias bomb', bomb(), /aliases expand to more than/],
     [
       'a missing file',

@@ -35,7 +35,8 @@ const readFile: ReadFile = (path) => {
 };
 
 /** Help text of `--env-file`. */
-export const ENV_FILE = 'file of variables for the compose files, such as .env; the environment takes precedence';
+export const ENV_FILE =
+  'file of variables for the compose files, such as .env; the environment takes precedence';
 
 /** Formats a warning as `compose.yml:4: services.web.build: message`. */
 export function warningText({ file, line, key, message }: StackWarning): string {

@@ -37,7 +37,10 @@ describe('swarm commands', () => {
     const cli = new TestCli();
     assert.match((await cli.run('swarm', 'unlock-key', '-q')).stderr, /the managers are not locked/);
     cli.api.unlockKey = 'SWMKEY-1-old';
-    assert.match((await cli.run('swarm', 'update', '--autolock')).stdout, /enter this key:\n\n +SWMKEY-1-old/);
+    assert.match(
+      (await cli.run('swarm', 'update', '--autolock')).stdout,
+      /enter this key:\n\n +SWMKEY-1-old/,
+    );
     assert.equal(cli.api.clusterSpec.autolock, true);
     assert.equal((await cli.run('swarm', 'unlock-key', '-q')).stdout, 'SWMKEY-1-old\n');
     assert.equal((await cli.run('swarm', 'unlock-key', '-q', '--rotate')).stdout, 'SWMKEY-1-new\n');

@@ -62,7 +62,7 @@ test('flags come before the environment, and the environment before the current 
 test('a context for TCP keeps the absolute path of its certificates until its host is not TCP', async () => {
   const { cli } = await withContexts();
   const create = ['context', 'create', 'tls', '--host', 'tcp://prod:2376', '--cert-path', 'certs'];
-  assert.match((await cli.run(...create)).stderr, /--cert-path: .*ca\.pem cannot be read/);
+  assert.match((await cli.run(...create)).stderr, /--cert-path: cannot read .*ca\.pem/);
   mkdirSync(join(cli.cwd, 'certs'));
   for (const name of ['ca', 'cert', 'key']) writeFileSync(join(cli.cwd, `certs/${name}.pem`), '');
   await cli.run(...create);

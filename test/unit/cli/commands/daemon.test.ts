@@ -336,7 +336,8 @@ describe('quickstart', () => {
   it('keeps running until Ctrl-C', async (t) => {
     const { cli, started } = prepared(t);
     cli.onOutput = (text) => {
-      if (text.includes('Press Ctrl-C to stop')) cli.interrupt.abort(new SwarmdError('CANCELLED', 'interrupted'));
+      if (text.includes('Press Ctrl-C to stop'))
+        cli.interrupt.abort(new SwarmdError('CANCELLED', 'interrupted'));
     };
     const { exitCode, stdout } = await cli.run('quickstart');
     assert.equal(exitCode, 0);

@@ -121,7 +121,7 @@ describe('into a running task', () => {
     assert.equal(await readFile(join(folder, 'deep/page'), 'utf8'), 'hello');
     for (const [args, message] of [
       [['web.1:none', '.'], /none is not there/],
-      [['none', 'web.1:.'], /no none on this machine/],
+      [['none', 'web.1:.'], /no such file or directory on this machine: none/],
       [['web.1:copy', 'page'], /cannot overwrite file page with a directory/],
       [['site', 'copy'], /in a task/],
     ] as const) {
@@ -139,7 +139,7 @@ describe('into a running task', () => {
     const cli = cliFor();
     const echoed = Promise.withResolvers<string>();
     cli.onOutput = (text) => {
-      const local = Number(/127\.0\.0\.1:(\d+) leads/.exec(text)?.[1]);
+      const local = Number(/127\.0\.0\.1:(\d+) forwards/.exec(text)?.[1]);
       const socket = connect(local, '127.0.0.1');
       let heard = '';
       socket.on('data', (bytes) => (heard += bytes.toString()));

@@ -113,7 +113,7 @@ test('wrong options are told together, and names that are taken or unknown', asy
   );
   assert.equal(objects(), 0);
   await does('install - shop --set USER=a');
-  assert.match(await refuses('install - shop --set USER=a'), /shop is installed/);
+  assert.match(await refuses('install - shop --set USER=a'), /shop is already installed/);
   assert.match(await refuses('upgrade shp'), /Did you mean "shop"/);
   cli.stdin = PACKAGE.replace('name: db', 'name: web');
   assert.match(await refuses('upgrade shop -'), /shop is the package db, not web/);
@@ -121,9 +121,9 @@ test('wrong options are told together, and names that are taken or unknown', asy
   await cli.run('stack', 'deploy', '-c', '-', 'plain');
   assert.match(await refuses('uninstall plain'), /no package is installed as "plain"/);
   cli.stdin = PACKAGE;
-  assert.match(await refuses('install - plain --set USER=a'), /a stack plain exists/);
+  assert.match(await refuses('install - plain --set USER=a'), /a stack plain already exists/);
   await cli.run('secret', 'create', '--label', 'com.docker.stack.namespace=left', 'left_key', '-');
-  assert.match(await refuses('install - left --set USER=a'), /a stack left exists/);
+  assert.match(await refuses('install - left --set USER=a'), /a stack left already exists/);
   assert.match(await refuses(`install - ${'x'.repeat(41)}`), /40 characters or fewer/);
 });
 
