@@ -7,7 +7,7 @@ import { withEscapedOutput } from './output/format.ts';
 import { systemEnv } from './system-env.ts';
 import { createProgram } from './program.ts';
 
-/** `help service scale` as `service scale --help`: the parser's own `help` takes one word. */
+/** Rewrites `help service scale` to `service scale --help`, because commander's `help` takes only one word. */
 function withWholeHelp(argv: readonly string[]): string[] {
   const [node = '', program = '', first, ...words] = argv;
   return first === 'help' && words.length > 1 ? [node, program, ...words, '--help'] : [...argv];

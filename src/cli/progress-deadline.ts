@@ -1,9 +1,8 @@
 /**
- * PURE: when waiting for a service makes no sense any more, and why.
+ * Decides when the CLI stops waiting for a service that is not making progress.
  *
- * Invariants:
- * 1. An update that is under way decides about its failed tasks itself; they count here once it has ended.
- * 2. Tasks that had ended before the wait began are nobody's failure now.
+ * - An update in progress handles its own failed tasks; failures end the wait only after it has ended.
+ * - Tasks that had failed before the wait began are ignored.
  */
 import type { ServiceView } from '../model/api.ts';
 import type { Task } from '../model/objects.ts';
@@ -12,26 +11,26 @@ import { isUpToDate } from '../model/task-currency.ts';
 import { findCondition } from '../model/conditions.ts';
 import { type Problem, taskProblem } from './output/progress.ts';
 
-/** Tasks of one slot that may fail while somebody waits. */
+/** Failures in one slot that end the wait. */
 export const SLOT_FAILURES_MAX = 5;
-/** Time a task may go without a node or its image while nothing else of the service gets on, milliseconds. */
+/** How long a task may be blocked, such as without a node or its image, while the service makes no progress. */
 export const UNSCHEDULABLE_MS = 60_000;
-/** The same for a task that was started and is not ready, milliseconds. */
+/** The same limit for a task that has started but is not ready. */
 export const NOT_READY_MS = 600_000;
 
-/** Looks at one service again and again while somebody waits for it. */
+/** Tracks one service across the polls of a wait. */
 export class ProgressDeadline {
   readonly #endedBefore: ReadonlySet<string>;
   readonly #failures = new Map<string, Set<string>>();
   #stuckSince: number | null = null;
   #done = -1;
 
-  /** `tasks` are the service's when the wait begins. */
+  /** `tasks` are the service's tasks when the wait begins. */
   constructor(tasks: readonly Task[]) {
     this.#endedBefore = new Set(tasks.filter(hasFailed).map((task) => task.id));
   }
 
-  /** Why the service will not come up by waiting; null while it may. `done` counts its tasks that are as wanted. */
+  /** Returns why further waiting is pointless, or null. `done` is the number of tasks that have converged. */
   lostBecause(service: ServiceView, tasks: readonly Task[], done: number, nowMs: number): Problem | null {
     const own = tasks.filter((task) => isOfNow(service, task) && task.desiredState !== 'remove');
     const failing = this.#countFailures(service, own);
@@ -58,7 +57,7 @@ export class ProgressDeadline {
     return this.#stuckBecause(own, done, nowMs);
   }
 
-  /** A task that just failed as the last of too many of its slot. */
+  /** Records new failures. Returns a task whose failure reached its slot's limit. */
   #countFailures(service: ServiceView, own: readonly Task[]): Task | undefined {
     let last: Task | undefined;
     for (const task of own) {
@@ -90,7 +89,7 @@ function hasFailed({ status: { state } }: Task): boolean {
   return isTerminalState(state) && state !== 'complete' && state !== 'shutdown';
 }
 
-/** Made from what the service asks now; of a job, by its present run. */
+/** Whether the task has the service's current spec and, for a job, belongs to its current run. */
 function isOfNow(service: ServiceView, task: Task): boolean {
   return isUpToDate(service, task) && task.jobIteration === service.jobIteration;
 }
@@ -99,12 +98,12 @@ function slotOf({ spec: { mode } }: ServiceView, task: Task): string {
   return mode.kind === 'global' || mode.kind === 'global-job' ? task.nodeId : String(task.slot);
 }
 
-/** Others of a job wait until this one is done. */
+/** A job's other tasks may be waiting for a running one to finish. */
 function isJobAtWork({ jobIteration, status: { state } }: Task): boolean {
   return jobIteration !== undefined && state === 'running';
 }
 
-/** How long a task may stay as it is; null: it gets on. */
+/** How long the task may stay blocked; null if it is not blocked. */
 function patienceMs(task: Task): number | null {
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
   if (blocked === undefined) return null;

@@ -1,4 +1,4 @@
-/** Waiting for services: polls the daemon and shows the progress view until it settles. */
+/** Waits for services to converge: polls the daemon and shows their progress. */
 import { escapeValue } from '../base/control-characters.ts';
 import { sleep } from '../base/clock.ts';
 import { SwarmdError } from '../base/errors.ts';
@@ -10,25 +10,24 @@ import { ProgressDeadline } from './progress-deadline.ts';
 import { type Problem, progressView, type ProgressView } from './output/progress.ts';
 import { dueText } from './output/schedule.ts';
 
-/** Time between two looks. */
 const POLL_MS = 200;
 
-/** Time a global service without tasks is given to find its nodes. */
+/** How long a global service without tasks is given to get some. */
 const GLOBAL_SETTLE_MS = 3_000;
 
 export interface WaitOptions {
   readonly quiet: boolean;
   /** An automatic rollback counts as failure. */
   readonly strict: boolean;
-  /** Once everything runs it is watched for the update's monitor time, and at most this long. */
+  /** Caps the time for which converged tasks are monitored, which is otherwise the update's monitor period. */
   readonly watchMaxMs: number;
   /** Give up after this long; null: never. */
   readonly timeoutMs: number | null;
-  /** How the last update stood before the command: its end is no news. */
+  /** The update status before the command. If that update had already ended, it is ignored. */
   readonly before?: UpdateStatus | undefined;
-  /** A rollback was asked for: it is no end before the tasks run. */
+  /** The user requested the rollback: wait until its tasks run instead of reporting it as an outcome. */
   readonly isRollback?: boolean;
-  /** A run of a job with a schedule was begun: it is waited for. Otherwise such a job has nothing to wait for. */
+  /** Wait for the run that was just started. Otherwise a scheduled job has nothing to wait for. */
   readonly isRun?: boolean;
 }
 
@@ -72,7 +71,7 @@ async function look(
   return { service, tasks, view: progressView(service, tasks, nodes, clock.nowMs()) };
 }
 
-/** The service without the end of an update that the one who waits did not cause, or wants to see through. */
+/** Drops the status of a finished update that predates the command, or of a rollback that the user requested. */
 function withNews(service: ServiceView, { before, isRollback }: WaitOptions): ServiceView {
   const { updateStatus, ...rest } = service;
   if (updateStatus === undefined) return service;
@@ -82,7 +81,7 @@ function withNews(service: ServiceView, { before, isRollback }: WaitOptions): Se
   return isOver && (isOld || isWanted) ? rest : service;
 }
 
-/** Waits until the service `ref` has settled, or will not by waiting, and prints how it goes. */
+/** Prints progress until the service `ref` converges, fails or times out. */
 export async function waitForService(
   cli: CliEnv,
   api: ApiConnection,
@@ -146,14 +145,14 @@ export async function waitForService(
   }
 }
 
-/** For how long the same tasks run, and are all that is wanted. */
+/** Measures how long a service has been converged with the same running tasks. */
 class Steadiness {
   #since = 0;
   #running: string | null = null;
 
-  /** Milliseconds; null while it is not as wanted. */
+  /** The duration so far; null while the service is not converged. */
   lastsMs(isAsWanted: boolean, tasks: readonly Task[], nowMs: number): number | null {
-    // One that ended may have been replaced between two looks.
+    // Compare ids: a task may have ended and been replaced between two polls.
     const ids = tasks.flatMap(({ id, status }) => (status.state === 'running' ? id : []));
     const running = isAsWanted ? ids.toSorted().join() : null;
     if (running !== this.#running) this.#since = nowMs;
@@ -166,12 +165,15 @@ function isJob({ spec: { mode } }: ServiceView): boolean {
   return mode.kind === 'replicated-job' || mode.kind === 'global-job';
 }
 
-/** How long tasks that run are watched before they count as stable. What a job completed stays so. */
+/** How long running tasks are monitored before they count as stable. Completed jobs need no monitoring. */
 function monitorMs(service: ServiceView): number {
   return isJob(service) ? 0 : Math.max(0, service.spec.update.monitorMs);
 }
 
-/** `undoneBecause` is what the rollback said when it began; at its end it only says that it ended. */
+/**
+ * The outcome if the update has ended badly. `undoneBecause` is the rollback's cause, which its final status no longer
+ * has.
+ */
 function endOf(view: ProgressView, undoneBecause: Problem | null): (WaitOutcome & Problem) | null {
   switch (view.state) {
     case 'paused':
@@ -192,7 +194,7 @@ const STYLES = {
   'rollback-paused': 'red',
 } as const;
 
-/** Draws views: over the last one on a terminal, otherwise only lines that say something new. */
+/** Draws progress: in place on a terminal, otherwise as lines that differ from the last. */
 class ProgressScreen {
   readonly #outside: CliEnv;
   readonly #quiet: boolean;
@@ -224,7 +226,7 @@ class ProgressScreen {
     printRaw(this.#outside, text);
   }
 
-  /** Ctrl-C: the lines drawn stay. */
+  /** Keeps the drawn lines on screen after Ctrl-C. */
   detach(): void {
     this.#drawn = 0;
   }
@@ -241,7 +243,7 @@ class ProgressScreen {
       printLine(this.#outside, escapeValue(line));
     }
     for (const { message: error } of view.errors) {
-      // The same failure is not news because it came through another port, or in another task.
+      // Deduplicate errors that differ only in a port or a task id.
       const key = error.replaceAll(/:\d+/g, '').replace(/^task \w+ /, '');
       if (this.#errors.has(key)) continue;
       this.#errors.add(key);
@@ -250,22 +252,22 @@ class ProgressScreen {
   }
 }
 
-/** Prints what came out of a wait for the service `name`, and where to look; gives the exit code. */
+/** Prints the outcome of a wait for the service `name`, with hints. Returns the exit code. */
 export function reportOutcome(cli: CliEnv, outcome: WaitOutcome, strict: boolean, name: string): number {
   const exitCode = exitCodeOf(outcome, strict);
   if (outcome.kind === 'interrupted') {
-    printError(cli, `The work goes on without this command. To look: swarmd service ps ${name}`);
+    printError(cli, `The operation continues in the background. To check: swarmd service ps ${name}`);
   } else if (outcome.kind !== 'converged') {
     printError(cli, `${exitCode === 0 ? 'warning' : 'Error'}: ${escapeValue(outcome.message)}`);
     if (outcome.kind === 'failing' || outcome.kind === 'timeout')
-      printError(cli, `The service stays as it is. To look: swarmd service ps ${name}`);
+      printError(cli, `The service stays as it is. To check: swarmd service ps ${name}`);
     if (outcome.kind === 'paused')
-      printError(cli, `The next update goes on from here; to go back: swarmd service rollback ${name}`);
-    // A task that ended by itself usually said why.
+      printError(cli, `The next update resumes from here; to go back: swarmd service rollback ${name}`);
+    // A task that exited by itself has usually logged why.
     if (outcome.taskReason === 'NonZeroExit')
       printError(cli, `What its tasks printed: swarmd service logs ${name}`);
     if (outcome.taskReason === 'Unschedulable')
-      printError(cli, `What keeps the nodes from it: swarmd service explain ${name}`);
+      printError(cli, `Why no node accepts it: swarmd service explain ${name}`);
   }
   return exitCode;
 }
@@ -275,7 +277,7 @@ function outcomeText(outcome: WaitOutcome): string {
   return outcome.isScheduled === true ? 'scheduled' : 'running';
 }
 
-/** Waits for several services at once, each by its own options, and tells the outcomes. */
+/** Waits for several services concurrently, each with its own options, and prints each outcome. */
 export async function waitForServices(
   cli: CliEnv,
   api: ApiConnection,

@@ -1,34 +1,33 @@
 /**
- * What the dashboard's pages show, as plain data: made by the command, drawn by the browser.
- *
- * Invariant: every text is for people, and may hold anything that tasks and users wrote. It is shown as text only.
+ * The data of the dashboard's pages: built by the server, rendered by the browser.
+ * Strings may contain anything that tasks and users wrote, and must be rendered as text only.
  */
 
 /**
- * How bad something is. `broken`: something that should run does not; `troubled`: it runs in part, or the next failure
- * breaks it; `notice`: somebody asked for it, or it passes; `fine`.
+ * `broken`: something that should run does not. `troubled`: it runs in part, or the next failure breaks it. `notice`:
+ * intended or temporary.
  */
 export type Severity = 'broken' | 'troubled' | 'notice' | 'fine';
 
-/** A page to go to. */
+/** A service or node that has a page. */
 export interface Subject {
   readonly kind: 'service' | 'node';
   readonly id: string;
   readonly name: string;
 }
 
-/** Something that is not as it should be. */
+/** A problem, or something else worth reporting. */
 export interface Finding {
   readonly tone: Exclude<Severity, 'fine'>;
-  /** Whom it is about; empty: the cluster. Those with the same trouble are told together. */
+  /** The services or nodes that share this finding; empty for the cluster as a whole. */
   readonly subjects: readonly Subject[];
-  /** Goes on after the subject's name: `runs 0 of 2 tasks`. */
+  /** A predicate of the subject's name: `runs 0 of 2 tasks`. */
   readonly what: string;
-  /** The reason, in the words of whoever found it; may be empty. */
+  /** The underlying error; may be empty. */
   readonly why: string;
   /** What to do; may be empty. */
   readonly help: string;
-  /** The task whose failure is the reason, by the id of each subject that has one. */
+  /** By service id, the failed task that `why` comes from. */
   readonly failedTasks?: Readonly<Record<string, string>>;
 }
 
@@ -41,7 +40,7 @@ export interface NodeRow {
   /** `leader`, `manager` or `worker`. */
   readonly role: string;
   readonly tasks: number;
-  /** Shares of the node that are reserved, 0 to 1. */
+  /** The reserved fraction of CPU (and, below, memory), from 0 to 1. */
   readonly processors: number;
   readonly memory: number;
   /** `4 CPU, 8 GiB` */
@@ -51,7 +50,7 @@ export interface NodeRow {
 export interface ServiceRow {
   readonly id: string;
   readonly name: string;
-  /** '' for a service of no stack. */
+  /** Empty if the service is not part of a stack. */
   readonly stack: string;
   readonly tone: Severity;
   /** Whether the service has tasks that no node accepts, and no more urgent problem. */
@@ -63,9 +62,9 @@ export interface ServiceRow {
   /** The image, or the command of a process. */
   readonly work: string;
   readonly ports: string;
-  /** Time since its settings changed, in words. */
+  /** The time since its spec changed, formatted. */
   readonly changed: string;
-  /** Bounds and targets of a service that finds its number of tasks. */
+  /** The limits and targets of an autoscaled service. */
   readonly scaling: string;
   /** The last and the next run of a job with a schedule. */
   readonly schedule: string;
@@ -77,9 +76,8 @@ export interface StackRow {
   readonly services: number;
 }
 
-/** The first page. */
 export interface Overview {
-  /** In words: `3 nodes, 9 services, 17 tasks`. */
+  /** `3 nodes, 9 services, 17 tasks running` */
   readonly size: string;
   /** Worst first. */
   readonly findings: readonly Finding[];
@@ -92,7 +90,7 @@ export interface TaskRow {
   readonly id: string;
   readonly name: string;
   readonly service: Subject;
-  /** Null: it has no place. */
+  /** Null if the task is not assigned. */
   readonly node: Subject | null;
   readonly tone: Severity;
   /** `running for 3 minutes` */
@@ -101,10 +99,10 @@ export interface TaskRow {
   readonly reason: string;
 }
 
-/** How a node stands to the next task of a service. */
+/** How the scheduler evaluates a node for a service's next task. */
 export interface NodeVerdict {
   readonly node: Subject;
-  /** Place in the planner's order; null: it cannot take one. */
+  /** The node's rank; null if it is rejected. */
   readonly rank: number | null;
   readonly tasks: number;
   readonly verdict: string;
@@ -135,7 +133,7 @@ export interface NodePage {
 }
 
 export const actionKinds = ['scale', 'restart', 'rollback', 'run', 'drain', 'activate'] as const;
-/** Something that can be done about a service or a node. */
+/** An action on a service or a node. */
 export type ActionKind = (typeof actionKinds)[number];
 
 export interface ActionOffer {
@@ -146,30 +144,29 @@ export interface ActionOffer {
   readonly count?: number;
 }
 
-/** What somebody wants done. */
 export interface ActionRequest {
   readonly kind: ActionKind;
-  /** Of the service or node. */
+  /** The id of the service or node. */
   readonly id: string;
   /** `scale`: the number of tasks. */
   readonly count?: number;
-  /** The version of the service that the wish was planned with. */
+  /** The service's spec version when the action was previewed. */
   readonly specVersion?: number;
-  /** `run`: the run that goes on is ended. */
+  /** `run`: stop the run that is in progress. */
   readonly endsRun?: boolean;
 }
 
-/** What a wish would do, to be read before it is made. */
+/** The preview of an action. */
 export interface Plan {
   readonly title: string;
-  /** The text of the button that makes it. */
+  /** The label of the confirm button. */
   readonly confirm: string;
   readonly effects: readonly string[];
-  /** To be given back as it is. */
+  /** The request to send unchanged to apply the action. */
   readonly wish: ActionRequest;
 }
 
-/** An answer of the dashboard's server: `seen` is given back to hear of changes only. */
+/** A response of the dashboard server. The client sends `seen` back to receive only changes. */
 export interface Page<T> {
   readonly seen: string;
   readonly page: T;

@@ -1,9 +1,9 @@
 /**
- * swarmd's own API: every method with its parameters and answer. Served over HTTP under /swarmd/v1 and
- * forwarded between managers over RPC; the CLI uses it through src/http/client.ts.
+ * swarmd's own API: every method with its parameters and result. It is served over HTTP under /swarmd/v1 and forwarded
+ * between managers over RPC; the CLI calls it through src/http/client.ts.
  *
- * Invariants: objects are addressed by id, id prefix or name (`ref`); a change carries the version it was based
- * on where the caller read one; errors are SwarmdErrors.
+ * Objects are addressed by `ref`: an id, an id prefix or a name. An update carries the version it is based on. Errors
+ * are SwarmdErrors.
  */
 import type { Cluster, ClusterNode, Config, Network, Secret, Service } from './objects.ts';
 import type { ScalingCondition, ServiceConditions, TaskView } from './conditions.ts';
@@ -20,7 +20,7 @@ import type {
   ServiceSpec,
 } from './spec.ts';
 
-/** A node as listed: the object, and what only the asked manager knows. */
+/** A node with its Raft status, as seen by the responding manager. */
 export interface NodeView extends ClusterNode {
   /** Managers only. */
   readonly managerStatus?: {
@@ -30,21 +30,21 @@ export interface NodeView extends ClusterNode {
   };
 }
 
-/** How a service that scales itself stands, by its leader's last look at what the tasks use. */
+/** The leader's last measurement of an autoscaled service. */
 export interface AutoscaleView {
-  /** Tasks that the figures ask for, whatever the bounds. */
+  /** The replicas that the measured load needs, ignoring the minimum and maximum. */
   readonly needed: number;
-  /** Tasks whose figures are known, and what one of them uses on average: billionths of a core, and bytes. */
+  /** The number of tasks that were measured. `nanoCpus` and `memoryBytes` are their average usage. */
   readonly measured: number;
   readonly nanoCpus?: number;
   readonly memoryBytes?: number;
-  /** What keeps the service from having the tasks it needs, in words; empty: nothing does. */
+  /** What prevents scaling to `needed`; empty if nothing does. */
   readonly held: string;
   /** Absent if there are none, and in responses of 0.1.0. */
   readonly conditions?: readonly ScalingCondition[];
 }
 
-/** A service as listed: the object and counts of its tasks. */
+/** A service with its task counts and conditions. */
 export interface ServiceView extends Service {
   readonly taskCounts: { readonly running: number; readonly desired: number; readonly completed: number };
   /** Absent in responses of 0.1.0: read it with `serviceConditionsOf`. */
@@ -57,15 +57,15 @@ export interface ClusterView {
   readonly spec: Cluster['spec'];
   readonly nodes: number;
   readonly managers: number;
-  /** The cluster's feature level. Absent: the answering manager is of 0.1.0, and the level is 1. */
+  /** The cluster's feature level. Absent in responses of 0.1.0, where it is 1. */
   readonly featureLevel?: number;
-  /** What nodes of the cluster trust. */
+  /** The root certificate that nodes trust. */
   readonly rootCertificatePem: string;
   /** Set while the root is being rotated: host names of nodes that have not renewed yet. */
   readonly rootRotation?: { readonly waitingFor: readonly string[] };
 }
 
-/** A copy of the whole state: it holds every secret of the cluster. */
+/** A copy of the whole state, including every secret of the cluster. */
 export interface ClusterSnapshot {
   readonly clusterId: string;
   readonly index: number;
@@ -80,27 +80,27 @@ export interface ClusterSnapshot {
   readonly state: string;
 }
 
-/** A snapshot on its way out: the state in pieces, each made when it is asked for. */
+/** A snapshot for streaming: the chunks of its state are produced lazily. */
 export interface SnapshotInPieces extends Omit<ClusterSnapshot, 'state'> {
   readonly state: Iterable<Uint8Array>;
 }
 
-/** Counts of what came from other nodes and was refused. */
+/** Counts of rejected traffic from other nodes. */
 export interface RefusedView {
-  /** Clients that were not let in: certificate, handshake, too many. */
+  /** Connections rejected for their certificate, a failed handshake or the connection limit. */
   readonly connections: number;
-  /** Connections that were closed because the peer broke the protocol. */
+  /** Connections closed for a protocol violation. */
   readonly violations: number;
-  /** Consensus frames that could not be decoded, or came from a member that was left behind. */
+  /** Raft frames that could not be decoded, or came from a force-removed member. */
   readonly frames: number;
 }
 
 export interface InfoView {
-  /** '' in no cluster, as the cluster's id and the address. */
+  /** Empty outside a cluster, as are `clusterId` and `advertiseAddress`. */
   readonly nodeId: string;
   /** `none`: the daemon is in no cluster. */
   readonly role: 'manager' | 'worker' | 'none';
-  /** Set while the daemon waits for the key to go on as the manager that it is. */
+  /** Set while a manager is waiting for its unlock key. */
   readonly isLocked?: true;
   readonly clusterId: string;
   readonly version: string;
@@ -117,17 +117,17 @@ export interface InfoView {
   };
   /** The highest feature level that this swarmd supports and, on a manager, the cluster's. Absent in no cluster. */
   readonly featureLevel?: { readonly supported: number; readonly cluster?: number };
-  /** What was refused since the daemon started: a sign of another cluster or version, or of an attack. */
+  /** Traffic rejected since the daemon started: a sign of another cluster, another version or an attack. */
   readonly refused: RefusedView;
   readonly managers: readonly { readonly nodeId: string; readonly address: string }[];
   readonly dnsAddress: string;
-  /** host:port on which this daemon serves clients with a certificate. Absent: on none. */
+  /** The host:port of the API over TLS; absent if it is disabled. */
   readonly apiAddress?: string;
-  /** host:port on which this daemon serves its metrics. Absent: on its socket alone. */
+  /** The host:port of the metrics listener; absent if metrics are served only on the socket. */
   readonly metricsAddress?: string;
 }
 
-/** Which task something is about, and where it runs. */
+/** Identifies a task and its node. */
 export interface TaskOrigin {
   readonly taskId: string;
   readonly serviceId: string;
@@ -137,7 +137,7 @@ export interface TaskOrigin {
   readonly hostname: string;
 }
 
-/** Lines of one task, or a notice about what cannot be read: a node (`taskId` empty) or one task. */
+/** Log lines of one task, or a notice that a task or a whole node (`taskId` empty) cannot be read. */
 export type ServiceLogBatch =
   | ({ readonly kind: 'lines' } & TaskOrigin & LogBatch)
   | {
@@ -148,7 +148,7 @@ export type ServiceLogBatch =
       readonly message: string;
     };
 
-/** What tasks use, and which nodes could not say. */
+/** The resource usage of tasks, and the nodes that did not report any. */
 export interface TaskStatsView {
   readonly tasks: readonly (TaskOrigin & Omit<TaskStats, 'taskId'>)[];
   readonly missing: readonly {
@@ -158,13 +158,13 @@ export interface TaskStatsView {
   }[];
 }
 
-/** What the cluster gave up with a node. `node.remove` returns null where the node had no data. */
+/** The data abandoned with a node. `node.remove` returns null if there was none. */
 export interface RemovedNode {
   /** Local volumes that stay on its machine, each with the services that used it there. */
   readonly volumes: readonly { readonly name: string; readonly services: readonly string[] }[];
 }
 
-/** A change of the cluster that users see. */
+/** A user-visible change in the cluster. */
 export interface ClusterEvent {
   readonly kind: 'node' | 'service' | 'network' | 'secret' | 'config';
   readonly action: 'create' | 'update' | 'remove';
@@ -176,33 +176,33 @@ export interface ClusterEvent {
   readonly atMs: number;
 }
 
-/** Parameters of every call that changes something. */
+/** Parameters of every mutating method. */
 export interface Keyed {
   /**
-   * A key of the caller's choice, one a change: 16 to 64 characters of 0-9, A-Z, a-z, _ and -. A call made again
-   * with the same key within an hour applies at most once, and answers as the first one did.
+   * An idempotency key, unique to this change: 16 to 64 characters of 0-9, A-Z, a-z, _ and -. Calls with the same key
+   * within an hour apply at most once, and all succeed if the first did.
    */
   readonly once?: string;
 }
 
-/** What the nodes of a service pull its image with. Kept by the cluster, never part of an answer. */
+/** Registry credentials for a service's image. The cluster stores them and never returns them. */
 export interface WithRegistryAuth {
-  /** As engines take it in `X-Registry-Auth`; absent: what was given before for the image's registry stays. */
+  /** In the format of `X-Registry-Auth`. If absent, the stored credentials for the image's registry are kept. */
   readonly registryAuth?: string;
 }
 
 /** One service of a deployment. */
 export interface DeployedService extends WithRegistryAuth {
   readonly spec: ServiceSpec;
-  /** The `specVersion` that the service of this name is known to have; null: it is to be made. */
+  /** The expected `specVersion` of the service with this name; null to create it. */
   readonly specVersion: number | null;
 }
 
-/** Where a node is from now on; null: as the daemon was started with. */
+/** The settings with which a node creates or joins a cluster. Null keeps the daemon's startup value. */
 export interface EnterParams {
-  /** host:port where other nodes connect. */
+  /** The host:port to listen on for other nodes. */
   readonly listen: string | null;
-  /** host:port, host or interface by which they reach it. */
+  /** The host:port, host or interface at which other nodes reach it. */
   readonly advertise: string | null;
   /** Address for traffic between tasks. */
   readonly dataPath: string | null;
@@ -211,22 +211,24 @@ export interface EnterParams {
 }
 
 export interface ApiMethods {
-  /** Answered by the asked daemon itself, manager or worker. */
+  /** Served by the daemon itself, manager or worker. */
   info: { params: Record<never, never>; result: InfoView };
-  /** Makes a cluster with the asked daemon as its first manager. It must be in none, or be forced to go on alone. */
+  /**
+   * Creates a cluster with this daemon as its first manager. If it is in a cluster, `force` makes it the only manager.
+   */
   'node.init': { params: EnterParams & { force: boolean; spec: ClusterSpec | null }; result: InfoView };
-  /** Lets the asked daemon, which must be in no cluster, enter one: `remotes` are managers, tried in order. */
+  /** Joins this daemon, which must not be in a cluster, to one. `remotes` are managers, tried in order. */
   'node.join': { params: EnterParams & { token: string; remotes: readonly string[] }; result: InfoView };
-  /** Gives a manager that was started again the key to its keys. */
+  /** Unlocks a restarted manager with the cluster's unlock key. */
   'node.unlock': { params: { key: string }; result: InfoView };
-  /** Asks the daemon to leave its cluster and stop, or to `stay` without one. `force` on a manager. */
+  /** Leaves the cluster and stops the daemon, unless `stay` is set. A manager needs `force`. */
   'node.leave': { params: { force: boolean; stay?: boolean }; result: null };
-  /** The asked daemon checks its host, and what it reaches of its cluster. It need not be in one. */
+  /** Checks this daemon's host and, if it is in a cluster, its connectivity. */
   'node.doctor': { params: Record<never, never>; result: NodeExamination };
-  /** The nodes (refs; none: all, up to a limit) check their hosts and probe one another. */
+  /** Has the given nodes (if none, all up to a limit) check their hosts and probe one another. */
   'cluster.doctor': { params: { nodes: readonly string[] }; result: ClusterExamination };
 
-  /** The state as the asked manager has it, at least as new as every acknowledged change; `state` is base64. */
+  /** This manager's state, including at least every acknowledged change. `state` is base64. */
   'cluster.snapshot': { params: Record<never, never>; result: ClusterSnapshot };
 
   'cluster.inspect': { params: Record<never, never>; result: ClusterView };
@@ -237,17 +239,17 @@ export interface ApiMethods {
     result: { worker: string; manager: string };
   };
 
-  /** What locked managers are unlocked with, after making another one where asked; null: they are not locked. */
+  /** Returns the managers' unlock key, after rotating it if requested; null if autolock is off. */
   'cluster.unlock-key': { params: { rotate: boolean }; result: { unlockKey: string | null } };
 
-  /** Replaces the cluster's root certificate, by the given one (PEM, with its key) or a new one. */
+  /** Rotates the root certificate to the given one (PEM, with its key) or a generated one. */
   'cluster.rotate-root': {
     params: { certificatePem?: string; keyPem?: string } & Keyed;
     result: ClusterView;
   };
   /**
-   * A certificate for the API over TCP, with its key: of a client, or of the daemon reached at `hosts`. Whoever holds a
-   * client's may do all that this API can.
+   * Issues a certificate and key for the API over TCP: for a client, or for a daemon reached at `hosts`. A client
+   * certificate grants full access to this API.
    */
   'cluster.certificate': {
     params: { name: string; hosts: readonly string[] | null };
@@ -259,7 +261,7 @@ export interface ApiMethods {
   'node.update': { params: { ref: string; version: number; spec: NodeSpec } & Keyed; result: NodeView };
   'node.remove': { params: { ref: string; force: boolean } & Keyed; result: RemovedNode | null };
 
-  /** What losing (as if down) and draining the nodes would do; refs. Nothing is changed. */
+  /** A dry run of losing and draining nodes, given by ref. */
   'node.forecast': {
     params: { lose: readonly string[]; drain: readonly string[] };
     result: Forecast;
@@ -273,40 +275,40 @@ export interface ApiMethods {
     result: ServiceView;
   };
   'service.rollback': { params: { ref: string; version: number } & Keyed; result: ServiceView };
-  /** Begins a run of a job now. `replace`: also while the last one goes on, which is ended. */
+  /** Starts a run of a job now. `replace` stops a run that is still in progress. */
   'service.run': { params: { ref: string; replace: boolean } & Keyed; result: ServiceView };
   'service.remove': { params: { ref: string } & Keyed; result: null };
-  /** Removes, creates and updates services in one change: all of it is made, or nothing. */
+  /** Removes, creates and updates services atomically. */
   'service.deploy': {
     params: { services: readonly DeployedService[]; remove: readonly string[] } & Keyed;
     result: null;
   };
 
-  /** How services stand that scale themselves, by id; without those that the leader has not looked at yet. */
+  /** The measurements of autoscaled services, by id. Services that the leader has not measured yet are omitted. */
   'service.autoscaling': {
     params: Record<never, never>;
     result: Readonly<Record<string, AutoscaleView>>;
   };
-  /** Why its tasks are where they are, and how each node stands to one more. */
+  /** Explains the placement of a service's tasks, and evaluates each node for one more. */
   'service.explain': { params: { ref: string }; result: ServiceExplanation };
-  /** What updating `service` to the spec would do, or creating it (null). Nothing is changed. */
+  /** A dry run of updating `service` to the spec, or of creating it if `service` is null. */
   'service.forecast': { params: { service: string | null; spec: ServiceSpec }; result: Forecast };
 
-  /** `service` and `node` are refs; null: any. `desiredState` filters. */
+  /** `service` and `node` are refs. Null matches all. */
   'task.list': {
     params: { service: string | null; node: string | null; stack: string | null };
     result: TaskView[];
   };
   'task.inspect': { params: { ref: string }; result: TaskView };
   'task.explain': { params: { ref: string }; result: TaskPlacementExplanation };
-  /** Of the running tasks of a service, of one task, or of all (null). */
+  /** The resource usage of a service's running tasks, of one task, or of all tasks (null). */
   'task.stats': { params: { service: string | null }; result: TaskStatsView };
 
   'network.create': { params: { spec: NetworkSpec } & Keyed; result: Network };
   'network.list': { params: { stack: string | null }; result: Network[] };
   'network.inspect': { params: { ref: string }; result: Network };
   'network.remove': { params: { ref: string } & Keyed; result: null };
-  /** Puts a container (an id) of `node` (a ref) that is no task on an attachable network, or takes it off. */
+  /** Attaches a standalone container (by id) on `node` (a ref) to an attachable network. */
   'network.connect': {
     params: {
       ref: string;
@@ -323,7 +325,7 @@ export interface ApiMethods {
   'secret.create': { params: { spec: SecretSpec } & Keyed; result: Secret };
   'secret.list': { params: { stack: string | null }; result: Secret[] };
   'secret.inspect': { params: { ref: string }; result: Secret };
-  /** Only labels change: what uses a secret was given its payload. Refuses `data` (base64) that is another. */
+  /** Updates the labels. The payload is immutable: `data` (base64), if given, must equal it. */
   'secret.update': {
     params: { ref: string; version: number; labels: Labels; data: string | null } & Keyed;
     result: Secret;
@@ -331,10 +333,10 @@ export interface ApiMethods {
   'secret.remove': { params: { ref: string } & Keyed; result: null };
 
   'config.create': { params: { spec: ConfigSpec } & Keyed; result: Config };
-  /** All payloads together can be hundreds of megabytes: without `data` they are left out. */
+  /** `data: false` omits the payloads, which can total hundreds of megabytes. */
   'config.list': { params: { stack: string | null; data?: boolean }; result: Config[] };
   'config.inspect': { params: { ref: string }; result: Config };
-  /** Only labels change: what uses a config was given its payload. Refuses `data` (base64) that is another. */
+  /** Updates the labels. The payload is immutable: `data` (base64), if given, must equal it. */
   'config.update': {
     params: { ref: string; version: number; labels: Labels; data: string | null } & Keyed;
     result: Config;
@@ -350,7 +352,7 @@ export type ApiResult<M extends ApiMethod> = ApiMethods[M]['result'];
 export interface ServiceLogsParams extends LogSelection {
   /** Service name or id, or a task. */
   readonly ref: string;
-  /** Positions by task id, from batches read before: reading goes on behind them. */
+  /** Positions from earlier batches, by task id. Reading resumes after them. */
   readonly after?: Readonly<Record<string, string>>;
 }
 
@@ -361,18 +363,18 @@ export interface TaskChannelParams {
   readonly purpose: ChannelPurpose;
 }
 
-/** What the CLI and other programs call. */
+/** The client interface of the API. */
 export interface ApiClient {
   call<M extends ApiMethod>(
     method: M,
     params: ApiParams<M>,
     options: { readonly signal: AbortSignal },
   ): Promise<ApiResult<M>>;
-  /** With `follow` it outlives a change of leader and the loss of nodes, without losing or repeating a line. */
+  /** With `follow`, the stream survives leader changes and node failures without losing or repeating a line. */
   serviceLogs(
     params: ServiceLogsParams,
     options: { readonly signal: AbortSignal },
   ): AsyncIterable<ServiceLogBatch>;
-  /** What refuses the channel surfaces in its iteration. */
+  /** If the channel cannot be opened, iterating it throws. */
   openChannel(params: TaskChannelParams, options: { readonly signal: AbortSignal }): TaskChannel;
 }

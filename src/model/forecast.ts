@@ -1,7 +1,7 @@
-/** Answers about placement: why a task is where it is, and what a change would do. Plain data of the API. */
+/** API types for placement explanations and dry runs. */
 import type { TaskState } from './task-state.ts';
 
-/** A filter of the scheduler that a node does not pass. */
+/** A scheduler filter that a node fails. */
 export interface NodeRefusal {
   readonly filter: string;
   readonly reason: string;
@@ -9,20 +9,20 @@ export interface NodeRefusal {
   readonly help: string;
 }
 
-/** How one node stands to the next task of a service. */
+/** How the scheduler evaluates one node for a service's next task. */
 export interface NodeExplanation {
   readonly nodeId: string;
   readonly hostname: string;
-  /** Empty when the node could take the task; in the order the scheduler asks, the first one decides. */
+  /** The filters that the node fails, in the scheduler's order; empty if it can take the task. */
   readonly refusals: readonly NodeRefusal[];
-  /** Place in the scheduler's order, 1 first; null for a node that cannot take it. */
+  /** The node's rank, from 1; null if it cannot take the task. */
   readonly rank: number | null;
-  /** Wanted tasks of the service there, and of all services. */
+  /** The service's active tasks on the node; `allTasks` counts those of all services. */
   readonly serviceTasks: number;
   readonly allTasks: number;
-  /** Failures of this version of the service there within the last 5 minutes. */
+  /** Failures of this version of the service on the node in the last 5 minutes. */
   readonly failures: number;
-  /** Whether they are so many that the node is used last. */
+  /** Whether the node is ranked last because of those failures. */
   readonly avoided: boolean;
   /** Preferred constraints and affinities of the service that the node does not meet. */
   readonly unmetWishes: number;
@@ -34,7 +34,7 @@ export interface NodeExplanation {
   }[];
 }
 
-/** Why one task is in its state and at its place. */
+/** Why a task is in its state and on its node. */
 export interface TaskExplanation {
   readonly taskId: string;
   readonly name: string;
@@ -46,7 +46,7 @@ export interface TaskExplanation {
   readonly help: readonly string[];
 }
 
-/** `service explain`: the live tasks, and how every node stands to one more. */
+/** The result of `service explain`: the live tasks, and each node evaluated for one more. */
 export interface ServiceExplanation {
   readonly service: string;
   readonly mode: string;
@@ -54,13 +54,13 @@ export interface ServiceExplanation {
   readonly nodes: readonly NodeExplanation[];
 }
 
-/** `task explain`: the nodes as they would stand to this task if it had no place yet. */
+/** The result of `task explain`: each node evaluated as if the task were not placed yet. */
 export interface TaskPlacementExplanation {
   readonly task: TaskExplanation;
   readonly nodes: readonly NodeExplanation[];
 }
 
-/** A task whose place would change. Empty hostnames: none. */
+/** A task whose placement would change. `from` and `to` are host names, or empty. */
 export interface ForecastMove {
   readonly kind: 'create' | 'replace' | 'move' | 'remove' | 'pending';
   readonly service: string;
@@ -79,13 +79,13 @@ export interface ForecastShortage {
   readonly running: number;
 }
 
-/** What a change would do, by the planners that would do it. Tasks are taken to start and run without failure. */
+/** The effect of a change, computed by the real planners on the assumption that no task fails. */
 export interface Forecast {
   readonly moves: readonly ForecastMove[];
   readonly shortages: readonly ForecastShortage[];
-  /** False when the planners were not done within the bound: what is listed holds, more would follow. */
+  /** False if the planners hit the work limit: the listed moves hold, but more would follow. */
   readonly settled: boolean;
-  /** Managers that vote, those that would be left, and those needed; null when no manager is lost. */
+  /** The number of managers, how many would be left and how many a quorum needs. Null if no manager is lost. */
   readonly quorum: {
     readonly managers: number;
     readonly left: number;

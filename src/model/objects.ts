@@ -38,8 +38,8 @@ export interface Cluster {
   readonly rootCertificatePem: string;
   readonly rootKeyPem: string;
   /**
-   * Set while the root is being replaced: the next one and its key, the present one's word for it, and its digest, by
-   * which nodes say that they have renewed.
+   * Set during a root rotation: the new root and its key, the new root cross-signed by the current one, and its digest
+   * (`authority`), which nodes report once they have renewed.
    */
   readonly rootRotation?: {
     readonly certificatePem: string;
@@ -47,13 +47,13 @@ export interface Cluster {
     readonly crossSignedPem: string;
     readonly authority: string;
   };
-  /** What managers lock their keys with; absent where `autolock` is off. */
+  /** The key with which managers encrypt their own keys. Absent if `autolock` is off. */
   readonly unlockKey?: string;
   /** The secret part of each join token. */
   readonly joinSecrets: { readonly manager: string; readonly worker: string };
-  /** Ids of nodes that were removed: their certificates are refused. Bounded by certificate life. */
+  /** Removed nodes, whose certificates are rejected until they would have expired. */
   readonly blockedNodes: readonly { readonly id: NodeId; readonly until: number }[];
-  /** Limits what may be written to what every manager can apply; it never falls. Absent: the base level. */
+  /** Restricts writes to what every manager can apply. It never decreases. Absent: the base level. */
   readonly featureLevel?: number;
 }
 
@@ -73,7 +73,7 @@ export interface NodeVolumes {
   readonly other: readonly string[];
 }
 
-/** What a node says of itself when it connects. */
+/** What a node reports about itself when it connects. */
 export interface NodeDescription {
   readonly hostname: string;
   readonly platform: Platform;
@@ -81,54 +81,62 @@ export interface NodeDescription {
     readonly nanoCpus: number;
     readonly memoryBytes: number;
     readonly generic: Readonly<Record<string, number>>;
-    /** Names of those of `generic` that have some: which one a task gets matters. */
+    /** The names of those generic resources whose units are distinguishable, such as GPUs. */
     readonly genericNames?: Readonly<Record<string, readonly string[]>>;
   };
   readonly runtimes: readonly RuntimeKind[];
-  /** Empty where no engine answers. */
+  /** Empty if no engine is reachable. */
   readonly engineVersion: string;
   readonly engineLabels: Readonly<Record<string, string>>;
   readonly plugins: readonly { readonly type: string; readonly name: string }[];
-  /** Absent where no engine answers, and on nodes of 0.1.0. */
+  /** Absent if no engine is reachable, and on nodes of 0.1.0. */
   readonly volumes?: NodeVolumes;
   readonly swarmdVersion: string;
   /** The highest cluster feature level that its swarmd supports. Absent: the base level. */
   readonly featureLevel?: number;
-  /** How task networks are built on the node: see docs/ARCHITECTURE.md, "network rungs". */
+  /** The node's network mode: how task networks are built on it. */
   readonly networkRung: 'overlay' | 'host-ports';
   /**
-   * How services are reached on the node. `direct`: the task sees the caller's own address; `translated`: that of a node;
-   * `none`: names lead to tasks; `proxy`: published ports go through the user-space proxy. `missing`: why, in words.
+   * The node's load balancing modes.
+   * - `direct`: a task sees the client's own address; `translated`: it sees a node's (SNAT).
+   * - `none`: there are no virtual IPs, and names resolve to tasks.
+   * - `proxy`: published ports go through the user-space proxy.
+   * - `missing`: the capabilities whose absence caused a fallback.
    */
   readonly serviceRung?: {
     readonly virtualIps: 'direct' | 'translated' | 'none';
     readonly mesh: 'direct' | 'translated' | 'proxy';
     readonly missing: readonly string[];
   };
-  /** Whether its swarmd knows init containers and sidecars. */
+  /** Whether its swarmd supports init containers and sidecars. */
   readonly runsPods?: true;
-  /** Whether it knows init containers that stay as sidecars. */
+  /** Whether it supports init containers that keep running as sidecars. */
   readonly runsEarlySidecars?: true;
   /** Whether it dials all managers at once. Absent: it dials one at a time, and a new leader waits longer for it. */
   readonly dialsConcurrently?: true;
-  /** Its daemon has just started, and its engine has neither responded nor failed yet. The leader keeps what it knew. */
+  /**
+   * The daemon has just started, and its engine has neither responded nor failed yet. The leader keeps the previous
+   * engine details.
+   */
   readonly isEnginePending?: true;
   /** Public key of the node's WireGuard, base64. Absent: it cannot encrypt. */
   readonly wireguardKey?: string;
-  /** What does not work on the node now, in words: a published port that is taken, a network that cannot be made. */
+  /** The node's current problems, such as a published port that is in use or a network that cannot be created. */
   readonly warnings?: readonly string[];
-  /** Ids of containers that were put on networks and do not exist any more: they are taken off. */
+  /** Ids of attached containers that no longer exist; the managers detach them. */
   readonly goneContainers?: readonly string[];
   /** Digest of the root that signed the node's certificate, as in join tokens. */
   readonly certificateAuthority?: string;
 }
 
-/** `unknown`: it never had a session. `disconnected`: its daemon restarts; it keeps its tasks and is given no new ones. */
+/**
+ * `unknown`: it never had a session. `disconnected`: its daemon is restarting; it keeps its tasks and gets no new ones.
+ */
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected';
 
 export interface NodeStatus {
   readonly state: NodeState;
-  /** When the node entered this state, by the leader's clock. Absent: `meta.updatedAt` stands in. */
+  /** When the node entered this state, by the leader's clock. If absent, use `meta.updatedAt`. */
   readonly since?: number;
   readonly message: string;
   /** Address of the node as other nodes reach it (no port). */
@@ -143,11 +151,11 @@ export interface NetworkAttachment {
   readonly address6?: string;
 }
 
-/** A container of a node that is no task and was put on an attachable network. */
+/** A standalone container that is attached to an attachable network. */
 export interface AttachedContainer extends NetworkAttachment {
   /** Id on the node's engine. */
   readonly container: string;
-  /** IPv4 address that was asked for. */
+  /** The requested IPv4 address. */
   readonly asked?: string;
   /** DNS names on the network: the container's name, then its host name and aliases. */
   readonly names?: readonly string[];
@@ -161,13 +169,13 @@ export interface ClusterNode {
   readonly spec: NodeSpec;
   readonly description: NodeDescription;
   readonly status: NodeStatus;
-  /** host:port of the node's own RPC server, as it says itself. */
+  /** The host:port of the node's RPC server, as reported by the node. */
   readonly rpcAddress?: string;
   /** Set on managers: their Raft member id and the address peers reach. */
   readonly manager?: { readonly raftId: number; readonly address: string };
   /** The node's own address (gateway) on each network it takes part in. */
   readonly attachments: readonly NetworkAttachment[];
-  /** Their address is '' until the managers gave one. */
+  /** Their address is empty until it is allocated. */
   readonly containers?: readonly AttachedContainer[];
 }
 
@@ -184,7 +192,7 @@ export interface UpdateStatus {
   readonly startedAt: number;
   readonly completedAt?: number;
   readonly message: string;
-  /** Slots that had to change when the update began: what the failure ratio is measured against. */
+  /** The number of slots to update when the update began: the denominator of the failure ratio. */
   readonly slots?: number;
 }
 
@@ -197,26 +205,26 @@ export interface ServiceEndpoint {
 
 /** One run of a scheduled job. Times are the leader's, in wall-clock milliseconds. */
 export interface JobRun {
-  /** When it was due; absent: somebody asked for it. */
+  /** When it was due; absent for a manual run. */
   readonly dueAt?: number;
   readonly startedAt: number;
-  /** Both absent while it goes on. `complete`: every task of it did. */
+  /** Absent, like `outcome`, while the run is in progress. The outcome is `complete` if every task completed. */
   readonly endedAt?: number;
   readonly outcome?: 'complete' | 'failed';
 }
 
-/** Where a job with a schedule stands. Times are the leader's, in wall-clock milliseconds. */
+/** The state of a scheduled job. Times are the leader's, in wall-clock milliseconds. */
 export interface ScheduleStatus {
   /** When the next run is due. Absent: never. */
   readonly nextAt?: number;
-  /** The time from which `nextAt` was looked for. */
+  /** The time from which `nextAt` was computed. */
   readonly plannedAt: number;
   readonly lastRun?: JobRun;
-  /** The last run that was due and left out: the one before went on, or its deadline was over. */
+  /** The last skipped run: the previous one was still `running`, or it was `late` for its start deadline. */
   readonly leftOut?: { readonly dueAt: number; readonly reason: 'running' | 'late' };
 }
 
-/** The last time that a service was given another number of tasks by what they used. */
+/** The last change of a service's replicas by autoscaling. */
 export interface AutoscaleStatus {
   /** By the leader's wall clock, milliseconds. */
   readonly at: number;
@@ -229,10 +237,7 @@ export interface Service {
   readonly id: ServiceId;
   readonly meta: Meta;
   readonly spec: ServiceSpec;
-  /**
-   * Bumped each time a user changes the spec; tasks carry the value they were made from. A number of tasks that was found by
-   * autoscaling leaves it as it is.
-   */
+  /** Incremented when a user changes the spec, but not by autoscaling. Tasks carry the value they were created from. */
   readonly specVersion: number;
   readonly previousSpec?: ServiceSpec;
   readonly previousSpecVersion?: number;
@@ -247,9 +252,9 @@ export interface Service {
   readonly pendingDelete: boolean;
 }
 
-/** What the updater knows of a task it made. Times are the leader's, in wall-clock milliseconds. */
+/** The updater's state for a task that it created. Times are the leader's, in wall-clock milliseconds. */
 export interface TaskUpdateMark {
-  /** `updateStatus.startedAt` of the update that made the task. */
+  /** `updateStatus.startedAt` of the update that created the task. */
   readonly startedAt: number;
   /** When the task was first seen running and healthy. */
   readonly runningAt?: number;
@@ -282,14 +287,14 @@ export interface TaskStatus {
   readonly state: TaskState;
   /** Wall-clock milliseconds of the observation (the observer's clock). */
   readonly at: number;
-  /** Why the task is in this state; the scheduler's explanation while PENDING. */
+  /** Why the task is in this state. Programs use the task's conditions instead; see status-texts.ts. */
   readonly message: string;
   /** What went wrong; empty when nothing did. */
   readonly error: string;
   readonly container?: ContainerStatus;
-  /** Ports of the task on its node's own address (process runtime, host ports, the host-ports rung). */
+  /** The task's ports on its node's own address (process runtime, host-mode ports, network mode `host-ports`). */
   readonly ports?: readonly PortMapping[];
-  /** False while a health check says starting or unhealthy. Absent: no health check, counts as healthy. */
+  /** False while its health check is starting or failing. Absent if it has none, which counts as healthy. */
   readonly healthy?: boolean;
 }
 
@@ -297,7 +302,7 @@ export interface Task {
   readonly id: TaskId;
   readonly meta: Meta;
   readonly serviceId: ServiceId;
-  /** Service name and labels when the task was made. */
+  /** The service's name and labels when the task was created. */
   readonly serviceAnnotations: Annotations;
   /** 1.. for replicated services, 0 for global ones. */
   readonly slot: number;
@@ -307,29 +312,29 @@ export interface Task {
   readonly specVersion: number;
   readonly status: TaskStatus;
   readonly desiredState: DesiredState;
-  /** Addresses on its networks, by the managers; with the aliases it answers to there. */
+  /** The task's allocated address and its DNS aliases on each network. */
   readonly networks: readonly (NetworkAttachment & { readonly aliases: readonly string[] })[];
   /** The service's published ports (allocated) when the task was allocated. */
   readonly endpointPorts: readonly PortConfig[];
   /** Generic resources claimed by the scheduler. */
   readonly genericResources?: Readonly<Record<string, number>>;
-  /** Which of the node's named resources they are. */
+  /** The names of the claimed generic resources, if the node names them. */
   readonly genericNames?: Readonly<Record<string, readonly string[]>>;
   readonly jobIteration?: number;
   /**
-   * Set on a replacement made by the restart supervisor: it stays at desired READY until both hold:
-   * `notBefore` has passed and `afterTask` is dead (1 min at most).
+   * Set on a replacement task. Its desired state stays `ready` until `notBefore` has passed and `afterTask` has ended
+   * (waiting at most 1 minute for that).
    */
   readonly delayedStart?: { readonly notBefore: number; readonly afterTask: TaskId };
-  /** The service's endpoint spec when the task was made. */
+  /** The service's endpoint spec when the task was created. */
   readonly endpointSpec?: EndpointSpec;
   /** Restarts of this slot so far, where the restart policy limits them. */
   readonly restarts?: RestartHistory;
-  /** Set when the task ended and its restart policy asks for no replacement: it keeps its slot. */
+  /** Set if the task ended and its restart policy does not replace it. It keeps its slot. */
   readonly finished?: boolean;
-  /** Set on a task made by rebalancing: the task of its slot that stops once this one is up. */
+  /** Set on a task created by rebalancing: the task of its slot that stops once this one is up. */
   readonly movedFrom?: TaskId;
-  /** Set on a task made by the updater. */
+  /** Set on a task created by the updater. */
   readonly update?: TaskUpdateMark;
 }
 
@@ -358,17 +363,19 @@ export interface Config {
 }
 
 /**
- * What the images of one service are pulled with. In a table of its own, so that no read of a service can show it;
- * only the dispatcher reads it, for nodes that run the service.
+ * The registry credentials of one service. They have their own table so that no read of a service can expose them; only
+ * the dispatcher reads them, for nodes that run the service.
  */
 export interface Credential {
   readonly id: ServiceId;
   readonly meta: Meta;
-  /** By registry (`docker.io`, `host:port`): what engines take as `X-Registry-Auth`. */
+  /** `X-Registry-Auth` values, by registry (`docker.io`, `host:port`). */
   readonly auths: Readonly<Record<string, string>>;
 }
 
-/** Where one slot of a service has the data of a local volume. Records of 0.1.0 have none of the optional members. */
+/**
+ * The location of a local volume's data for one slot of a service. Records of 0.1.0 have none of the optional fields.
+ */
 export interface VolumeLocation {
   /** `NAME/SERVICE/SLOT`, or the name alone where it contains the slot. Prefixed with `removed/` once its node was removed. */
   readonly id: VolumeId;
@@ -427,7 +434,7 @@ export const tableNames = [
 /** Label that groups the objects of a stack. */
 export const STACK_LABEL = 'com.docker.stack.namespace';
 
-/** Whether tasks may be running on the node, with a daemon that is there or about to be. */
+/** Whether the node may be running tasks: its daemon is connected or restarting. */
 export function isNodeUp({ status }: Pick<ClusterNode, 'status'>): boolean {
   return status.state === 'ready' || status.state === 'disconnected';
 }

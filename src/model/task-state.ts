@@ -1,8 +1,7 @@
 /**
- * Task states: the one table used by code, checks and docs.
- *
- * Invariants: an observed state only rises; managers own states up to ASSIGNED, the worker the rest
- * (a manager may also mark a task of a dead node ORPHANED or FAILED).
+ * Task states and their order. The names and ranks are Docker Swarm's.
+ * An observed state never moves backwards. Managers own the states up to `assigned` and the worker owns the rest,
+ * except that a manager may mark a task of a dead node `orphaned` or `failed`.
  */
 
 /** Every state with its rank. Only ranks are compared. */
@@ -25,7 +24,7 @@ export const taskStateRank = {
 
 export type TaskState = keyof typeof taskStateRank;
 
-/** States a manager may ask for. */
+/** The states that a manager may request. */
 export type DesiredState = 'ready' | 'running' | 'complete' | 'shutdown' | 'remove';
 
 export type TaskStateOwner = 'manager' | 'worker' | 'desired-only';

@@ -1,17 +1,17 @@
-/** How people are told of a service that finds its number of tasks: bounds, figures, the last change, what holds it up. */
+/** Formats the autoscaling state of a service: limits, usage, the last change and what blocks the next. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient, AutoscaleView, ServiceView } from '../../model/api.ts';
 import { scaledResources, targetText, usageText } from '../../model/autoscale.ts';
 import { humanDuration } from './format.ts';
 
-/** A service with what its tasks need, where it scales itself and the leader has looked. */
+/** A service with the leader's autoscaling measurement, if there is one. */
 export interface ScaledView extends ServiceView {
   readonly autoscaling?: AutoscaleView;
 }
 
 type Scaled = Pick<ScaledView, 'spec' | 'autoscaleStatus' | 'autoscaling'>;
 
-/** The services with what only the leader knows of those that scale themselves; it is not asked where there is none. */
+/** Adds the leader's measurements to autoscaled services. Makes no call if there are none. */
 export async function withAutoscaling(
   api: ApiClient,
   services: readonly ServiceView[],
@@ -25,13 +25,13 @@ export async function withAutoscaling(
       return autoscaling === undefined ? service : { ...service, autoscaling };
     });
   } catch (error) {
-    // What is in the state can be told without a leader, and an older one does not know the method.
+    // Services can be listed without a leader, and an older leader lacks the method.
     if (error instanceof SwarmdError) return services;
     throw error;
   }
 }
 
-/** `2 to 10, cpu 43% (target 70%)`; '' where users alone change the number. */
+/** `2 to 10, cpu 43% (target 70%)`; empty without autoscaling. */
 export function autoscaleText({ spec, autoscaling }: Scaled): string {
   const { autoscale, task } = spec;
   if (autoscale === undefined) return '';
@@ -47,12 +47,12 @@ export function autoscaleText({ spec, autoscaling }: Scaled): string {
   return [`${autoscale.min} to ${autoscale.max}`, ...uses].join(', ');
 }
 
-/** What the tasks need, where that is not what there is: so it is, too, as long as nobody knows. */
+/** Mentions the needed replicas if they differ from the current ones. Without measurements they are equal. */
 function otherNumber({ spec: { mode } }: Scaled, needed: number): string {
   return mode.kind === 'replicated' && mode.replicas === needed ? '' : `; its tasks need ${needed}`;
 }
 
-/** What there is to say of autoscaling, by label. */
+/** The autoscaling state as labelled lines. */
 export function autoscaleFacts(service: Scaled, nowMs: number): readonly (readonly [string, string])[] {
   const { autoscaleStatus: last, autoscaling } = service;
   if (service.spec.autoscale === undefined) return [];

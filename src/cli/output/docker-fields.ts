@@ -1,11 +1,11 @@
 /**
- * Members that docker's objects have and ours have elsewhere, so that templates written for `docker … inspect` go on:
- * `{{.Version.Index}}`, `{{.Spec.Mode.Replicated.Replicas}}`, `{{.Description.Engine.EngineVersion}}`. Pure.
+ * Maps Docker's field names to ours, so that templates written for `docker … inspect` keep working:
+ * `{{.Version.Index}}`, `{{.Spec.Mode.Replicated.Replicas}}`, `{{.Description.Engine.EngineVersion}}`.
  */
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** Names docker has for what is a member of the same object here. */
+/** Docker's names, in lower case, for fields of the same object. */
 const ALIASES: Readonly<Record<string, string>> = {
   addr: 'address',
   containerspec: 'container',
@@ -24,7 +24,7 @@ const MODES: Readonly<Record<string, string>> = {
   globaljob: 'global-job',
 };
 
-/** The member that docker calls `name`; undefined when the object has none such. */
+/** The field that Docker calls `name`; undefined if the object has none. */
 export function dockerField(object: object, name: string): unknown {
   const members = object as Members;
   const lower = name.toLowerCase();
@@ -32,7 +32,7 @@ export function dockerField(object: object, name: string): unknown {
   if (alias !== undefined) return members[alias];
   if (Object.hasOwn(MODES, lower)) {
     if (members['kind'] !== MODES[lower]) return undefined;
-    // A mode without settings is there all the same.
+    // A mode without settings must still be truthy.
     return Object.keys(members).length > 1 ? members : true;
   }
   if (lower === 'engine' && Object.hasOwn(members, 'engineVersion')) return members;

@@ -9,7 +9,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
     'Run it on a manager, or name one with --host. `swarmd info` shows the managers this node knows.',
   NO_LEADER:
     'More than half of the managers must be reachable. Start the ones that are down; `swarmd info` shows what this one sees.',
-  OUTCOME_UNKNOWN: 'The change may have been made. Look before you repeat it.',
+  OUTCOME_UNKNOWN: 'The change may have been made. Check before you retry.',
   UNAUTHENTICATED: 'Ask a manager for a fresh token: `swarmd join-token worker`.',
 };
 

@@ -1,4 +1,4 @@
-/** Printing forecasts: what a change would create, move, remove and leave without a place. */
+/** Prints dry runs: the tasks that a change would create, move, remove or leave pending. */
 import type { Forecast, ForecastMove } from '../../model/forecast.ts';
 import type { CliEnv } from '../context.ts';
 import { printLine, printList, type Column, type Row } from './format.ts';
@@ -30,7 +30,7 @@ export function printForecast(cli: CliEnv, forecast: Forecast, format: string | 
   printLine(cli, 'nothing was changed');
 }
 
-/** What a forecast says besides the tasks' places: services that run short, managers that are left. */
+/** A forecast's notes on replica shortages, the quorum and truncation. */
 export function forecastNotes({ shortages, quorum, settled }: Forecast): string[] {
   const notes = shortages.map(
     ({ service, wanted, running }) => `service ${service} would run ${running} of ${wanted} tasks`,
@@ -38,7 +38,7 @@ export function forecastNotes({ shortages, quorum, settled }: Forecast): string[
   if (quorum !== null) {
     const { left, managers, needed, lost } = quorum;
     const outcome = lost
-      ? 'the quorum would be lost: running tasks go on, but nothing could be changed or replaced'
+      ? 'the quorum would be lost: tasks would keep running, but nothing could be changed or replaced'
       : 'the quorum would hold';
     notes.push(`${left} of ${managers} managers would be left, ${needed} are needed: ${outcome}`);
   }

@@ -1,4 +1,4 @@
-/** Printing: tables, `--format`, ids, times and the other small forms every listing shares. */
+/** Output helpers shared by all commands: tables, `--format`, ids, durations and sizes. */
 import { styleText } from 'node:util';
 import { escapeText, escapeValue } from '../../base/control-characters.ts';
 import type { CliEnv, Terminal } from '../context.ts';
@@ -7,16 +7,16 @@ import { renderTemplate, templateFields } from './template.ts';
 /** A row of a listing by field name, such as `{ID: '…', Name: 'web'}`. */
 export type Row = Readonly<Record<string, string | boolean>>;
 
-/** A column: header, the row's field, and what the cell shows where that is more than the field. */
+/** A column: its header, the row's field, and optionally a function that renders the cell. */
 export type Column = readonly [header: string, field: string, cell?: (row: Row) => string];
 
-/** How a listing is asked for. */
+/** The output flags of a listing. */
 export interface ListOptions {
   readonly format?: string | undefined;
   readonly quiet?: boolean | undefined;
 }
 
-/** `cli` with a terminal that escapes the control characters in all text. Commands only ever get this one. */
+/** Wraps the terminal so that control characters in all text are escaped. Commands only ever receive this wrapper. */
 export function withEscapedOutput(cli: CliEnv): CliEnv {
   const { terminal } = cli;
   const escaping = (stream: Terminal['stdout']): Terminal['stdout'] => ({
@@ -42,14 +42,14 @@ export function printError(cli: CliEnv, line: string): void {
   cli.terminal.stderr.write(`${escapeValue(line)}\n`);
 }
 
-/** Prints text that may have several lines. Whoever joins them escapes the values in each. */
+/** Prints multi-line text. The caller must escape the values within each line. */
 export function printErrorLines(cli: CliEnv, text: string): void {
   cli.terminal.stderr.write(`${text}\n`);
 }
 
 type Style = 'bold' | 'green' | 'red' | 'yellow';
 
-/** `text` in colour, where the terminal shows any. To be printed with {@link printRaw}. */
+/** Colors `text` if the terminal supports it. Print the result with {@link printRaw}. */
 export function styled({ terminal }: CliEnv, style: Style, text: string): string {
   return terminal.color ? styleText(style, text, { validateStream: false }) : text;
 }
@@ -74,7 +74,7 @@ function alignColumns(headers: readonly string[], rows: readonly (readonly strin
   return [line(headers), ...rows.map(line)].map((text) => `${text}\n`).join('');
 }
 
-/** Prints a listing as `--format` and `--quiet` ask. `quietField` is what `-q` prints. */
+/** Prints a listing according to `--format` and `--quiet`. `quietField` is what `-q` prints. */
 export function printList(
   cli: CliEnv,
   rows: readonly Row[],
@@ -102,7 +102,10 @@ export function printList(
   }
 }
 
-/** The template's own control characters stay; those of the row are escaped, after `json` so that its output is exact. */
+/**
+ * Renders a row, escaping its values but not the template. With `json` the output is escaped instead, so that it stays
+ * valid.
+ */
 function renderRow(template: string, row: Row): string {
   if (/\bjson\b/.test(template)) return escapeText(renderTemplate(template, row));
   const fields = Object.entries(row).map(([name, value]) => [
@@ -146,7 +149,7 @@ export function shortId(id: string, full = false): string {
   return full ? id : id.slice(0, SHORT_ID_LENGTH);
 }
 
-/** `3 minutes`, `about an hour`: how long, in words. */
+/** Formats a duration: `3 minutes`, `about an hour`. */
 export function humanDuration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   if (seconds < 1) return 'less than a second';
@@ -178,14 +181,14 @@ export function formatBytes(bytes: number): string {
 
 let namesOrder: Intl.Collator | undefined;
 
-/** Names in the order people expect: web.2 before web.10. */
+/** Natural sort order: web.2 before web.10. */
 export function naturalCompare(a: string, b: string): number {
-  // Thousands of names take a tenth of the time that `localeCompare` does.
+  // A cached collator is about ten times as fast as `localeCompare`.
   namesOrder ??= new Intl.Collator('en', { numeric: true });
   return namesOrder.compare(a, b);
 }
 
-/** The short form of an image people read: without `docker.io/`, `library/` and the digest. */
+/** The short form of an image reference: without `docker.io/`, `library/` and the digest. */
 export function familiarImage(image: string): string {
   const withoutDigest = image.split('@')[0] ?? '';
   return withoutDigest.replace(/^docker\.io\//, '').replace(/^library\//, '');

@@ -1,4 +1,4 @@
-/** The settings of a task's main container as labelled lines, for `service inspect --pretty`. Pure. */
+/** Formats the settings of a task's main container for `service inspect --pretty`. */
 import type { ContainerSpec, HealthCheck, Labels, Probe } from '../../model/spec.ts';
 import { formatDuration } from '../../model/quantities.ts';
 

@@ -1,4 +1,4 @@
-/** `inspect --pretty`: objects as indented lines. Pure. */
+/** Formats objects as labelled lines for `inspect --pretty`. */
 import { escapeValue } from '../../base/control-characters.ts';
 import type { NodeView } from '../../model/api.ts';
 import type { Network } from '../../model/objects.ts';
@@ -12,7 +12,7 @@ import { workOf } from './rows.ts';
 import { scheduleFacts } from './schedule.ts';
 
 type Lines = Line[];
-/** Lines that have something to say. */
+/** Lines with a non-empty value. */
 type ToldLines = readonly (readonly [label: string, value: string | number])[];
 
 function told(lines: Lines): ToldLines {
@@ -74,12 +74,12 @@ function timeText(ms: number | undefined): string {
   return ms === undefined ? '' : new Date(ms).toISOString();
 }
 
-/** A service for people. `networks` give the names of those that it uses. */
+/** Formats a service. `networks` is used to resolve network names. */
 export function prettyService(service: ScaledView, networks: readonly Network[], nowMs: number): string {
   return render(serviceLines(service, networks, nowMs));
 }
 
-/** What there is to say of a service, by label. */
+/** A service as labelled lines. */
 export function serviceLines(service: ScaledView, networks: readonly Network[], nowMs: number): ToldLines {
   const { spec } = service;
   const { task, mode } = spec;
@@ -147,13 +147,12 @@ function pluginsText(plugins: NodeView['description']['plugins']): string {
     .join('; ');
 }
 
-/** A node for people. */
 export function prettyNode(node: NodeView): string {
   const warnings = (node.description.warnings ?? []).map((text) => ['Warning:', text] as const);
   return render([...nodeLines(node), ...warnings]);
 }
 
-/** What there is to say of a node, by label. */
+/** A node as labelled lines. */
 export function nodeLines(node: NodeView): ToldLines {
   const { description, status, spec, managerStatus } = node;
   return told([

@@ -1,7 +1,6 @@
 /**
- * How far a service is from what was asked: a pure view over the service, its tasks and the nodes.
- *
- * Invariant: a view is `converged` only when no update is under way and every wanted task runs the current spec.
+ * The progress display of a service, derived from the service, its tasks and the nodes.
+ * A view is `converged` only if no update is in progress and every desired task runs the current spec.
  */
 import type { ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
@@ -11,7 +10,7 @@ import { findCondition, type TaskReason, waitingFor } from '../../model/conditio
 import { serviceConditionsOf } from '../../model/service-conditions.ts';
 import { taskWarnings } from './rows.ts';
 
-/** Slots shown one by one at most; beyond, only the overall line. */
+/** With more slots, only the overall line is shown. */
 export const SLOT_LINES_MAX = 20;
 
 /** A problem as text, with the reason code of the task behind it, if any. */
@@ -29,9 +28,9 @@ export interface ProgressView {
   readonly state: 'progressing' | 'converged' | 'paused' | 'rolled-back' | 'rollback-paused';
   readonly done: number;
   readonly wanted: number;
-  /** `overall progress: …`, then a line a slot. */
+  /** `overall progress: …`, then one line per slot. */
   readonly lines: readonly string[];
-  /** Errors worth telling once, newest last. */
+  /** Errors to print once each, newest last. */
   readonly errors: readonly Problem[];
   /** Why the update was paused or rolled back. */
   readonly interruption: Problem;
@@ -48,7 +47,7 @@ const BAR_STATES = [
   'running',
 ] as const;
 
-/** `[=====>   ]`, further right the nearer the task is to running. */
+/** A progress bar such as `[=====>   ]`, which is full when the task runs. */
 function bar(state: Task['status']['state']): string {
   const reached = BAR_STATES.filter((step) => taskStateRank[step] <= taskStateRank[state]).length;
   const width = BAR_STATES.length;
@@ -57,7 +56,7 @@ function bar(state: Task['status']['state']): string {
 
 interface Slot {
   readonly name: string;
-  /** The task that should run, newest first. */
+  /** The slot's newest task that should run, or else one that completed for good. */
   readonly current: Task | undefined;
   readonly lastFailed: Task | undefined;
 }
@@ -116,8 +115,8 @@ function updateOutcome(service: ServiceView): ProgressView['state'] | null {
 }
 
 /**
- * Running, wanted, and made from what the service asks now (where it may run does not matter). One that completed and
- * is not to be started again has done its work, too: a migration that a stack runs once.
+ * Whether the task runs the current spec (ignoring placement). A task that completed and is not restarted, such as a
+ * one-time migration, counts too.
  */
 function isDone(service: ServiceView, task: Task): boolean {
   const isOver = task.status.state === 'complete' && task.finished === true;

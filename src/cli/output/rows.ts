@@ -1,4 +1,4 @@
-/** Rows of the listings: objects as the texts their columns show. Pure. */
+/** Converts objects to the rows of listings. */
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import { hostAndPort } from '../../model/network/port-addresses.ts';
@@ -18,13 +18,13 @@ export const serviceColumns: readonly Column[] = [
   ['PORTS', 'Ports'],
 ];
 
-/** Shown where a service of the list has a schedule. */
+/** Shown if any listed service has a schedule. */
 export const scheduleColumns: readonly Column[] = [
   ['LAST RUN', 'LastRun'],
   ['NEXT RUN', 'NextRun'],
 ];
 
-/** Shown where a service of the list finds its number of tasks itself. */
+/** Shown if any listed service is autoscaled. */
 export const autoscaleColumns: readonly Column[] = [['AUTOSCALE', 'Autoscale']];
 
 export const taskColumns: readonly Column[] = [
@@ -106,7 +106,7 @@ export interface TaskRowOptions {
   readonly nowMs: number;
 }
 
-/** `web.1`, or `web.NODE` for a global service. The first task of a job has slot 0, and no node before it finds one. */
+/** `web.1`, or `web.NODE` for a global service. A job's first task has slot 0, and no node until it is scheduled. */
 export function taskName(task: Task): string {
   return `${task.serviceAnnotations.name}.${task.slot > 0 ? task.slot : task.nodeId || task.slot}`;
 }

@@ -1,11 +1,11 @@
-/** Schedules in words: the last run, the next one, and those that were left out. Pure. */
+/** Formats a job's schedule and its last, next and skipped runs. */
 import type { ServiceView } from '../../model/api.ts';
 import type { JobRun, ScheduleStatus, Service } from '../../model/objects.ts';
 import type { ScheduleConfig } from '../../model/spec.ts';
 import { formatDuration } from '../../model/quantities.ts';
 import { humanDuration } from './format.ts';
 
-/** Time between the moment a run is due and its start that needs no explanation, milliseconds. */
+/** A run that starts within this time of being due is not reported as late. */
 const PROMPT_MS = 10_000;
 
 type Scheduled = Pick<Service, 'spec' | 'scheduleStatus'>;
@@ -21,7 +21,9 @@ export function lastRunText({ scheduleStatus, taskCounts }: Counted, nowMs: numb
     : `${outcome} ${humanDuration(nowMs - endedAt)} ago`;
 }
 
-/** `in 3 hours`, `due for 2 minutes` (no manager that knows schedules leads), `suspended`; '' without a schedule. */
+/**
+ * `in 3 hours`, `due for 2 minutes` (there is no leader that supports schedules), `suspended`; '' without a schedule.
+ */
 export function nextRunText({ spec, scheduleStatus }: Scheduled, nowMs: number): string {
   if (spec.schedule?.suspended === true) return 'suspended';
   const { nextAt } = scheduleStatus ?? {};
@@ -33,16 +35,18 @@ export function nextRunText({ spec, scheduleStatus }: Scheduled, nowMs: number):
 /** `0 3 * * * in Europe/Paris`, with what differs from the defaults. */
 export function scheduleText({ cron, timeZone, whenRunning, startDeadlineMs }: ScheduleConfig): string {
   const deadline = startDeadlineMs === undefined ? '' : `, at most ${formatDuration(startDeadlineMs)} late`;
-  return `${cron} in ${timeZone}${whenRunning === 'replace' ? ', replacing a run that goes on' : ''}${deadline}`;
+  return `${cron} in ${timeZone}${whenRunning === 'replace' ? ', replacing a run in progress' : ''}${deadline}`;
 }
 
-/** A time by the clocks of the schedule's zone: `2027-01-15 03:00 Europe/Paris`. */
+/** Formats a time in the schedule's zone: `2027-01-15 03:00 Europe/Paris`. */
 export function zonedTime(atMs: number, timeZone: string): string {
   const clock = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'short' });
   return `${clock.format(atMs)} ${timeZone}`;
 }
 
-/** When a job with a schedule, or one that just lost it, runs next; null: it runs as it is changed, as jobs do. */
+/**
+ * When a job that has or had a schedule runs next. Null for any other service, which starts as soon as it is changed.
+ */
 export function dueText({ spec, scheduleStatus }: Scheduled): string | null {
   const { schedule } = spec;
   if (schedule === undefined) return scheduleStatus === undefined ? null : 'runs at its next update';
@@ -50,7 +54,7 @@ export function dueText({ spec, scheduleStatus }: Scheduled): string | null {
   return nextAt === undefined ? 'is suspended' : `runs next at ${zonedTime(nextAt, schedule.timeZone)}`;
 }
 
-/** What there is to say of a schedule, by label: how the last and the next run stand, why runs were left out or late. */
+/** A schedule as labelled lines, including why runs were skipped or late. */
 export function scheduleFacts(service: Counted, nowMs: number): readonly (readonly [string, string])[] {
   const { spec, scheduleStatus } = service;
   const { schedule } = spec;
@@ -63,12 +67,12 @@ export function scheduleFacts(service: Counted, nowMs: number): readonly (readon
   return [
     ['Schedule:', scheduleText(schedule)],
     ['Last run:', last],
-    ...(leftOut === undefined ? [] : [['Left out:', leftOutText(leftOut, at)] as const]),
+    ...(leftOut === undefined ? [] : [['Skipped:', leftOutText(leftOut, at)] as const]),
     ['Next run:', `${nextRunText(service, nowMs)}${next}`],
   ];
 }
 
-/** What helps a job whose runs are left out because the last one does not end; null: nothing needs help. */
+/** Advice for a job whose runs are skipped because the last one does not finish; otherwise null. */
 export function scheduleHelp({ scheduleStatus }: Scheduled): string | null {
   const { lastRun, leftOut } = scheduleStatus ?? {};
   if (leftOut?.reason !== 'running' || lastRun?.endedAt !== undefined) return null;
@@ -80,13 +84,13 @@ function leftOutText(
   at: (ms: number) => string,
 ): string {
   const why =
-    reason === 'running' ? 'the one before it went on' : 'no manager led before its deadline was over';
+    reason === 'running' ? 'the previous run was still in progress' : 'there was no leader before its deadline';
   return `the run due at ${at(dueAt)}, because ${why}`;
 }
 
 function startText({ dueAt, startedAt }: JobRun, at: (ms: number) => string): string {
-  if (dueAt === undefined) return `asked for at ${at(startedAt)}`;
+  if (dueAt === undefined) return `started manually at ${at(startedAt)}`;
   const lateMs = startedAt - dueAt;
-  const late = lateMs < PROMPT_MS ? '' : `; it began ${humanDuration(lateMs)} late, as no manager led before`;
+  const late = lateMs < PROMPT_MS ? '' : `; it began ${humanDuration(lateMs)} late, because there was no leader`;
   return `due at ${at(dueAt)}${late}`;
 }

@@ -1,4 +1,4 @@
-/** Templates people pass to `--format`: the subset of Go's that src/base/template.ts runs, over docker's field names. */
+/** `--format` templates: the subset of Go templates in src/base/template.ts, with Docker's field names. */
 import { SwarmdError } from '../../base/errors.ts';
 import { parseTemplate, templateTokens } from '../../base/template-parse.ts';
 import { runTemplate } from '../../base/template.ts';
@@ -8,7 +8,7 @@ function templateError(template: string, why: string): SwarmdError {
   return new SwarmdError('INVALID_ARGUMENT', `the template "${template}" cannot be used: ${why}`);
 }
 
-/** Fills `template` in with `data`. Throws SwarmdError INVALID_ARGUMENT for a malformed template or an unknown field. */
+/** Renders `template` with `data`. Throws INVALID_ARGUMENT for a malformed template or an unknown field. */
 export function renderTemplate(template: string, data: unknown): string {
   const unescaped = template.replaceAll('\\t', '\t').replaceAll('\\n', '\n');
   const parsed = parseTemplate(unescaped);
@@ -24,7 +24,7 @@ export function renderTemplate(template: string, data: unknown): string {
       if (found !== undefined) return (value as Record<string, unknown>)[found];
       const docker = dockerField(value, name);
       if (docker !== undefined) return docker;
-      // A listing's fields are all there, so that a missing one is a typing mistake.
+      // A listing's row has no optional fields, so an unknown one is a typo.
       const known = value === data && Object.values(value).every((member) => typeof member !== 'object');
       return known ? fail(`there is no field "${name}"; known: ${Object.keys(value).join(', ')}`) : undefined;
     },

@@ -1,14 +1,13 @@
 /**
- * How the pages talk to the command that serves them.
- *
- * Data owned: the token. It came with the address, behind the `#`, which browsers send to nobody; kept for this address, it
- * lets further tabs and reloads work.
+ * The browser's client for the dashboard server.
+ * The token arrives in the URL fragment, which browsers never send. It is kept in `localStorage`, so that reloads and
+ * other tabs work.
  */
 import type { LogPiece, Page, Plan, ActionRequest } from '../views.ts';
 
 const TOKEN = 'token';
 
-/** Takes the token out of the address, where it would be copied and seen. */
+/** Moves the token from the URL, where it could be seen and copied, to `localStorage`. */
 export function takeToken(): void {
   const [, token] = /^#token=(\w+)$/.exec(location.hash) ?? [];
   if (token === undefined) return;
@@ -17,12 +16,12 @@ export function takeToken(): void {
 }
 
 async function ask(path: string, init: RequestInit): Promise<Response> {
-  // Read each time: another tab may have been opened with the token of a newer start.
+  // Read on every request: another tab may have stored the token of a restarted server.
   const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN) ?? ''}` };
   const answer = await fetch(path, { ...init, headers }).catch((error: unknown) => {
     if (init.signal?.aborted === true) throw error;
     throw new Error(
-      '"swarmd dashboard" does not answer. Start it again, and open the address that it prints.',
+      '"swarmd dashboard" is not responding. Start it again, and open the address that it prints.',
     );
   });
   if (answer.ok) return answer;
@@ -30,13 +29,13 @@ async function ask(path: string, init: RequestInit): Promise<Response> {
   throw new Error(message);
 }
 
-/** A page, or null when nothing is new since `seen`. */
+/** Fetches a page; null if nothing changed since `seen`. */
 export async function readPage<T>(path: string, seen: string, signal: AbortSignal): Promise<Page<T> | null> {
   const answer = await ask(`/api/${path}?seen=${encodeURIComponent(seen)}`, { signal });
   return answer.status === 204 ? null : ((await answer.json()) as Page<T>);
 }
 
-/** What `wish` would do. */
+/** Previews the effects of an action. */
 export async function planAction(wish: ActionRequest): Promise<Plan> {
   return (await (await sendWish('plan', wish)).json()) as Plan;
 }
@@ -49,7 +48,7 @@ function sendWish(path: string, wish: ActionRequest): Promise<Response> {
   return ask(`/api/wish/${path}`, { method: 'POST', body: JSON.stringify(wish) });
 }
 
-/** The output of a service, until `signal` aborts. */
+/** Streams a service's logs until `signal` aborts. */
 export async function* readLog(service: string, signal: AbortSignal): AsyncGenerator<LogPiece> {
   const { body } = await ask(`/api/logs/${service}`, { signal });
   let rest = '';

@@ -1,21 +1,21 @@
-/** The question before something is changed: says what would happen, and waits for a yes. */
+/** The confirmation dialog: previews the effects of an action before it is applied. */
 import { h, type JSX, type TargetedEvent } from 'preact';
 import type { ActionOffer, Plan, ActionRequest } from '../views.ts';
 import { applyAction, planAction } from './api.ts';
 
-/** A question that is open. */
+/** The state of an open dialog. */
 export interface Confirmation {
   readonly offer: ActionOffer;
   readonly wish: ActionRequest;
-  /** Null until it is known, and while something is made. */
+  /** Null while the preview is loading or the action is being applied. */
   readonly plan: Plan | null;
   readonly problem: string;
 }
 
-/** Changes the question on the page; null closes it. */
+/** Updates the dialog; null closes it. */
 type Ask = (question: Confirmation | null) => void;
 
-/** Opens the question for what is offered about the service or node `id`. */
+/** Opens the dialog for an action on the service or node `id`. */
 export function open(offer: ActionOffer, id: string, ask: Ask): void {
   const { kind, count } = offer;
   think(
@@ -24,7 +24,7 @@ export function open(offer: ActionOffer, id: string, ask: Ask): void {
   );
 }
 
-/** The number of the last question thought about: answers to earlier ones come too late. */
+/** The sequence number of the latest preview request. Responses to earlier ones are dropped. */
 let latest = 0;
 
 function think(question: Confirmation, ask: Ask): void {

@@ -3,7 +3,7 @@ import { type ComponentChildren, h, type JSX, type TargetedEvent } from 'preact'
 import type { ActionOffer, Fact, NodePage, NodeVerdict, ServicePage, Severity } from '../views.ts';
 import { findingList, linkTo, mark, section, table, taskTable } from './parts.ts';
 
-/** Output as it is kept by the page: one line, and whose it is. */
+/** One log line and the task it came from. */
 export interface LogLine {
   readonly id: number;
   readonly from: string;
@@ -93,7 +93,7 @@ function verdictTable(verdicts: readonly NodeVerdict[]): JSX.Element {
   );
 }
 
-/** New lines are followed while the end is in sight. */
+/** Scrolls to new lines unless the user has scrolled up. */
 function logView(log: readonly LogLine[]): JSX.Element {
   if (log.length === 0) return h('p', null, 'Nothing was printed yet.');
   const follow = (element: HTMLElement | null): void => {

@@ -1,7 +1,6 @@
 /**
- * The dashboard in the browser: follows the address, asks for its page again while somebody looks, and draws it.
- *
- * Data owned: what is shown. Invariant: everything drawn follows from it; texts of the cluster become text nodes only.
+ * The browser entry point: routes by URL fragment, polls the page's data while it is visible, and renders it.
+ * Rendering depends only on one state object. Text from the cluster is only ever inserted as text nodes.
  */
 import { h, type JSX, render } from 'preact';
 import type { ActionOffer, NodePage, Overview, ServicePage } from '../views.ts';
@@ -10,9 +9,8 @@ import { type LogLine, nodePage, servicePage } from './details.ts';
 import { type Choice, overviewPage, verdict } from './overview.ts';
 import { readLog, readPage, takeToken } from './api.ts';
 
-/** Time between two questions whether anything is new, milliseconds. */
 const ASK_MS = 2_000;
-/** Lines of output that are kept. */
+/** Limit on the log lines that are kept. */
 const LINES = 1_000;
 
 type Place =
@@ -21,10 +19,10 @@ type Place =
 
 interface Shown {
   readonly place: Place;
-  /** Null until it was read. */
+  /** Null until it is loaded. */
   readonly page: Overview | ServicePage | NodePage | null;
   readonly seen: string;
-  /** Why what is shown may be old. */
+  /** The last polling error; the page may then be stale. */
   readonly problem: string;
   readonly choice: Choice;
   readonly log: readonly LogLine[];
@@ -32,10 +30,10 @@ interface Shown {
 }
 
 let shown: Shown = fresh(placeOf(location.hash));
-/** Ends what is asked for the page that was left. */
+/** Aborts the current page's requests on navigation. */
 let visit = new AbortController();
 let isDrawing = false;
-/** The next page drawn is another one: who cannot see it is taken to its title. */
+/** Set on navigation: the next render focuses the heading, for screen readers. */
 let hasMoved = false;
 
 function placeOf(hash: string): Place {
@@ -44,7 +42,7 @@ function placeOf(hash: string): Place {
   return { kind: 'overview', stack: kind === 'stack' ? nameIn(id) : null };
 }
 
-/** A name as it was before it became part of an address; what somebody typed may be none. */
+/** Decodes a URL component; returns it unchanged if it is malformed. */
 function nameIn(text: string): string {
   try {
     return decodeURIComponent(text);
@@ -114,7 +112,7 @@ function content(
   }
 }
 
-/** Shows what is asked before something is changed, until the page is left; once that is settled, what became of it. */
+/** Returns the dialog's update function, valid until navigation. Closing the dialog refreshes the page. */
 function asker(): (question: Confirmation | null) => void {
   const { signal } = visit;
   return (question) => {
@@ -132,7 +130,7 @@ function titleOf({ place, page }: Shown): string {
     : `${place.stack} – swarmd`;
 }
 
-/** Asks for the page again and again while it is in sight. */
+/** Polls the page while it is visible. */
 async function follow({ signal }: AbortController): Promise<void> {
   while (!signal.aborted) {
     if (!document.hidden) await refresh(signal);
@@ -154,7 +152,7 @@ async function refresh(signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Until it is time to ask again: sooner when the page comes into sight. */
+/** Waits for the next poll, or until the page's visibility changes. */
 function pause(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) {
@@ -173,7 +171,7 @@ function pause(signal: AbortSignal): Promise<void> {
   });
 }
 
-/** Reads the output of a service while somebody looks; from its last lines on each time the page comes into sight. */
+/** Follows a service's logs while the page is visible, restarting from the tail each time it becomes visible. */
 async function followLog(service: string, { signal }: AbortController): Promise<void> {
   while (!signal.aborted) {
     const hidden = new AbortController();
@@ -193,7 +191,7 @@ function aborted(signal: AbortSignal): Promise<void> {
   });
 }
 
-/** Whether the output was read to its end. */
+/** Shows the log stream. Returns true if it ended without an error. */
 async function showLog(service: string, signal: AbortSignal): Promise<boolean> {
   let log: readonly LogLine[] = [];
   let count = 0;
@@ -202,13 +200,13 @@ async function showLog(service: string, signal: AbortSignal): Promise<boolean> {
       const added = lines.map(({ atMs, isError, text }): LogLine => {
         return { id: count++, from, atMs: atMs || Date.now(), isError, text };
       });
-      // Each task begins with its last lines.
+      // Each task starts with its own tail, so lines arrive out of order.
       log = [...log, ...added].toSorted((a, b) => a.atMs - b.atMs).slice(-LINES);
       show({ log });
     }
     return true;
   } catch {
-    // The page itself tells why nothing can be read.
+    // Polling the page reports the error.
     return false;
   }
 }
@@ -217,7 +215,7 @@ function go(): void {
   visit.abort();
   visit = new AbortController();
   const place = placeOf(location.hash);
-  // The first page and those of stacks are made of the same answer.
+  // The overview and the stack pages share one response.
   const isSame = place.kind === 'overview' && shown.place.kind === 'overview';
   show({ ...fresh(place), ...(isSame ? { page: shown.page, seen: shown.seen } : {}) });
   scrollTo(0, 0);
@@ -227,7 +225,7 @@ function go(): void {
 
 takeToken();
 addEventListener('hashchange', () => {
-  // A new address that is opened in an old tab loads no page.
+  // Opening a URL with a new token in an existing tab does not reload the page.
   takeToken();
   hasMoved = true;
   go();

@@ -1,14 +1,14 @@
-/** The first page: whether everything is all right, what is not, and what there is. */
+/** The overview page: overall health, findings, nodes, stacks and services. */
 import { type ComponentChildren, h, type JSX } from 'preact';
 import type { NodeRow, Overview, ServiceRow } from '../views.ts';
 import { findingList, linkTo, mark, section, table } from './parts.ts';
 
-/** Rows shown before somebody asks for all. */
+/** Service rows shown until the user expands the list. */
 const ROWS = 100;
 
-/** What the user chose to see. */
+/** The user's filter for the service list. */
 export interface Choice {
-  /** Words that a service's row must have. */
+  /** Words that a service's row must contain. */
   readonly filter: string;
   readonly all: boolean;
 }
@@ -42,7 +42,7 @@ export function overviewPage({ page, stack, choice, choose }: OverviewProps): JS
   );
 }
 
-/** The answer to "is everything all right?" */
+/** The headline that summarizes the findings. */
 export function verdict(findings: Overview['findings']): string {
   const count = (tone: string): number => findings.filter((finding) => finding.tone === tone).length;
   const [broken, troubled] = [count('broken'), count('troubled')];
@@ -52,8 +52,8 @@ export function verdict(findings: Overview['findings']): string {
   return [
     ...things(broken, 'thing is broken', 'things are broken'),
     ...(broken > 0
-      ? things(troubled, 'needs a look', 'need a look')
-      : things(troubled, 'thing needs a look', 'things need a look')),
+      ? things(troubled, 'needs attention', 'need attention')
+      : things(troubled, 'thing needs attention', 'things need attention')),
   ].join(', ');
 }
 
@@ -131,7 +131,7 @@ function serviceSection(
           null,
           'No service yet. ',
           h('code', null, 'swarmd service create --help'),
-          ' shows how to make one.',
+          ' shows how to create one.',
         )
       : matching.length === 0
         ? h('p', null, 'No service matches.')

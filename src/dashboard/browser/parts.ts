@@ -1,18 +1,18 @@
-/** Pieces that several pages are made of. */
+/** Components shared by several pages. */
 import { type ComponentChildren, h, type JSX } from 'preact';
 import type { Finding, Subject, TaskRow, Severity } from '../views.ts';
 
-/** Subjects of one finding that are named. */
+/** Limit on the subjects that a finding names. */
 const NAMED = 8;
 
 const toneWords: Readonly<Record<Severity, string>> = {
   broken: 'Broken',
   troubled: 'In trouble',
-  notice: 'To know',
+  notice: 'Notice',
   fine: 'Fine',
 };
 
-/** A mark whose shape and colour say how bad something is; a screen reader says it in words. */
+/** A severity icon, distinguished by shape and color, with a label for screen readers. */
 export function mark(tone: Severity): JSX.Element {
   return h('span', { class: `mark ${tone}`, role: 'img', 'aria-label': toneWords[tone] });
 }
@@ -34,10 +34,10 @@ export function section(
   );
 }
 
-/** A column: its title, and what a row shows there. */
+/** A table column: its title and how to render a cell. */
 export interface Column<Row> {
   readonly title: string;
-  /** `tight`: on one line; `low`: that, and left out on narrow screens. */
+  /** `tight`: never wraps. `low`: hidden on narrow screens. */
   readonly kind?: 'tight' | 'tight low';
   readonly cell: (row: Row) => ComponentChildren;
 }
@@ -73,7 +73,6 @@ export function table<Row extends object>(
   );
 }
 
-/** What is wrong, and what helps. */
 export function findingList(findings: readonly Finding[], isOwnPage = false): JSX.Element | null {
   if (findings.length === 0) return null;
   return h(
@@ -109,7 +108,7 @@ export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** Tasks, with their service or without. */
+/** A table of tasks that links to either their service or their node. */
 export function taskTable(label: string, tasks: readonly TaskRow[], withService: boolean): JSX.Element {
   const hasReasons = tasks.some((task) => task.reason !== '');
   return table(

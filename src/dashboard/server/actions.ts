@@ -1,7 +1,6 @@
 /**
- * What can be done from the dashboard: each wish is told first in all that it would do, and made as it was told.
- *
- * Invariant: what somebody else changed in between is not overwritten: the wish is refused, and can be told anew.
+ * Dashboard actions. Each is previewed first, then applied exactly as previewed.
+ * If the service changed in between, the action is rejected instead of overwriting that change.
  */
 import { assertNever } from '../../base/assert.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -13,10 +12,10 @@ import { retryOnConflict, requireSameSpec } from '../../cli/connection/conflict-
 import { workOf } from '../../cli/output/rows.ts';
 import { type ActionKind, actionKinds, type Plan, type ActionRequest } from '../views.ts';
 
-/** Tasks of a forecast that are told one by one. */
+/** Limit on the task moves that a preview lists. */
 const MOVES = 8;
 
-/** A wish from outside. INVALID_ARGUMENT for anything else. */
+/** Parses an untrusted action request. Throws INVALID_ARGUMENT if it is malformed. */
 export function readAction(text: string): ActionRequest {
   const wish = parseJson(text) as Partial<ActionRequest> | null;
   const isWish =
@@ -25,10 +24,10 @@ export function readAction(text: string): ActionRequest {
     typeof wish?.id === 'string' &&
     ['number', 'undefined'].includes(typeof wish.specVersion) &&
     ['boolean', 'undefined'].includes(typeof wish.endsRun);
-  if (!isWish) throw new SwarmdError('INVALID_ARGUMENT', 'this is nothing that the dashboard can do');
+  if (!isWish) throw new SwarmdError('INVALID_ARGUMENT', 'invalid action');
   const { count = 0 } = wish;
   if (!Number.isSafeInteger(count) || count < 0)
-    throw new SwarmdError('INVALID_ARGUMENT', 'the number of tasks is a whole number, 0 or more');
+    throw new SwarmdError('INVALID_ARGUMENT', 'invalid number of tasks: must be a non-negative integer');
   return wish as ActionRequest;
 }
 
@@ -40,7 +39,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** What a wish would do. Nothing is changed. */
+/** Previews the effects of an action without changing anything. */
 export async function planAction(api: ApiClient, wish: ActionRequest, signal: AbortSignal): Promise<Plan> {
   const { kind, id } = wish;
   if (kind === 'drain' || kind === 'activate') return await planNode(api, kind, id, signal);
@@ -60,7 +59,7 @@ export async function planAction(api: ApiClient, wish: ActionRequest, signal: Ab
   if (kind === 'run') {
     const endsRun = hasRun(service);
     const effects = [
-      endsRun ? 'The last run goes on. It is ended, and another one begins.' : 'A run begins now.',
+      endsRun ? 'The last run is still in progress. It is stopped, and a new one starts.' : 'A run begins now.',
       ...(service.spec.schedule === undefined ? [] : ['Its schedule stays as it is.']),
     ];
     return plan(`Run ${name} now`, 'Run', effects, { endsRun });
@@ -70,7 +69,7 @@ export async function planAction(api: ApiClient, wish: ActionRequest, signal: Ab
   const effects = effectsOf(forecast, (move) => move.service === name);
   switch (kind) {
     case 'scale': {
-      const after = spec.autoscale === undefined ? [] : ['It goes on from there to find its number itself.'];
+      const after = spec.autoscale === undefined ? [] : ['Autoscaling continues from there.'];
       return plan(`Scale ${name}`, `Scale to ${wish.count ?? 0}`, [...effects, ...after]);
     }
     case 'restart':
@@ -94,7 +93,7 @@ function hasRun({ scheduleStatus, taskCounts }: ServiceView): boolean {
   return scheduleStatus.lastRun !== undefined && scheduleStatus.lastRun.endedAt === undefined;
 }
 
-/** The spec of a service that a wish asks for. */
+/** The service spec that an action results in. */
 function wantedSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }: ActionRequest): ServiceSpec {
   if (kind === 'rollback') return previousSpec ?? spec;
   if (kind === 'scale') {
@@ -124,7 +123,7 @@ async function planNode(
   return { title: `Drain ${description.hostname}`, confirm: 'Drain', effects, wish };
 }
 
-/** Makes a wish as it was planned. */
+/** Applies a previewed action. */
 export async function applyAction(api: ApiClient, wish: ActionRequest, signal: AbortSignal): Promise<void> {
   const { kind, id, specVersion = -1, endsRun = false } = wish;
   if (kind === 'drain' || kind === 'activate') {
@@ -137,7 +136,7 @@ export async function applyAction(api: ApiClient, wish: ActionRequest, signal: A
   }
   await retryOnConflict(async () => {
     const service = await api.call('service.inspect', { ref: id }, { signal });
-    requireSameSpec(service.spec.name, { specVersion }, service, 'close this and look again');
+    requireSameSpec(service.spec.name, { specVersion }, service, 'close this dialog and try again');
     const latest = { ref: id, version: service.meta.version };
     if (kind === 'run') await api.call('service.run', { ref: id, replace: endsRun }, { signal });
     else if (kind === 'rollback') await api.call('service.rollback', latest, { signal });
@@ -145,7 +144,7 @@ export async function applyAction(api: ApiClient, wish: ActionRequest, signal: A
   });
 }
 
-/** A forecast in sentences: of the moves that `isMeant` takes, and not of what would happen anyway. */
+/** Describes a forecast in sentences. `isMeant` selects the action's own moves from those that would happen anyway. */
 function effectsOf(forecast: Forecast, isMeant: (move: ForecastMove) => boolean): string[] {
   const moves = forecast.moves.filter(isMeant);
   const services = new Set(moves.map((move) => move.service));
@@ -171,7 +170,7 @@ function moveText({ kind, name, from, to, reason }: ForecastMove): string {
     case 'remove':
       return `${name} stops on ${from}.`;
     case 'pending':
-      return `${name} finds no place: ${reason}.`;
+      return `${name} cannot be scheduled: ${reason}.`;
     default:
       return assertNever(kind);
   }

@@ -1,7 +1,6 @@
 /**
- * The files that the browser loads: the page, its style, its code without types, and the library that draws it.
- *
- * Invariant: they are the same for everybody and hold nothing of the cluster, so they need no token.
+ * Static assets: the page, its style, its scripts with types stripped, and Preact.
+ * They contain no cluster data, so they are served without a token.
  */
 import { stripTypeScriptTypes } from 'node:module';
 import { readBrowserModule, readProgramFile } from '../../system/program.ts';
@@ -14,7 +13,7 @@ export interface Asset {
 const LIBRARY = '/preact.mjs';
 const SCRIPT = 'text/javascript; charset=utf-8';
 
-/** Files of the folder `browser`, by path. */
+/** Files in `browser/`, by URL path. */
 const files: Readonly<Record<string, readonly [file: string, type: string]>> = {
   '/': ['index.html', 'text/html; charset=utf-8'],
   '/style.css': ['style.css', 'text/css; charset=utf-8'],
@@ -29,7 +28,7 @@ export function readAsset(path: string): Asset | null {
   const [, module] = /^\/([a-z-]+\.ts)$/.exec(path) ?? [];
   if (module === undefined) return null;
   try {
-    // A browser knows no packages: it is told the address of the one there is.
+    // Browsers do not resolve package names, so rewrite the one such import to a URL.
     const code = withoutTypes(readFile(module)).replaceAll(/\bfrom 'preact'/g, `from '${LIBRARY}'`);
     return { type: SCRIPT, body: code };
   } catch (error) {
@@ -42,7 +41,7 @@ function readFile(name: string): string {
   return readProgramFile(`src/dashboard/browser/${name}`);
 }
 
-/** Node warns that the function may change: that is for us to know, not for users. */
+/** Strips types, suppressing Node's warning that this API is experimental. */
 function withoutTypes(source: string): string {
   const { emitWarning } = process;
   process.emitWarning = () => {};

@@ -1,17 +1,16 @@
 /**
- * What the dashboard knows of the cluster, and when to ask again.
+ * Caches the lists of nodes, services and tasks for all of the dashboard's viewers.
  *
- * Data owned: the last lists of nodes, services and tasks. Invariants: they are asked for only when the manager's log went
- * on, once for all who look, and never more than a tenth of the time: a large cluster that changes all the time is seen
- * a little late rather than slowed down.
+ * They are read again when the manager's applied index advances, with a duty cycle of at most 10%: a large, busy
+ * cluster is shown slightly late rather than slowed down.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
 import type { ClusterLists } from './findings.ts';
 
-/** Texts such as "3 minutes ago" are made anew this often, milliseconds. */
+/** Refresh interval for what depends on time: service conditions, and texts such as "3 minutes ago". */
 export const REWORD_MS = 10_000;
-/** Rest after the lists were read, as a multiple of the time that took. */
+/** The pause after a read, as a multiple of its duration. */
 const REST = 9;
 
 interface Copy {
@@ -25,7 +24,7 @@ interface Copy {
 export class ClusterCache {
   readonly #api: ApiClient;
   readonly #clock: Clock;
-  /** Ends with the dashboard: several pages may wait for the same answer. */
+  /** The dashboard's own signal, not a request's: several requests may share one read. */
   readonly #signal: AbortSignal;
   #copy: Copy | null = null;
   #reading: Promise<Copy> | null = null;
@@ -36,12 +35,12 @@ export class ClusterCache {
     this.#signal = signal;
   }
 
-  /** A text that changes when the cluster did, or what is told of it by the clock. Cheap. */
+  /** A cheap version string that changes with the applied index and every {@link REWORD_MS}. */
   async moment(): Promise<string> {
     return `${await this.#index()}.${this.#period()}`;
   }
 
-  /** The lists, and the moment they are of. */
+  /** The lists and their version string. */
   async lists(): Promise<{ readonly seen: string; readonly lists: ClusterLists }> {
     this.#reading ??= this.#read().finally(() => {
       this.#reading = null;
@@ -62,7 +61,7 @@ export class ClusterCache {
   async #read(): Promise<Copy> {
     const begunMs = this.#clock.monotonicMs();
     if (this.#copy !== null && begunMs < this.#copy.restUntilMs) return this.#copy;
-    // Asked for first: the lists are at least as new.
+    // Read first, so that the lists are at least as new.
     const index = await this.#index();
     const period = this.#period();
     const known = index === this.#copy?.index ? this.#copy : null;

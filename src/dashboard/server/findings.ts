@@ -1,8 +1,4 @@
-/**
- * What is wrong with a cluster, worst first. Pure.
- *
- * Invariant: the same trouble of many is one finding, so that a page of them says what is to be done.
- */
+/** Derives a cluster's problems, worst first. The same problem on many subjects is merged into one finding. */
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ScaledView } from '../../cli/output/autoscale.ts';
@@ -24,7 +20,7 @@ export function compareSeverities(a: Severity, b: Severity): number {
   return toneRank[a] - toneRank[b];
 }
 
-/** Every service with its judgement. */
+/** The health of every service. */
 export function assessServices(
   { services, tasks }: ClusterLists,
   nowMs: number,
@@ -35,7 +31,7 @@ export function assessServices(
   );
 }
 
-/** What to tell, worst first: of the managers, the nodes and the services. */
+/** The findings about managers, nodes and services, worst first. */
 export function findingsOf(
   nodes: readonly NodeView[],
   judgements: ReadonlyMap<ServiceView, ServiceHealth>,
@@ -55,7 +51,7 @@ export function grouped(findings: readonly Finding[]): Finding[] {
   );
 }
 
-/** How many it is about; what is about the cluster is about all. */
+/** The number of subjects; a cluster-wide finding counts as infinite. */
 function reach({ subjects }: Finding): number {
   return subjects.length === 0 ? Infinity : subjects.length;
 }
@@ -78,25 +74,25 @@ function together(findings: readonly Finding[]): Finding[] {
   });
 }
 
-/** Whether the managers can lose another one and still decide. */
+/** Reports if losing one more manager would lose the quorum. */
 function managerFindings(nodes: readonly NodeView[]): Finding[] {
   const managers = nodes.filter((node) => node.managerStatus !== undefined);
   const reachable = managers.filter((node) => node.managerStatus?.reachable === true).length;
   const needed = Math.floor(managers.length / 2) + 1;
-  const lack = 'without a majority of managers tasks go on, but nothing can be changed or replaced';
+  const lack = 'without a majority of managers tasks keep running, but nothing can be changed or replaced';
   if (managers.length > 1 && reachable <= needed) {
     const isSmall = reachable === managers.length;
     return [
       {
         tone: isSmall ? 'notice' : 'troubled',
         subjects: [],
-        what: `No manager may fail now: ${reachable} of ${managers.length} answer, and ${needed} are needed`,
+        what: `No manager may fail now: ${reachable} of ${managers.length} are reachable, and ${needed} are needed`,
         why: lack,
         help: isSmall ? 'make another node a manager' : 'bring the others back, or replace them',
       },
     ];
   }
-  // A cluster of one or two machines has no choice.
+  // A cluster of one or two nodes cannot have three managers.
   if (managers.length !== 1 || nodes.length < 3) return [];
   const what = 'There is one manager only';
   return [{ tone: 'notice', subjects: [], what, why: lack, help: 'make two more nodes managers' }];
@@ -106,7 +102,7 @@ export function nodeSubject({ id, description }: NodeView): Subject {
   return { kind: 'node', id, name: description.hostname };
 }
 
-/** What is wrong with a node, or was asked of it. */
+/** A node's problems, and its availability if that is not `active`. */
 export function nodeFindings(node: NodeView): Finding[] {
   const { status, spec, description } = node;
   const subjects = [nodeSubject(node)];
@@ -121,7 +117,7 @@ export function nodeFindings(node: NodeView): Finding[] {
     found.push({
       tone: 'notice',
       subjects,
-      what: 'restarts: it keeps its tasks and takes no new ones',
+      what: 'is restarting: it keeps its tasks and takes no new ones',
       why: '',
       help: '',
     });
@@ -129,7 +125,7 @@ export function nodeFindings(node: NodeView): Finding[] {
     found.push({
       tone: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
       subjects,
-      what: status.state === 'down' ? 'is down' : 'does not answer',
+      what: status.state === 'down' ? 'is down' : 'is not responding',
       why: status.message,
       help: 'start the machine or its swarmd; remove the node if it is gone for good',
     });
@@ -146,7 +142,7 @@ export function nodeFindings(node: NodeView): Finding[] {
   return found;
 }
 
-/** How a node stands, in a few words. */
+/** A node's worst severity and a short status label. */
 export function nodeHealth(
   node: NodeView,
   nowMs: number,

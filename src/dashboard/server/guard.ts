@@ -1,14 +1,14 @@
 /**
- * Who may ask the dashboard's server. Pure.
+ * Access control for the dashboard server.
  *
- * It listens on this machine only, but every page that the user's browser shows can send it requests, and so can other
- * users of the machine. So data needs the token of the printed address, in a header that no foreign page can set; a
- * request must name this machine as its host, which one by a name that was pointed here (DNS rebinding) does not; and
- * where a browser says which page asks, it must be ours.
+ * It listens on loopback only, but other local users and any page in the user's browser can still reach it. Therefore:
+ * - data requires the token from the printed URL, in a header that a cross-origin page cannot set;
+ * - the Host header must name this machine, which defeats DNS rebinding;
+ * - an Origin header, if present, must be our own.
  */
 import { timingSafeEqual } from 'node:crypto';
 
-/** The part of a request that is judged. */
+/** The parts of a request that are checked. */
 export interface GuardedRequest {
   readonly method: string;
   /** Without the query. */
@@ -21,12 +21,12 @@ export interface Rejection {
   readonly message: string;
 }
 
-/** Paths below it need the token, and carry data. */
+/** Paths with this prefix return cluster data and require the token. */
 export const DATA_PREFIX = '/api/';
-/** Paths below it take what somebody wants done. */
+/** Paths with this prefix take actions, by POST. */
 export const ACTION_PREFIX = '/api/wish/';
 
-/** Why a request is not answered; null: it is. */
+/** Returns why a request is rejected, or null if it is allowed. */
 export function checkRequest({ method, path, headers }: GuardedRequest, token: string): Rejection | null {
   const host = headers['host'];
   if (typeof host !== 'string' || !/^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d{1,5})?$/i.test(host)) {
@@ -41,7 +41,7 @@ export function checkRequest({ method, path, headers }: GuardedRequest, token: s
   if (!path.startsWith(DATA_PREFIX) || isToken(headers['authorization'], token)) return null;
   return {
     status: 401,
-    message: 'Open the address that "swarmd dashboard" printed: it is another one each time it starts.',
+    message: 'Open the address that "swarmd dashboard" printed: it changes at every start.',
   };
 }
 

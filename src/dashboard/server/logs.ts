@@ -1,13 +1,13 @@
-/** The output of a service as the browser reads it: one JSON object a line. */
+/** Streams a service's logs to the browser as newline-delimited JSON. */
 import { stripVTControlCharacters } from 'node:util';
 import { toSwarmdError } from '../../base/errors.ts';
 import type { ApiClient, ServiceLogBatch } from '../../model/api.ts';
 import type { LogPiece } from '../views.ts';
 
-/** Last lines of each task that a page begins with. */
+/** Initial lines per task. */
 const TAIL = 100;
 
-/** Output of a service from its last lines on, until `signal` aborts. What breaks it off is its last piece. */
+/** Follows a service's logs from their tail until `signal` aborts. An error is sent as the last line. */
 export async function* logLines(api: ApiClient, ref: string, signal: AbortSignal): AsyncGenerator<string> {
   const params = { ref, follow: true, tail: TAIL, sinceMs: null };
   try {
@@ -25,7 +25,7 @@ function notice(text: string): LogPiece {
   return { from: '', lines: [{ atMs: 0, isError: true, text }] };
 }
 
-/** A batch of output as the browser gets it. */
+/** Converts a log batch for the browser. */
 export function pieceOf(batch: ServiceLogBatch): LogPiece {
   if (batch.kind === 'notice') {
     const from = batch.hostname === '' ? '' : ` (on ${batch.hostname})`;

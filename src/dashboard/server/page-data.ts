@@ -1,4 +1,4 @@
-/** The data of the dashboard's pages, by path: reads the cluster through the API and makes pages of it. */
+/** Reads the cluster through the API and builds the data of each dashboard page. */
 import type { Clock } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiClient } from '../../model/api.ts';
@@ -14,7 +14,7 @@ export class PageData {
   readonly #watch: ClusterCache;
   readonly #reasons: Reasons;
 
-  /** `signal` ends with the dashboard. */
+  /** `signal` aborts when the dashboard stops. */
   constructor(api: ApiClient, clock: Clock, signal: AbortSignal) {
     this.#api = api;
     this.#clock = clock;
@@ -22,7 +22,7 @@ export class PageData {
     this.#reasons = new Reasons(api, clock, signal);
   }
 
-  /** The page at `path`, such as `/api/service/ID`; null when there is nothing new since `seen`. */
+  /** The page at `path`, such as `/api/service/ID`; null if nothing changed since `seen`. */
   async page(
     path: string,
     seen: string | null,

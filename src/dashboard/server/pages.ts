@@ -1,4 +1,4 @@
-/** The lists of the API as the pages of the dashboard. Pure. */
+/** Converts API objects to the dashboard's page data. */
 import type { NodeView, ServiceView } from '../../model/api.ts';
 import type { NodeExplanation, ServiceExplanation } from '../../model/forecast.ts';
 import { type Network, STACK_LABEL, type Task } from '../../model/objects.ts';
@@ -36,10 +36,9 @@ import type {
   Severity,
 } from '../views.ts';
 
-/** Ended tasks that the page of a service shows. */
+/** Limit on the ended tasks that a service's page shows. */
 const PAST_TASKS = 20;
 
-/** The first page. */
 export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
   const judgements = assessServices(lists, nowMs);
   const live = lists.tasks.filter(isWanted);
@@ -71,12 +70,12 @@ function byToneAndName(
   return compareSeverities(a.tone, b.tone) || naturalCompare(a.name, b.name);
 }
 
-/** Whether a task has not ended, as far as is known: that of a node that is down may have. */
+/** Whether a task is not known to have ended. One on a node that is down may have. */
 function isLive({ status, desiredState }: Task): boolean {
   return !isTerminalState(status.state) && desiredState !== 'remove';
 }
 
-/** Whether a task is to run: then it takes a place, or wants one. */
+/** Whether a task is live and not being stopped. */
 function isWanted(task: Task): boolean {
   return isLive(task) && task.desiredState !== 'shutdown';
 }
@@ -93,7 +92,7 @@ function stackRows(services: readonly ServiceRow[]): StackRow[] {
 
 function serviceRow(service: ScaledView, { tone, state, reason }: ServiceHealth, nowMs: number): ServiceRow {
   const { spec, endpoint, meta, scheduleStatus } = service;
-  // Each run of a schedule is noted on the service, and changes nothing of it.
+  // Each scheduled run updates the service object without changing its spec.
   const changedAt =
     scheduleStatus === undefined ? meta.updatedAt : (service.updateStatus?.startedAt ?? meta.createdAt);
   const [last, next] = [lastRunText(service, nowMs), nextRunText(service, nowMs)];
@@ -113,7 +112,7 @@ function serviceRow(service: ScaledView, { tone, state, reason }: ServiceHealth,
   };
 }
 
-/** `tasks`: those that take a place on the node. */
+/** `tasks` are the node's active tasks. */
 function nodeRow(node: NodeView, tasks: readonly Task[], nowMs: number): NodeRow {
   const { nanoCpus, memoryBytes } = node.description.resources;
   const claims = tasks.map(resourceClaim);
@@ -137,7 +136,7 @@ function nodeRow(node: NodeView, tasks: readonly Task[], nowMs: number): NodeRow
   };
 }
 
-/** Gives tasks as rows, with the names of their nodes. */
+/** Returns a function that converts a task to a row, resolving its node's name. */
 function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => TaskRow {
   const subjects = new Map(nodes.map((node) => [node.id as string, nodeSubject(node)]));
   return (task) => {
@@ -170,7 +169,7 @@ function toneOf(task: Task): Severity {
   return state === 'running' || state === 'complete' ? 'fine' : 'notice';
 }
 
-/** What the page of a service is made of. */
+/** The inputs of a service's page. */
 export interface ServiceFacts {
   readonly service: ScaledView;
   readonly tasks: readonly Task[];
@@ -219,7 +218,7 @@ function verdictOf(node: NodeExplanation): NodeVerdict {
   };
 }
 
-/** Labelled lines without those named, and without the labels' colons. */
+/** Converts labelled lines to facts, dropping the labels in `without` and trailing colons. */
 function factsOf(lines: readonly (readonly [string, string | number])[], without: readonly string[]): Fact[] {
   return lines
     .map(([label, value]): Fact => [label.replace(/:$/, ''), String(value)])
@@ -242,7 +241,6 @@ export function nodePageOf(
   };
 }
 
-/** What can be done about a service. */
 function serviceActions({ spec, previousSpec }: ServiceView): ActionOffer[] {
   const { mode } = spec;
   const isJob = mode.kind === 'replicated-job' || mode.kind === 'global-job';
@@ -253,7 +251,6 @@ function serviceActions({ spec, previousSpec }: ServiceView): ActionOffer[] {
   ];
 }
 
-/** What can be done about a node. */
 function nodeActions({ spec }: NodeView): ActionOffer[] {
   return [
     ...(spec.availability === 'active' ? [] : [{ kind: 'activate', label: 'Activate' } as const]),

@@ -1,7 +1,7 @@
-/** What would give tasks without a place one. Pure. */
+/** Advice for unschedulable tasks. */
 import type { NodeExplanation } from '../../model/forecast.ts';
 
-/** What decides against most of the nodes, and what to do about it. */
+/** The most common reason for which nodes are rejected, and how to fix it. */
 export function placementHelp(nodes: readonly NodeExplanation[]): string {
   const reasons = Map.groupBy(
     nodes.filter((node) => node.refusals.length > 0),

@@ -1,9 +1,6 @@
 /**
- * Reasons that the lists do not hold, for the worst findings of the first page: what would give tasks a place, in the
- * planner's words, and what a task printed last before it failed.
- *
- * Data owned: the answers, kept while the page needs them. Invariant: only a few are asked for, and none is waited for
- * longer than somebody would who looks at the page.
+ * Enriches the overview's worst findings with extra API calls: scheduling advice, and the last output of a failed task.
+ * The calls are limited in number and duration, and their results are cached briefly.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { ApiClient } from '../../model/api.ts';
@@ -12,15 +9,13 @@ import { pieceOf } from './logs.ts';
 import { placementHelp } from './placement-help.ts';
 import type { Finding, LogPiece, Overview } from '../views.ts';
 
-/** Services that are explained, for each of the two questions. */
+/** Limit on the services that are queried, for each of the two kinds of query. */
 const EXPLAINED = 25;
-/** Lines of a failed task that are looked at. */
+/** Log lines read from a failed task. */
 const LAST_LINES = 5;
-/** Characters of a line that are told. */
+/** Limit on the characters shown of a line. */
 const WORDS_MAX = 300;
-/** Longest wait for one answer, milliseconds. */
 const PATIENCE_MS = 2_000;
-/** How long an answer holds, milliseconds. */
 const LIFE_MS = 10_000;
 
 interface Answer {
@@ -31,9 +26,9 @@ interface Answer {
 export class Reasons {
   readonly #api: ApiClient;
   readonly #clock: Clock;
-  /** Ends with the dashboard: an answer is for all who look. */
+  /** The dashboard's own signal, not a request's: all viewers share the results. */
   readonly #signal: AbortSignal;
-  /** By what was asked, and about which service. */
+  /** Cached results, by query and service. */
   #known: ReadonlyMap<string, Answer> = new Map();
 
   constructor(api: ApiClient, clock: Clock, signal: AbortSignal) {
@@ -42,7 +37,7 @@ export class Reasons {
     this.#signal = signal;
   }
 
-  /** The page, with what more there is to say. */
+  /** Returns the page with enriched findings. */
   async add(page: Overview): Promise<Overview> {
     const placeless = new Set(
       page.services.filter((service) => service.isUnschedulable).map((service) => service.id),
@@ -66,7 +61,7 @@ export class Reasons {
       const last = await ask(lastWordsOf, service, task);
       return last === '' ? finding : { ...finding, why: `${finding.why}; it printed last: ${last}` };
     });
-    // Everything was asked by now, and nothing of it awaited.
+    // All queries have been started synchronously by now, so `known` is complete.
     this.#known = known;
     return { ...page, findings: grouped(await Promise.all(findings)) };
   }
@@ -76,7 +71,7 @@ export class Reasons {
     const known = this.#known.get(key);
     if (known !== undefined && known.untilMs > nowMs) return known;
     const signal = AbortSignal.any([this.#signal, AbortSignal.timeout(PATIENCE_MS)]);
-    // What is gone, or on a node that does not answer, has nothing more to say.
+    // A removed task or an unreachable node simply adds nothing.
     return { untilMs: nowMs + LIFE_MS, text: question(this.#api, ref, signal).catch(() => '') };
   }
 }
@@ -100,7 +95,7 @@ type Question = (api: ApiClient, id: string, signal: AbortSignal) => Promise<str
 const placementOf: Question = async (api, ref, signal) =>
   placementHelp((await api.call('service.explain', { ref }, { signal })).nodes);
 
-/** The last line that a task wrote as an error, or the last one at all. */
+/** A task's last line on stderr, or else its last line. */
 const lastWordsOf: Question = async (api, ref, signal) => {
   const selection = { ref, follow: false, tail: LAST_LINES, sinceMs: null };
   const lines: LogPiece['lines'][number][] = [];

@@ -1,8 +1,7 @@
 /**
- * Serves the dashboard to the browsers of this machine.
- *
- * Data owned: the listener. Invariants: it listens on 127.0.0.1 only; guard.ts judges every request first; what the
- * browser gets can load and run nothing but the dashboard's own files.
+ * The dashboard's HTTP server.
+ * It listens on 127.0.0.1 only, guard.ts checks every request first, and the content security policy lets the browser
+ * load only the dashboard's own files.
  */
 import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -40,25 +39,25 @@ const HEADERS = {
   'X-Content-Type-Options': 'nosniff',
 } as const;
 
-/** Longest body of a request. */
+/** Limit on the length of a request body. */
 const BODY_CHARACTERS = 4_096;
 
 export interface DashboardOptions {
-  /** 0: any free one. */
+  /** 0 picks a free port. */
   readonly port: number;
   readonly api: ApiClient;
   readonly clock: Clock;
-  /** Ends every answer. */
+  /** Aborts all responses. */
   readonly signal: AbortSignal;
 }
 
 export interface Dashboard {
-  /** What to open: it carries the token. */
+  /** The URL to open, including the token. */
   readonly address: string;
   close(): Promise<void>;
 }
 
-/** Listens. Throws PORT_IN_USE when another program has the port. */
+/** Starts the server. Throws PORT_IN_USE if it cannot listen. */
 export async function serveDashboard(options: DashboardOptions): Promise<Dashboard> {
   const answers = new PageData(options.api, options.clock, options.signal);
   const token = randomBytes(24).toString('hex');
@@ -74,7 +73,7 @@ export async function serveDashboard(options: DashboardOptions): Promise<Dashboa
   });
   const { port } = server.address() as AddressInfo;
   return {
-    // Browsers keep to themselves what follows the #.
+    // Browsers never send the fragment.
     address: `http://127.0.0.1:${port}/#token=${token}`,
     close: async () => {
       const closed = new Promise((resolve) => server.close(resolve));
@@ -126,7 +125,7 @@ async function respond(
     if (answer === null) response.writeHead(204, HEADERS).end();
     else sendJson(200, answer);
   } catch (error) {
-    // A page that was left in the middle of an answer wants no other.
+    // A response that has begun cannot be turned into an error.
     if (response.headersSent) response.destroy();
     else {
       const { code, message } = toSwarmdError(error);
@@ -135,7 +134,7 @@ async function respond(
   }
 }
 
-/** Tells what a wish would do, or makes it. */
+/** Previews or applies an action. */
 async function grant(path: string, body: string, api: ApiClient, signal: AbortSignal): Promise<Plan | null> {
   const wish = readAction(body);
   if (path === `${ACTION_PREFIX}plan`) return await planAction(api, wish, signal);
@@ -148,7 +147,7 @@ async function readBody(request: IncomingMessage): Promise<string> {
   let text = '';
   for await (const chunk of request.setEncoding('utf8')) {
     text += chunk as string;
-    if (text.length > BODY_CHARACTERS) throw new SwarmdError('INVALID_ARGUMENT', 'no wish is that long');
+    if (text.length > BODY_CHARACTERS) throw new SwarmdError('INVALID_ARGUMENT', 'request body too long');
   }
   return text;
 }

@@ -1,4 +1,4 @@
-/** Turns a change asked for by a caller into a proposal, and its outcome into an answer or an error. */
+/** Proposes an API call's actions to Raft and maps the outcome to a result or an error. */
 import { assertNever } from '../../base/assert.ts';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Random } from '../../base/random.ts';
@@ -7,18 +7,18 @@ import type { StateView } from '../state/view.ts';
 import { nameTaken } from './lookup.ts';
 import { AppliedBefore, type IdempotencyKey } from './idempotency.ts';
 
-/** What the methods of the API work with. They run on the leader. */
+/** The dependencies of API methods. */
 export interface ApiContext {
   readonly view: StateView;
   readonly proposer: Proposer;
   readonly random: Random;
   /** Wall-clock milliseconds. */
   nowMs(): number;
-  /** Set on a call that carries a key. */
+  /** The call's idempotency key, if it has one. */
   readonly call?: IdempotencyKey;
 }
 
-/** Proposes actions; resolves with the log index, or throws what the caller can act on. */
+/** Proposes actions and resolves with their log index. Throws a SwarmdError for any other outcome. */
 export async function commit(
   context: ApiContext,
   actions: readonly Action[],
@@ -47,17 +47,17 @@ export async function commit(
     case 'unknown':
       throw new SwarmdError(
         'OUTCOME_UNKNOWN',
-        `the change may or may not have been made (${result.reason}); look at the object before trying again`,
+        `the change may or may not have been made (${result.reason}); inspect the object before trying again`,
       );
     default:
       return assertNever(result);
   }
 }
 
-/** Attempts of a change that was read from the state and lost a race to another writer. */
+/** Attempts of a read-modify-write that keeps conflicting with other writers. */
 const ATTEMPTS_MAX = 20;
 
-/** Commits what `build` makes of the current state, again when another change came in between. */
+/** Commits the actions that `build` derives from the current state, retrying on version conflicts. */
 export async function commitLatest(
   context: ApiContext,
   build: () => readonly Action[],
@@ -76,7 +76,7 @@ export async function commitLatest(
   }
 }
 
-/** What a refused batch means to the caller. */
+/** Maps a rejected batch to an API error. */
 export function rejectionError(refusal: Refusal): SwarmdError {
   switch (refusal.kind) {
     case 'version':
@@ -102,7 +102,7 @@ export function rejectionError(refusal: Refusal): SwarmdError {
   }
 }
 
-/** The error of an update that was based on an older version. */
+/** The error for an update based on a stale version. */
 export function outOfSequence(kind: string, id: string, expected: number, actual: number): SwarmdError {
   return new SwarmdError(
     'CONFLICT',

@@ -1,4 +1,4 @@
-/** API methods that put containers which are no tasks on networks of the cluster. They run on the leader. */
+/** API methods that attach standalone containers to cluster networks. They run on the leader. */
 import { isIP } from 'node:net';
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
@@ -8,9 +8,9 @@ import type { Action } from '../state/actions.ts';
 import { type ApiContext, commitLatest } from './commit.ts';
 import { findNetwork, findNode } from './lookup.ts';
 
-/** Containers that one node may have on networks by hand. */
+/** Limit on manual attachments per node. */
 const CONTAINERS_MAX = 1_000;
-/** Names, and name servers, of one container on one network. */
+/** Limit on names, and on name servers, per attachment. */
 const DNS_ENTRIES_MAX = 64;
 
 /** Retries on a conflict: the allocator writes the same node object for every container that was connected before. */
@@ -37,18 +37,18 @@ function connection(
     );
   }
   if (!/^[0-9a-f]{1,64}$/.test(container)) {
-    throw new SwarmdError('INVALID_ARGUMENT', `'${container}' is no id of a container`);
+    throw new SwarmdError('INVALID_ARGUMENT', `invalid container id '${container}': must be 1 to 64 hexadecimal digits`);
   }
   if (node.description.networkRung !== 'overlay' || !node.description.runtimes.includes('docker')) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `node ${node.description.hostname} has no container engine with networks of the cluster`,
+      `node ${node.description.hostname} has no container engine that supports overlay networks`,
     );
   }
   const subnet = parseIpPrefix(network.subnet);
   const wanted = address === null ? null : parseIpAddress(address);
   if (address !== null && (wanted === null || subnet === null || !prefixContains(subnet, wanted))) {
-    throw new SwarmdError('INVALID_ARGUMENT', `'${address}' is no address in the subnet ${network.subnet}`);
+    throw new SwarmdError('INVALID_ARGUMENT', `invalid address '${address}': must be in the subnet ${network.subnet}`);
   }
   const { containers = [] } = node;
   if (containers.some((one) => one.networkId === network.id && one.container === container)) {
@@ -71,7 +71,7 @@ function connection(
   return withContainers(node, [...containers, added]);
 }
 
-/** Every node of the cluster is sent these, so they are limited. */
+/** Validates DNS settings. They are limited because every node receives them. */
 function dnsSettings(
   names: readonly string[],
   nameservers: readonly string[],

@@ -1,4 +1,4 @@
-/** Credentials for registries, as they come with a service. */
+/** Stores the registry credentials that are sent with a service. */
 import { Buffer } from 'node:buffer';
 import { SwarmdError } from '../../base/errors.ts';
 import { registryOf } from '../../model/image-reference.ts';
@@ -6,12 +6,12 @@ import type { Service } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Tokens of some registries are long. */
+/** Generous, because some registries issue long tokens. */
 export const REGISTRY_AUTH_BYTES_MAX = 64 * 1024;
 
 /**
- * Keeps `registryAuth` for the registry of the service's image. Those of other registries stay: a rollback may need
- * them. Null changes nothing.
+ * Stores `registryAuth` for the registry of the service's image; null changes nothing. Credentials for other registries
+ * are kept, because a rollback may need them.
  */
 export function credentialActions(view: StateView, service: Service, registryAuth: string | null): Action[] {
   if (registryAuth === null || registryAuth === '' || isEmptyAuth(registryAuth)) return [];
@@ -27,11 +27,11 @@ export function credentialActions(view: StateView, service: Service, registryAut
   ];
 }
 
-/** Clients send an empty object where they have no credentials. */
+/** Whether the credentials are empty: clients that have none send an empty object. Throws if they are malformed. */
 function isEmptyAuth(text: string): boolean {
   const malformed = new SwarmdError(
     'INVALID_ARGUMENT',
-    'registryAuth is no base64 text of a JSON object with username and password, or identitytoken',
+    'invalid registryAuth: must be a base64-encoded JSON object with username and password, or identitytoken',
   );
   if (text.length > REGISTRY_AUTH_BYTES_MAX) throw malformed;
   let value: unknown;

@@ -1,7 +1,6 @@
 /**
- * The API method that creates, updates and removes many services in one change: all of it is made, or nothing.
- *
- * Invariant: each step is checked against the state that the ones before it leave.
+ * `service.deploy`: creates, updates and removes many services atomically.
+ * Each step is validated against the state that the previous steps produce.
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams, DeployedService } from '../../model/api.ts';
@@ -33,14 +32,14 @@ export async function deployServices(
   return null;
 }
 
-/** Makes the service, or gives it the spec where the caller knows of it. */
+/** Creates the service, or updates it if the caller knows its current spec version. */
 function change(context: NodeApiContext, { spec, specVersion, registryAuth }: DeployedService): Action[] {
   const { view } = context;
   const current = specVersion === null ? undefined : view.byName('service', spec.name);
   if (specVersion !== (current?.specVersion ?? null)) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `update out of sequence: somebody else changed service ${spec.name} at the same moment; look at it and deploy again`,
+      `update out of sequence: somebody else changed service ${spec.name} at the same moment; inspect it and deploy again`,
     );
   }
   const object =

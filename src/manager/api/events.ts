@@ -1,7 +1,6 @@
 /**
- * PURE: what users are told of changes of the state.
- *
- * Invariant: a change that shows in no command is no event: addresses given to nodes, tasks placed, reports taken.
+ * Derives user-visible events from state changes.
+ * Internal changes, such as address allocation, task placement and status reports, produce none.
  */
 import type { ClusterEvent } from '../../model/api.ts';
 import { volumeName } from '../../model/placement/local-volumes.ts';
@@ -50,7 +49,7 @@ function volumeEvent(before: VolumeLocation | null, after: VolumeLocation | null
 
 type Base = Omit<ClusterEvent, 'action' | 'attributes'>;
 
-/** A service is gone for its users once its removal was asked for, not when its last task ended. */
+/** For users, a service is removed when its removal is requested, not when its last task ends. */
 function serviceEvent(before: Service | null, after: Service | null, base: Base): ClusterEvent | null {
   const existed = before !== null && !before.pendingDelete;
   const exists = after !== null && !after.pendingDelete;
@@ -80,7 +79,7 @@ function nodeEvent(before: ClusterNode, after: ClusterNode, base: Base): Cluster
   return { ...base, action: 'update', attributes };
 }
 
-/** `NAME.old` and `NAME.new` of what differs. */
+/** The attributes `NAME.old` and `NAME.new` of each value that changed. */
 function attributesOf(differences: readonly Difference[]): ClusterEvent['attributes'] {
   const entries = differences
     .filter(([, before, after]) => before !== after && after !== undefined)

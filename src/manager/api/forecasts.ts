@@ -1,4 +1,4 @@
-/** API methods that explain and foretell. They read on the leader and propose nothing. */
+/** API methods for explanations and dry runs. They run on the leader and propose nothing. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import type { Forecast, ServiceExplanation, TaskPlacementExplanation } from '../../model/forecast.ts';
@@ -25,7 +25,7 @@ export function explainTaskOf(
   return explainTask(context.view, findTask(context.view, ref), context.nowMs());
 }
 
-/** What creating the service would do, or updating it where `service` names one. */
+/** Forecasts creating a service, or updating the one that `service` names. */
 export function forecastService(context: NodeApiContext, params: ApiParams<'service.forecast'>): Forecast {
   return answer(forecastChange(context.view, [serviceChange(context, params)], timeOf(context)));
 }
@@ -39,7 +39,7 @@ function serviceChange(context: NodeApiContext, params: ApiParams<'service.forec
   return { kind: 'update', table: 'service', object, expect: current.meta.version };
 }
 
-/** What losing and draining the nodes would do. */
+/** Forecasts losing and draining nodes. */
 export function forecastNodesOf(context: NodeApiContext, params: ApiParams<'node.forecast'>): Forecast {
   const lose = nodesOf(context, 'lose', params.lose);
   const drain = nodesOf(context, 'drain', params.drain);

@@ -1,21 +1,23 @@
 /**
- * API calls that carry a key: made again after an unknown outcome, they apply at most once.
+ * Idempotency keys: a call that is retried after an unknown outcome is applied at most once.
  *
- * The key travels in the parameters (`once`) of every method that changes something, into the log with the call's
- * first change. Invariant: a call whose change was applied before answers as the first one did, or would now.
+ * Every mutating method takes the key as its parameter `once`, and the key is logged with the call's first change. A
+ * repeated call returns the current state of the object that the first one changed.
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { Outcome } from '../state/actions.ts';
 import { isOutcomeKey } from '../state/idempotency-keys.ts';
 import type { StateView } from '../state/view.ts';
 
-/** The key of one call; the first change of the call uses it up. */
+/** The idempotency key of one call. The call's first change consumes it. */
 export interface IdempotencyKey {
   readonly key: string;
   used: boolean;
 }
 
-/** Thrown by `commit` when the change with the call's key was applied before; `runMethod` turns it into the answer. */
+/**
+ * Thrown by `commit` if a change with the call's key was already applied; {@link atMostOnce} turns it into a result.
+ */
 export class AppliedBefore extends Error {
   override readonly name = 'AppliedBefore';
   readonly outcome: Outcome;
@@ -26,19 +28,19 @@ export class AppliedBefore extends Error {
   }
 }
 
-/** The key in the parameters of a call; null when there is none. INVALID_ARGUMENT for one of another form. */
+/** Parses the parameter `once`; null if it is absent. Throws INVALID_ARGUMENT if it is malformed. */
 export function idempotencyKey(once: unknown): IdempotencyKey | null {
   if (once === null || once === undefined) return null;
   if (isOutcomeKey(once)) return { key: once, used: false };
   throw new SwarmdError(
     'INVALID_ARGUMENT',
-    'the parameter once is not a key: 16 to 64 characters of 0-9, A-Z, a-z, _ and -',
+    'invalid parameter once: must be 16 to 64 characters of 0-9, A-Z, a-z, _ and -',
   );
 }
 
 /**
- * Runs a call with a key, or answers it with what the first one with that key did.
- * @param answer what a call answers whose change was applied to the object `id`.
+ * Runs a call, unless a call with the same key was already applied.
+ * @param answer builds the result of a repeated call from the id of the changed object.
  */
 export async function atMostOnce(
   view: StateView,
@@ -52,7 +54,7 @@ export async function atMostOnce(
   try {
     return await run();
   } catch (error) {
-    // It may have been applied while this one was being checked against the state without it.
+    // The first call may have been applied while this one was being validated.
     const outcome = error instanceof AppliedBefore ? error.outcome : view.outcome(key);
     if (outcome === undefined) throw error;
     return answerOf(outcome, kind, answer);

@@ -1,10 +1,10 @@
 /**
- * Output of a service: the lines of all its tasks, read from their nodes over the workers' connections, one stream a
- * node.
+ * Service logs: merges the output of a service's tasks, with one stream per node over the workers' connections.
  *
- * Invariants: at most one batch a node waits here (a node that is ahead waits); a node that cannot be reached gives one
- * notice, and the others go on; with `follow`, tasks made later are followed too, and a node that comes back is read on
- * from where it was left, with nothing lost and nothing twice.
+ * - Backpressure: at most one batch per node is buffered here.
+ * - An unreachable node produces one notice; the others continue.
+ * - With `follow`, later tasks are followed too, and a node that reconnects is resumed without losing or repeating
+ *   lines.
  */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -27,10 +27,10 @@ export interface LogSources {
   subscribe(listener: ChangeListener): () => void;
 }
 
-/** How often a node that went away is looked for again, milliseconds. */
+/** Interval between attempts to resume a disconnected node. */
 export const NODE_RETRY_MS = 1_000;
 
-/** Streams batches until all tasks are read (or for ever with `follow`); ends when `signal` aborts. */
+/** Streams batches until all tasks are read (with `follow`, indefinitely) or `signal` aborts. */
 export async function* serviceLogs(
   sources: LogSources,
   params: ServiceLogsParams,
@@ -50,7 +50,7 @@ export async function* serviceLogs(
   let isFollowing = false;
   const open = (task: Task): void => {
     if (seen.has(task.id) || !selects(task) || task.nodeId === '') return;
-    // Before its start a task has no output, and one that was rejected never gets there.
+    // A task has no output before it starts, and a rejected one never starts.
     if (compareTaskStates(task.status.state, 'starting') < 0 || task.status.state === 'rejected') return;
     seen.add(task.id);
     let node = nodes.get(task.nodeId);
@@ -80,7 +80,7 @@ export async function* serviceLogs(
   }
 }
 
-/** Those of the selected tasks that have the container asked for: during an update some may not. */
+/** Narrows the selection to tasks that have the requested container; during an update some may not. */
 function withContainer(
   view: StateView,
   selects: (task: Task) => boolean,
@@ -91,7 +91,7 @@ function withContainer(
   return (task) => selects(task) && hasContainer(task, container);
 }
 
-/** A service's tasks, or one task. */
+/** Selects the tasks of a service, or one task. */
 function selectTasks(view: StateView, ref: string): (task: Task) => boolean {
   try {
     const service = findService(view, ref);
@@ -110,12 +110,12 @@ function selectTasks(view: StateView, ref: string): (task: Task) => boolean {
 
 interface OpenTask {
   readonly task: Task;
-  /** Began while the service was followed. */
+  /** The task started after following began. */
   readonly isNew: boolean;
   position: string | undefined;
 }
 
-/** The tasks of one node. Never fails: what goes wrong becomes a notice. */
+/** Reads the logs of one node's tasks. It never throws: errors become notices. */
 class NodeLogs {
   /** Resolves when there is nothing more to read of this node. */
   readonly done: Promise<void>;
@@ -124,7 +124,7 @@ class NodeLogs {
   readonly #sources: LogSources;
   readonly #batches: FanIn<ServiceLogBatch>;
   readonly #signal: AbortSignal;
-  /** Tasks not read to their end, with the position reached. */
+  /** Tasks not yet read to their end, with the position reached. */
   readonly #open = new Map<TaskId, OpenTask>();
   #stream: RpcStream | null = null;
   #isTold = false;
@@ -141,7 +141,7 @@ class NodeLogs {
     this.#sources = sources;
     this.#batches = batches;
     this.#signal = signal;
-    // Begun once the tasks known now were added.
+    // Deferred, so that the caller can add the known tasks first.
     this.done = Promise.resolve().then(() => this.#run());
   }
 
@@ -180,11 +180,11 @@ class NodeLogs {
       if (after !== undefined) return { taskId, after };
       return isNew === true && this.#params.tail !== null ? { taskId, isNew } : { taskId };
     });
-    // A stream that breaks tells its reader.
+    // If the stream breaks, its reader gets the error.
     stream.write(wishes, this.#signal).catch(() => {});
   }
 
-  /** Reads over one connection until all is read; answers with why it broke off, or null. */
+  /** Reads over one connection. Returns null when everything is read, or the reason why reading broke off. */
   async #read(connection: RpcConnection): Promise<string | null> {
     const { ref: _ref, after: _after, ...selection } = this.#params;
     const { follow } = selection;

@@ -1,4 +1,4 @@
-/** PURE: objects by id, name or unique id prefix. Errors name the object and the nearest existing name. */
+/** Finds objects by id, name or unique id prefix. NOT_FOUND errors suggest the nearest existing name. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ClusterNode, Config, Network, Secret, Service, Tables, Task } from '../../model/objects.ts';
 import type { NamedTable, StateView } from '../state/view.ts';
@@ -47,7 +47,7 @@ export function findService(view: StateView, ref: string): Service {
   return pick('service', ref, live, (service) => service.spec.name);
 }
 
-/** A task by id, unique id prefix or name (`web.1`, the live one of the slot). */
+/** Finds a task by id, unique id prefix or name (`web.1`: the newest task of that slot). */
 export function findTask(view: StateView, ref: string): Task {
   const exact = view.get('task', ref);
   if (exact !== undefined) return exact;
@@ -69,7 +69,7 @@ export function findConfig(view: StateView, ref: string): Config {
   return pick('config', ref, view.all('config'), (config) => config.spec.name);
 }
 
-/** Refuses a name that an object of the table has. */
+/** Throws ALREADY_EXISTS if the name is taken in this table. */
 export function requireFreeName<T extends NamedTable>(view: StateView, table: T, name: string): void {
   const owner: Tables[T] | undefined = view.byName(table, name);
   if (owner === undefined) return;
@@ -79,13 +79,13 @@ export function requireFreeName<T extends NamedTable>(view: StateView, table: T,
   );
 }
 
-/** That a name is taken, in Docker's words, which scripts match. */
+/** The message for a name conflict. The wording is Docker's, which scripts match. */
 export function nameTaken(table: string, name: string): string {
   if (table === 'service') return `name conflicts with an existing object: service ${name} already exists`;
   return `${table === 'network' ? 'network with name' : table} ${name} already exists`;
 }
 
-/** What to do where a name is taken. */
+/** Advice for a name conflict. */
 function insteadOf(table: NamedTable, name: string): string {
   switch (table) {
     case 'service':
@@ -98,7 +98,7 @@ function insteadOf(table: NamedTable, name: string): string {
   }
 }
 
-/** The name with the smallest edit distance, when it is close enough to be a slip. */
+/** The name with the smallest edit distance, if it is close enough to be a typo. */
 export function nearest(text: string, names: readonly string[]): string | null {
   let best: string | null = null;
   let bestDistance = Math.max(1, Math.floor(text.length / 3)) + 1;
@@ -112,7 +112,7 @@ export function nearest(text: string, names: readonly string[]): string | null {
   return best;
 }
 
-/** Edit distance, at most `bound`. */
+/** The Levenshtein distance, capped at `bound`. */
 function editDistance(a: string, b: string, bound: number): number {
   if (Math.abs(a.length - b.length) >= bound) return bound;
   let previous = Array.from({ length: b.length + 1 }, (_, i) => i);

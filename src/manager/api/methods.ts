@@ -1,4 +1,4 @@
-/** The methods of the API, by name. The leader runs them; other managers forward. */
+/** The table of API methods. Any manager serves reads; all other calls are forwarded to the leader. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiMethod, ApiParams, ApiResult } from '../../model/api.ts';
 import { methodShapes, parseParams } from '../../model/validation/api-schema.ts';
@@ -39,7 +39,7 @@ import {
 } from './services.ts';
 import { taskStats } from './stats.ts';
 
-/** Methods answered by the asked daemon itself, not by the leader. */
+/** Methods that the daemon serves itself instead of the leader. */
 export type LocalMethod =
   | 'info'
   | 'node.init'
@@ -114,21 +114,21 @@ export function isLeaderMethod(name: string): name is LeaderMethod {
 }
 
 /**
- * Whether a method only tells what is in the state, which every manager has. The leader need not be asked, whose answer may
- * not be as large as a list can be.
+ * Whether a method only reads replicated state. Any manager serves these itself, because a list can exceed the size
+ * limit of a forwarded response.
  */
 export function isRead(name: LeaderMethod): boolean {
   return /\.(?:list|inspect)$/.test(name);
 }
 
-/** The parameters of a call with a key, made by `newKey` where it changes something and has none yet. */
+/** Adds an idempotency key from `newKey` to the parameters of a mutating call that has none. */
 export function withKey(name: LeaderMethod, params: unknown, newKey: () => string): unknown {
   const takesKey = 'once' in methodShapes[name].parameters && typeof params === 'object' && params !== null;
   if (!takesKey || ('once' in params && params.once !== null)) return params;
   return { ...params, once: newKey() };
 }
 
-/** Runs one method here, on the leader. `params` come from outside: their shape is checked. */
+/** Validates untrusted `params` and runs a method on this manager. */
 export async function runMethod(
   context: NodeApiContext,
   name: LeaderMethod,
@@ -140,14 +140,14 @@ export async function runMethod(
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
   return await context.inTurn(claims, async () => {
-    if (signal.aborted) throw new SwarmdError('CANCELLED', 'the caller gave up before the change was made');
+    if (signal.aborted) throw new SwarmdError('CANCELLED', 'the call was cancelled before the change was made');
     return await run();
   });
 }
 
 type AnyMethod = (context: NodeApiContext, params: unknown, signal: AbortSignal) => unknown;
 
-/** The call, at most once when it has a key. */
+/** Wraps a call so that it applies at most once if it has an idempotency key. */
 function keyedRun(
   context: NodeApiContext,
   name: LeaderMethod,
@@ -160,18 +160,19 @@ function keyedRun(
   const [kind, verb] = name.split('.') as [string, string];
   const inspect = methods[`${kind}.inspect` as LeaderMethod] as AnyMethod;
   const run = async (): Promise<unknown> => await method({ ...context, call }, params, signal);
-  // What is gone by now answers as anything that is gone.
+  // If the object has been removed since, the repeated call fails with NOT_FOUND.
   const answersNothing = verb === 'remove' || verb === 'deploy';
   const answer = (id: string): unknown => (answersNothing ? null : inspect(context, { ref: id }, signal));
   return () => atMostOnce(context.view, call, kind, run, answer);
 }
 
 /**
- * What a call claims that checks objects other than the one it changes: a port that is free, a network not in use. Services
- * get into each other's way at their ports only. Null: nothing; names and versions are checked where changes are applied.
+ * The locks of a call that validates against objects other than the one it changes, such as a free port or an unused
+ * network. Services conflict only over ports. Null if it needs none: names and versions are checked when a change is
+ * applied.
  */
 function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, unknown>>): Claims | null {
-  // These all write one node object, and would use up each other's retries.
+  // These all write the same node object, and would exhaust each other's retries.
   if (name === 'network.connect' || name === 'network.disconnect') return [`containers of ${String(node)}`];
   const [kind, verb] = name.split('.') as [string, string];
   if (kind === 'node' || !['create', 'update', 'rollback', 'remove', 'deploy'].includes(verb)) return null;
@@ -179,7 +180,7 @@ function claimsOf(name: LeaderMethod, { spec, node }: Readonly<Record<string, un
   return name === 'service.remove' ? [] : 'all';
 }
 
-/** The ports of a service by number, as far as the spec, not checked yet, has any. */
+/** The published port numbers of a spec that has not been validated yet. */
 function publishedPorts(spec: unknown): readonly string[] {
   const { endpoint } = spec as { readonly endpoint?: { readonly ports?: unknown } | null };
   const ports: readonly unknown[] = Array.isArray(endpoint?.ports) ? endpoint.ports : [];

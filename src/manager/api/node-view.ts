@@ -1,9 +1,9 @@
-/** PURE: a node as the API shows it. */
+/** The API's view of a node. */
 import type { NodeView } from '../../model/api.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import type { RaftStatus } from '../../raft/types.ts';
 
-/** The node, with what the consensus group says of a manager. */
+/** Adds a manager's Raft status to the node. */
 export function nodeView(node: ClusterNode, status: RaftStatus): NodeView {
   if (node.manager === undefined) return node;
   const leader = status.leaderId === node.manager.raftId;

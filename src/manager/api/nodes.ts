@@ -33,22 +33,22 @@ import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
 import { required } from './services.ts';
 import { givenUpData } from './volume-views.ts';
 
-/** What node methods need besides the state. */
+/** The dependencies of methods that need more than the replicated state. */
 export interface NodeApiContext extends ApiContext {
-  /** The state, with drafts that are taken back. */
+  /** The state, with support for tentative changes. */
   readonly view: DraftStore;
   raftStatus(): RaftStatus;
-  /** Takes a manager out of the consensus group; resolves once that is committed. */
+  /** Removes a manager from the Raft cluster; resolves once that is committed. */
   removeMember(raftId: number, signal: AbortSignal): Promise<void>;
-  /** Gives leadership to another manager. */
+  /** Transfers leadership to another manager. */
   handOver(signal: AbortSignal): Promise<void>;
-  /** Members being removed: nobody brings them back meanwhile. */
+  /** Members that are being removed and must not be added again meanwhile. */
   readonly leaving: PendingRemovals;
-  /** Runs a change while no other holds what it claims: what it checks in the state still holds when it is made. */
+  /** Runs a change while holding the locks in `claims`, so that what it validates still holds when it is applied. */
   inTurn<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
-  /** The connection a node's worker holds to this leader. */
+  /** The connection of a node's worker to this leader; null if there is none. */
   connectionOf(nodeId: NodeId): RpcConnection | null;
-  /** How services stand that scale themselves, as this leader found it last. */
+  /** This leader's last measurement of each autoscaled service. */
   autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
 }
 
@@ -97,13 +97,13 @@ export async function removeNode(
   const givenUp = givenUpData(view, node, removeNodeVolumes(view, node).givenUp);
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
-    // A caller that gives up now does not end this: the member would be brought back, and its node be gone after all.
+    // Not cancellable: the member would be added back although its node is gone.
     await forgetNode(context, node.id, new AbortController().signal);
   });
   return givenUp;
 }
 
-/** Takes the node out of the state and refuses its certificate from now on. */
+/** Deletes the node and blocks its certificate. */
 async function forgetNode(context: NodeApiContext, id: NodeId, signal: AbortSignal): Promise<void> {
   const { view } = context;
   const build = (): Action[] => {
@@ -146,7 +146,7 @@ function requireRemovable(context: NodeApiContext, node: ClusterNode, force: boo
   requireQuorumWithout(context, node, 'removing');
 }
 
-/** The certificate of a removed node is refused until it would have expired anyway. */
+/** Blocks a removed node's certificate until it would have expired anyway. */
 function blockNode(cluster: Cluster, node: ClusterNode, nowMs: number): Action {
   const blockedNodes = cluster.blockedNodes.filter((blocked) => blocked.until > nowMs);
   const object = {
@@ -194,7 +194,7 @@ export async function updateCluster(
   if (!isDeepStrictEqual([spec.defaultAddressPool, spec.subnetSize], [defaultAddressPool, subnetSize])) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
-      `the address pool is chosen when a cluster is made (${defaultAddressPool.join(', ')} in /${subnetSize} subnets) and stays; give a network its own subnet instead`,
+      `the address pool is chosen when a cluster is created (${defaultAddressPool.join(', ')} in /${subnetSize} subnets) and cannot be changed; give a network its own subnet instead`,
     );
   }
   const { unlockKey, ...rest } = cluster;
@@ -231,7 +231,7 @@ export async function joinTokens(
   return { worker: token(cluster.joinSecrets.worker), manager: token(cluster.joinSecrets.manager) };
 }
 
-/** The key of the locked managers, after making another one where asked. */
+/** Returns the managers' unlock key, after rotating it if requested. */
 export async function unlockKey(
   context: ApiContext,
   { rotate }: ApiParams<'cluster.unlock-key'>,

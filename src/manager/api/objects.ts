@@ -1,4 +1,4 @@
-/** API methods of networks, and what those of all small objects share. They run on the leader. */
+/** API methods of networks, and helpers shared with secrets and configs. They run on the leader. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams } from '../../model/api.ts';
 import { type NetworkId, newId } from '../../model/ids.ts';
@@ -12,7 +12,7 @@ import { type ApiContext, commit } from './commit.ts';
 import { findNetwork, requireFreeName } from './lookup.ts';
 import { required } from './services.ts';
 
-/** Of an object that is not in the state yet. */
+/** The metadata of an object that is not stored yet. */
 export const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
 
 type Labelled = { readonly spec: { readonly labels: Readonly<Record<string, string>> } };
@@ -34,7 +34,7 @@ export async function createNetwork(
   if (refusal !== null) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `${poolOverlap(refusal)}network ${spec.name} cannot be made: ${refusal}`,
+      `${poolOverlap(refusal)}network ${spec.name} cannot be created: ${refusal}`,
     );
   }
   await commit(context, [{ kind: 'create', table: 'network', object }], signal);
@@ -46,13 +46,13 @@ function poolOverlap(refusal: string): string {
   return / overlaps /.test(refusal) ? 'Pool overlaps with other one on this address space: ' : '';
 }
 
-/** Why traffic of the network cannot be encrypted between all nodes, or null. */
+/** Why the network cannot be encrypted between all nodes; null if it can. */
 function encryptionRefusal(view: StateView, spec: NetworkSpec): string | null {
   if (!isEncrypted(spec)) return null;
   const without = [...view.all('node')].filter(({ description }) => description.wireguardKey === undefined);
   if (without.length === 0) return null;
   const names = without.map(({ description }) => description.hostname).sort();
-  return `these nodes cannot encrypt it, for want of WireGuard in the kernel or wireguard-go: ${names.join(', ')}`;
+  return `these nodes cannot encrypt it, because they have neither kernel WireGuard nor wireguard-go: ${names.join(', ')}`;
 }
 
 export async function removeNetwork(

@@ -1,4 +1,7 @@
-/** API methods of secrets and configs: alike but for who uses them, and for what a read shows. They run on the leader. */
+/**
+ * API methods of secrets and configs, which differ only in what uses them and what a read returns. They run on the
+ * leader.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
@@ -16,7 +19,7 @@ import { findConfig, findSecret, requireFreeName } from './lookup.ts';
 import { NEW_META, rejectIfInUse } from './objects.ts';
 import { required } from './services.ts';
 
-/** What makes the one kind differ from the other. */
+/** What differs between secrets and configs. */
 interface Kind<T extends Secret | Config> {
   readonly table: 'secret' | 'config';
   find(view: StateView, ref: string): T;
@@ -32,7 +35,7 @@ interface Methods<T> {
 }
 
 function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, shown }: Kind<T>): Methods<T> {
-  /** Writes it and gives it back as the state has it. */
+  /** Commits the object and returns it as stored. */
   const write = async (
     context: ApiContext,
     kind: 'create' | 'update',
@@ -53,15 +56,15 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
     update: async (context, { ref, version, data, labels }, signal) => {
       const known = find(context.view, ref);
       const { name } = known.spec;
-      // Tasks that run were given the payload: another one is another object.
+      // The payload is immutable, because running tasks already have it.
       if (data !== null && !Buffer.from(data, 'base64').equals(Buffer.from(known.spec.data, 'base64'))) {
         throw new SwarmdError(
           'INVALID_ARGUMENT',
-          `only updates to Labels are allowed: the data of ${table} ${name} stays; create another ${table} and update the services that use it`,
+          `only updates to Labels are allowed: the data of ${table} ${name} is immutable; create another ${table} and update the services that use it`,
         );
       }
       if (known.meta.version !== version) throw outOfSequence(table, name, version, known.meta.version);
-      // Stacks ask at every deploy whether a payload is still the same one.
+      // Skip the write: every stack deploy calls this only to check that the payload is unchanged.
       if (isDeepStrictEqual(labels, known.spec.labels)) return shown(known);
       const spec = required(parse({ ...known.spec, labels }));
       return await write(context, 'update', { ...known, spec }, signal);
@@ -76,7 +79,7 @@ function methodsOf<T extends Secret | Config>({ table, find, parse, isUsed, show
   };
 }
 
-/** Refuses a payload that, with all others, would be more than a cluster keeps. */
+/** Throws RESOURCE_EXHAUSTED if the payload would exceed the cluster's total limit. */
 function requireRoom(view: StateView, data: string): void {
   const bytes = ((payloadsLength(view) + data.length) / 4) * 3;
   if (bytes <= PAYLOADS_BYTES_MAX) return;
@@ -87,7 +90,7 @@ function requireRoom(view: StateView, data: string): void {
   );
 }
 
-/** Payloads of secrets never leave the managers by a read, and those of configs may be too much for a list. */
+/** Strips the payload. Reads never return a secret's, and those of configs can be too large for a list. */
 export function withoutData<T extends Secret | Config>(object: T): T {
   return { ...object, spec: { ...object.spec, data: '' } };
 }

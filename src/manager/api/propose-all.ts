@@ -1,21 +1,20 @@
 /**
- * Proposes many actions in batches that the log takes, one after another.
- *
- * Invariant: order is kept, nothing is lost; a batch is proposed once those before it are applied.
+ * Proposes many actions as a sequence of batches that fit into log entries.
+ * Order is preserved: a batch is proposed only after the previous ones are applied.
  */
 import { type Action, BATCH_ACTIONS_MAX, type Proposer, type ProposeResult } from '../state/actions.ts';
 
-/** Bytes that batches are cut to once one of them had too many. */
+/** The batch size to aim for after a batch was too large. */
 const BATCH_BYTES_TARGET = 1_000_000;
 
-/** What ended a row of proposals early. */
+/** The result that stopped a sequence of proposals. */
 export interface Interruption {
   readonly result: ProposeResult;
-  /** What was not applied, as far as this manager knows. */
+  /** The actions that are not known to be applied. */
   readonly rest: readonly Action[];
 }
 
-/** Proposes all of it; null once everything is applied. */
+/** Proposes all actions. Resolves with null once all are applied. */
 export async function proposeAll(
   proposer: Proposer,
   actions: readonly Action[],

@@ -1,11 +1,12 @@
 /**
- * Changing a node's role in place. Runs on the leader.
+ * Promotes and demotes nodes in place. Runs on the leader.
  *
- * Promotion: the state says manager, with a member id; the node hears of it, renews its certificate, starts consensus
- * with an empty log, and is added when it answers. Demotion: the state says worker, the member is taken out of the
- * group, then the state forgets it; the node hears of that and stops consensus.
- * Invariants: a demotion never leaves fewer managers in reach than the remaining group needs; a demotion that was
- * interrupted is finished by the next leader (`src/manager/leadership.ts`).
+ * - Promotion: the node object gets the manager role and a Raft id. The node then renews its certificate and starts
+ *   Raft with an empty log, and the leader adds it once it responds.
+ * - Demotion: the node object gets the worker role, the member is removed from the Raft cluster, and its Raft id is
+ *   cleared. The node then stops Raft.
+ *
+ * A demotion never leaves fewer reachable managers than the new quorum. The next leader finishes an interrupted one.
  */
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeView } from '../../model/api.ts';
@@ -37,7 +38,7 @@ export async function promoteNode(
   if (node.rpcAddress === undefined) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
-      `node ${name} did not say how managers reach it; restart its daemon, or let it leave and join as a manager`,
+      `node ${name} did not report an address for managers; restart its daemon, or let it leave and join as a manager`,
     );
   }
   const manager = node.manager ?? { raftId: newRaftId(context.random), address: node.rpcAddress };
@@ -46,7 +47,10 @@ export async function promoteNode(
   return nodeView(context.view.get('node', node.id) ?? object, context.raftStatus());
 }
 
-/** Makes a manager a worker. The leader hands over first, and the call is answered by its successor. */
+/**
+ * Makes a manager a worker. To demote itself, the leader transfers leadership, and its successor serves the retried
+ * call.
+ */
 export async function demoteNode(
   context: NodeApiContext,
   node: ClusterNode,
@@ -59,7 +63,7 @@ export async function demoteNode(
     await context.handOver(signal);
     throw new SwarmdError(
       'NO_LEADER',
-      'this manager handed over leadership to be demoted; ask the new leader',
+      'this manager transferred leadership to be demoted; retry on the new leader',
     );
   }
   const object: ClusterNode = { ...node, spec };
@@ -70,7 +74,7 @@ export async function demoteNode(
   return nodeView(context.view.get('node', node.id) ?? object, context.raftStatus());
 }
 
-/** Takes a node whose spec says worker out of the consensus group, then out of the state's list of managers. */
+/** Removes a demoted node from the Raft cluster, then clears its Raft id in the state. */
 export async function finishDemotion(
   context: ApiContext & Pick<NodeApiContext, 'removeMember'>,
   id: NodeId,
@@ -78,7 +82,7 @@ export async function finishDemotion(
 ): Promise<void> {
   const raftId = context.view.get('node', id)?.manager?.raftId;
   if (raftId === undefined) return;
-  // Also where it is no member (any more): its addition may be under way, and must not end after this.
+  // Even if it is not a member: its addition may be in flight and must not complete after this.
   await context.removeMember(raftId, signal);
   const build = (): Action[] => {
     const node = context.view.get('node', id);
@@ -89,7 +93,7 @@ export async function finishDemotion(
   await commitLatest(context, build, signal);
 }
 
-/** Takes back a demotion that cannot be: the spec of a manager says manager again. */
+/** Reverts a demotion that cannot be completed. */
 export async function keepAsManager(context: ApiContext, id: NodeId, signal: AbortSignal): Promise<void> {
   const build = (): Action[] => {
     const node = context.view.get('node', id);
@@ -100,7 +104,7 @@ export async function keepAsManager(context: ApiContext, id: NodeId, signal: Abo
   await commitLatest(context, build, signal);
 }
 
-/** Refuses what would leave a group that cannot decide anything, with the numbers. */
+/** Throws FAILED_PRECONDITION if the remaining managers would have no quorum. */
 export function requireQuorumWithout(
   context: NodeApiContext,
   node: ClusterNode,
@@ -118,7 +122,7 @@ export function requireQuorumWithout(
     );
   }
   const isUp = (member: RaftMember): boolean =>
-    // Whoever runs this is up, whatever its worker is at.
+    // This manager is up, whatever the state of its worker.
     member.id === memberId || isReachable(context.view, member.nodeId);
   const reachable = rest.filter(isUp).length;
   const needed = Math.floor(rest.length / 2) + 1;

@@ -1,4 +1,4 @@
-/** Replaces the cluster's root certificate; how the nodes get from one to the other is in root-trust.ts. */
+/** Rotates the cluster's root certificate. root-trust.ts describes what nodes trust meanwhile. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { ApiParams, ApiResult } from '../../model/api.ts';
 import type { Cluster } from '../../model/objects.ts';
@@ -13,7 +13,7 @@ import type { Action } from '../state/actions.ts';
 import { type ApiContext, commit, commitLatest } from './commit.ts';
 import { inspectCluster, theCluster } from './nodes.ts';
 
-/** Begins to replace the root, by a given one or a new one. Throws FAILED_PRECONDITION while one is under way. */
+/** Starts a rotation to the given root or a generated one. Throws FAILED_PRECONDITION if one is in progress. */
 export async function rotateRoot(
   context: ApiContext,
   params: ApiParams<'cluster.rotate-root'>,
@@ -51,11 +51,11 @@ function givenAuthority(params: ApiParams<'cluster.rotate-root'>): CertificateAu
   }
   throw new SwarmdError(
     'INVALID_ARGUMENT',
-    'a new root needs both its certificate and its private key, as PEM; leave out both to have them made',
+    'a new root needs both its certificate and its private key, as PEM; omit both to generate them',
   );
 }
 
-/** Ends the rotation when every node has renewed; does nothing otherwise. */
+/** Completes the rotation if every node has renewed its certificate. Returns whether it did. */
 export async function finishRotation(context: ApiContext, signal: AbortSignal): Promise<boolean> {
   const build = (): Action[] => {
     const [cluster] = context.view.all('cluster');
@@ -67,7 +67,7 @@ export async function finishRotation(context: ApiContext, signal: AbortSignal): 
       ...rest,
       rootCertificatePem: next.certificatePem,
       rootKeyPem: next.keyPem,
-      // A token's digest is public: with its old secret, a leaked token would be easy to repair.
+      // A token's digest is public, so a leaked token could be rebuilt for the new root if its secret stayed.
       joinSecrets: { worker: createJoinSecret(context.random), manager: createJoinSecret(context.random) },
     };
     return [{ kind: 'update', table: 'cluster', object, expect: cluster.meta.version }];

@@ -1,17 +1,17 @@
 /**
- * PURE: whom the nodes of the cluster trust, also while its root certificate is rotated.
+ * The root certificates that nodes trust, including during a rotation.
  *
- * From the moment `rootRotation` is set, certificates are signed by the next root, whose
- * key the present one vouches for, and every node is told to trust both and to renew. Once no node shows a certificate of
- * the old root, the next one takes its place and the old one is trusted no more.
- * Invariant: at every moment, any two nodes of the cluster believe each other.
+ * Once `rootRotation` is set, the new root, cross-signed by the old one, signs all certificates, and every node is
+ * instructed to trust both and to renew. When no node has a certificate from the old root, the new one replaces it.
+ *
+ * Invariant: at every moment, any two nodes of the cluster trust each other.
  */
 import type { Cluster, ClusterNode } from '../../model/objects.ts';
 import type { SessionMessage } from '../../model/session/messages.ts';
 import type { CertificateAuthority } from '../../pki/certificate-authority.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Who signs certificates now. */
+/** The authority that signs certificates now. */
 export function signingAuthority(cluster: Cluster): CertificateAuthority {
   const { rootRotation: next } = cluster;
   return next === undefined
@@ -23,12 +23,12 @@ export function signingAuthority(cluster: Cluster): CertificateAuthority {
       };
 }
 
-/** Every root that certificates of members may come from, PEM. */
+/** All trusted roots, as PEM. */
 export function trustedRoots(cluster: Cluster): string {
   return `${cluster.rootCertificatePem}${cluster.rootRotation?.certificatePem ?? ''}`;
 }
 
-/** What nodes are told of it. */
+/** The session message that sends the trusted roots to nodes. */
 export function trustOf(cluster: Cluster): Extract<SessionMessage, { kind: 'trust' }> {
   return {
     kind: 'trust',

@@ -1,4 +1,4 @@
-/** API methods of services and tasks. They run on the leader. */
+/** API methods of services and tasks. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
 import type { ApiParams, AutoscaleView, ServiceView } from '../../model/api.ts';
@@ -21,7 +21,7 @@ import { credentialActions } from './credentials.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
 
-/** The value of a parse, or INVALID_ARGUMENT with its reason. */
+/** Unwraps a parse result, or throws INVALID_ARGUMENT with its reason. */
 export function required<T>(result: Result<T>): T {
   if (!result.ok) throw new SwarmdError('INVALID_ARGUMENT', result.reason);
   return result.value;
@@ -39,7 +39,7 @@ export async function createService(
   return viewOf(context, view.get('service', service.id) ?? service);
 }
 
-/** The service that `service.create` makes; throws what it refuses. */
+/** Validates a spec and builds the service that `service.create` would store. */
 export function newService(
   context: Pick<ApiContext, 'view' | 'random' | 'nowMs'>,
   params: Pick<ApiParams<'service.create'>, 'spec'>,
@@ -74,8 +74,8 @@ export async function updateService(
 }
 
 /**
- * The service as `service.update` leaves it; throws what it refuses, but for the version.
- * @param keepsNumber where the service finds its number of tasks, it stays.
+ * Validates a spec and builds the service that `service.update` would store. Does not check the version.
+ * @param keepsNumber keep the current replica count of an autoscaled service.
  */
 export function updatedService(
   context: Pick<ApiContext, 'view' | 'nowMs'>,
@@ -115,7 +115,7 @@ export async function rollbackService(
   return await replace(context, current, next.value, signal);
 }
 
-/** Begins a run of a job now, whether or not it has a schedule. */
+/** Starts a run of a job now, whether or not it has a schedule. */
 export async function runService(
   context: ApiContext,
   { ref, replace: endsLast }: ApiParams<'service.run'>,
@@ -135,7 +135,7 @@ export async function runService(
     if (!endsLast && schedule?.whenRunning !== 'replace' && goesOn(view, service)) {
       throw new SwarmdError(
         'FAILED_PRECONDITION',
-        `the last run of service ${name} goes on; wait for its end, or end it: swarmd service run --replace ${name}`,
+        `the last run of service ${name} is still in progress; wait for it, or replace it: swarmd service run --replace ${name}`,
       );
     }
     const object = withRun(service, context.nowMs());
@@ -165,7 +165,7 @@ export async function removeService(
   return null;
 }
 
-/** What sends a service on its way out; nothing where it is already. */
+/** The actions that mark a service for removal; none if it already is. */
 export function removal(view: StateView, id: ServiceId): readonly Action[] {
   const service = view.get('service', id);
   if (service === undefined || service.pendingDelete) return [];
@@ -256,12 +256,12 @@ function nodesWithWarnings(view: StateView): ClusterNode[] {
   return [...view.all('node')].filter(({ description }) => (description.warnings?.length ?? 0) > 0);
 }
 
-/** How many tasks a service has and is to have. */
+/** Counts a service's running, desired and completed tasks. */
 export function taskCountsOf(view: StateView, service: Service): ServiceView['taskCounts'] {
   let running = 0;
   let wanted = 0;
   let completed = 0;
-  // What a started task is asked to reach; those of a job count until they are replaced.
+  // The desired state of a started task. A job's tasks count until they are replaced.
   const goal = runningState(service);
   for (const task of view.tasksOfService(service.id)) {
     if (task.jobIteration !== service.jobIteration) continue;
@@ -285,7 +285,7 @@ function desiredTasks(service: Service, wanted: number): number {
   }
 }
 
-/** Networks, secrets and configs may be given by name: the state holds ids of what exists. */
+/** Resolves networks, secrets and configs given by name to ids. Throws if one does not exist. */
 function resolveReferences(view: StateView, spec: ServiceSpec): ServiceSpec {
   const networks = spec.task.networks.map((attachment) => {
     const network = view.get('network', attachment.target) ?? view.byName('network', attachment.target);
@@ -330,8 +330,8 @@ function resolveFiles(view: StateView, container: ContainerSpec): ContainerSpec 
 }
 
 /**
- * A port published in ingress mode is taken on every node: nobody else publishes it, in either mode. In host mode alone
- * services may share it, on different nodes.
+ * Throws if a published port conflicts with another service's. An ingress port is exclusive on every node; only
+ * host-mode ports may be shared, on different nodes.
  */
 function requireFreePorts(view: StateView, spec: ServiceSpec, own: ServiceId | null): void {
   const key = (port: PortConfig): string => `${port.publishedPort}/${port.protocol}`;

@@ -1,4 +1,4 @@
-/** What running tasks use, asked of their nodes. */
+/** Collects the resource usage of running tasks from their nodes. */
 import { errorMessage } from '../../base/errors.ts';
 import type { TaskStatsView } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
@@ -8,7 +8,7 @@ import type { NodeApiContext } from './nodes.ts';
 import { findReachableTask, originOf, runningTasks } from './task-lookup.ts';
 import { findService } from './lookup.ts';
 
-/** Time a node has to answer, milliseconds: a slow one is named, and the others are shown. */
+/** A node that does not respond in time is reported as missing; the others are still returned. */
 const STATS_TIMEOUT_MS = 5_000;
 
 export async function taskStats(
@@ -17,7 +17,7 @@ export async function taskStats(
   signal: AbortSignal,
 ): Promise<TaskStatsView> {
   const { view } = context;
-  // What runs is on a node.
+  // A running task always has a node.
   const byNode = Map.groupBy(tasksOf(context, ref), (task) => task.nodeId as NodeId);
   const tasks: TaskStatsView['tasks'][number][] = [];
   const missing: TaskStatsView['missing'][number][] = [];
@@ -52,7 +52,7 @@ function tasksOf({ view }: NodeApiContext, ref: string | null): readonly Task[] 
   }
 }
 
-/** What tasks of one node use; those that ended meanwhile are left out. Throws when the node does not say. */
+/** Requests the usage of one node's tasks, omitting those that have ended. Throws if the node does not respond. */
 export async function requestStats(
   { connectionOf }: Pick<NodeApiContext, 'connectionOf'>,
   nodeId: NodeId,

@@ -1,4 +1,4 @@
-/** PURE: which running task a name means, and what a task is called where people read it. */
+/** Resolves a reference to a running task, for exec, logs and stats. */
 import { SwarmdError } from '../../base/errors.ts';
 import type { TaskOrigin } from '../../model/api.ts';
 import type { Service, Task } from '../../model/objects.ts';
@@ -6,20 +6,17 @@ import { podContainers } from '../../model/pod.ts';
 import type { StateView } from '../state/view.ts';
 import { findService, findTask } from './lookup.ts';
 
-/** Task names listed in a refusal at most. */
+/** Limit on the task names listed in an error. */
 const NAMES_SHOWN_MAX = 5;
 
-/** Where output or figures of a task come from. */
+/** Identifies the task that logs or stats come from. */
 export function originOf(view: StateView, task: Task): TaskOrigin {
   const { id: taskId, serviceId, slot, nodeId, serviceAnnotations } = task;
   const hostname = view.get('node', nodeId)?.description.hostname ?? nodeId;
   return { taskId, serviceId, serviceName: serviceAnnotations.name, slot, nodeId, hostname };
 }
 
-/**
- * The task that a person means to reach: by id, id prefix or name (`web.1`; the one that runs where a slot has had
- * several), or the only running task of a service.
- */
+/** Finds a task by id, id prefix or name (`web.1`: the slot's running task), or the only running task of a service. */
 export function findReachableTask(view: StateView, ref: string): Task {
   const service = serviceCalled(view, ref);
   if (service === null) {
@@ -46,7 +43,7 @@ export function hasContainer({ spec }: Task, container: string): boolean {
   return podContainers(spec).some(({ name }) => name === container);
 }
 
-/** NOT_FOUND, with the names that there are, where `ref` has tasks and none of them has that container. */
+/** Throws NOT_FOUND, listing the existing names, if there are tasks and none has this container. */
 export function requireContainer(tasks: readonly Task[], ref: string, container: string): void {
   if (tasks.length === 0 || tasks.some((task) => hasContainer(task, container))) return;
   const names = new Set(tasks.flatMap(({ spec }) => podContainers(spec).map(({ name }) => name)));
@@ -55,7 +52,7 @@ export function requireContainer(tasks: readonly Task[], ref: string, container:
   throw new SwarmdError('NOT_FOUND', `${ref} has no container ${container}; ${known}`);
 }
 
-/** Running tasks of a service; of all with null. */
+/** The running tasks of a service, or of all services if `serviceId` is null. */
 export function runningTasks(view: StateView, serviceId: string | null): Task[] {
   return [...view.all('task')].filter(
     (task) => task.status.state === 'running' && (serviceId === null || task.serviceId === serviceId),

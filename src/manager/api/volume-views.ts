@@ -1,4 +1,4 @@
-/** PURE: what the API shows of the records of volumes. */
+/** The API's view of volume location records. */
 import type { RemovedNode } from '../../model/api.ts';
 import { localVolumes, volumeName } from '../../model/placement/local-volumes.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../../model/objects.ts';
@@ -7,7 +7,10 @@ import { currentHolder, reportsVolume } from '../scheduler/volume-index.ts';
 import { volumeWarnings } from '../scheduler/volume-records.ts';
 import type { StateView } from '../state/view.ts';
 
-/** The task with a warning for each volume whose data it was placed away from. Workers overwrite a stored status. */
+/**
+ * Adds a warning for each volume whose data the task was placed away from. This is done on read, because workers
+ * overwrite the stored status.
+ */
 export function withVolumeWarnings(view: StateView, task: Task): Task {
   const warnings = volumeWarnings(view, task);
   if (warnings.length === 0) return task;
@@ -15,7 +18,9 @@ export function withVolumeWarnings(view: StateView, task: Task): Task {
   return { ...task, status: { ...task.status, message: task.status.message + notes.join('') } };
 }
 
-/** The data that goes with a node: its records, and the volumes of its tasks that have none, such as global ones. */
+/**
+ * The volumes abandoned with a node: those it has records for, and those of tasks without records, such as global ones.
+ */
 export function givenUpData(
   view: StateView,
   node: ClusterNode,

@@ -1,8 +1,7 @@
 /**
- * PURE: why a task runs where it does, or cannot, node by node.
- *
- * Invariants: verdicts come from the scheduler's own filters and its own spread tree, in its order, so an
- * explanation cannot differ from what the scheduler does; nothing is changed.
+ * Explains, node by node, why a task runs where it does or cannot be scheduled.
+ * It runs the scheduler's own filters and ranking, so an explanation cannot differ from what the scheduler does. It
+ * changes nothing.
  */
 import { assertNever } from '../../base/assert.ts';
 import { spreadValue } from '../../model/placement/constraint.ts';
@@ -29,7 +28,7 @@ import { volumeBinding } from '../scheduler/volume-affinity.ts';
 import { strategyOf } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 
-/** Explains a service: its live tasks, or those of a job's last run, and how every node stands to one more task of it. */
+/** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
   const nodes = explainNodes(view, probe(service), null, nowMs);
   const tasks = isJob(service.spec)
@@ -41,7 +40,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
     service: service.spec.name,
     mode: service.spec.mode.kind,
     tasks: tasks.map((task) => {
-      // Where its slot's data is binds this task, not the next one.
+      // A slot's volumes constrain this task, but not the hypothetical next one.
       const isBound = task.status.state === 'pending' && localVolumes(task).length > 0;
       return explainState(view, task, isBound ? explainNodes(view, task, task, nowMs) : nodes);
     }),
@@ -49,7 +48,7 @@ export function explainService(view: StateView, service: Service, nowMs: number)
   };
 }
 
-/** Tasks of a job's last run that are to complete, did, or were given up. */
+/** The tasks of a job's last run that are active, complete or abandoned. */
 function tasksOfRun(view: StateView, service: Service): Task[] {
   return [...view.tasksOfService(service.id)]
     .filter((task) => (task.jobIteration ?? 0) === (service.jobIteration ?? 0))
@@ -57,18 +56,18 @@ function tasksOfRun(view: StateView, service: Service): Task[] {
     .toSorted((a, b) => a.slot - b.slot || byCreation(a, b));
 }
 
-/** Whether the managers want the task to run, or to complete. */
+/** Whether the task's desired state is `complete` or earlier. */
 function isAsked({ desiredState }: Task): boolean {
   return taskStateRank[desiredState] <= taskStateRank.complete;
 }
 
-/** Explains one task: the nodes are judged as if it had no place yet. */
+/** Explains one task, evaluating the nodes as if it were not placed yet. */
 export function explainTask(view: StateView, task: Task, nowMs: number): TaskPlacementExplanation {
   const nodes = explainNodes(view, task, task, nowMs);
   return { task: explainState(view, task, nodes), nodes };
 }
 
-/** A task of the service's present version that waits for a place; no planner ever sees it. */
+/** A hypothetical pending task of the service's current version. It is never stored. */
 function probe(service: Service): Task {
   const { spec } = service;
   return {
@@ -87,7 +86,7 @@ function probe(service: Service): Task {
   };
 }
 
-/** Every node's verdict on the task, best first, those that cannot take it last. `without`: a task not counted. */
+/** Evaluates every node for the task: best first, rejected nodes last. The task `without` is not counted as load. */
 function explainNodes(view: StateView, task: Task, without: Task | null, nowMs: number): NodeExplanation[] {
   const usage = view.derived(clusterUsage);
   return usage.attempt(() => {
@@ -105,7 +104,7 @@ function judgeNodes(
   nowMs: number,
 ): NodeExplanation[] {
   const { nodes } = usage;
-  // One more task of a service has no slot, and no data yet.
+  // The hypothetical task has no slot, and therefore no volume data.
   const binding = task.id === '' ? null : volumeBinding(view, task, { nowMs });
   const pipeline = preparePipeline(task, usage, replaced, binding?.nodes);
   const { placement } = task.spec;
@@ -150,7 +149,7 @@ function judgeNodes(
     .toSorted((a, b) => (a.rank ?? Infinity) - (b.rank ?? Infinity) || (a.hostname < b.hostname ? -1 : 1));
 }
 
-/** Tasks of the service in each branch of the preferences; branches nest. */
+/** Counts the service's tasks in each branch of the nested spread preferences. */
 function branchCounts(
   nodes: readonly NodeInfo[],
   keys: readonly string[],
@@ -175,7 +174,7 @@ function branchCounts(
 
 type Detail = Pick<NodeRefusal, 'reason' | 'help'>;
 
-/** What a refusal means on this node. A filter not known here is told in its own words. */
+/** Describes why this node fails the filter. Falls back to the filter's generic explanation. */
 function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
   const { placement } = task.spec;
   switch (filter.name) {
@@ -191,7 +190,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
         reason: `has no ${task.spec.runtime} runtime`,
         help:
           task.spec.runtime === 'docker'
-            ? 'start a Docker Engine there, or make it a service of processes (runtime process)'
+            ? 'start a Docker Engine there, or use the process runtime for the service'
             : 'start the process runtime on the node',
       };
     case 'resources':
@@ -222,7 +221,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
       };
     case 'affinity':
       return {
-        reason: 'tasks it must be near are elsewhere, or some it must not be beside are here',
+        reason: 'violates a required affinity or anti-affinity',
         help: 'change the affinities of the services, or add nodes',
       };
     case 'volumes':
@@ -244,7 +243,7 @@ function detailOf(filter: Filter, task: Task, info: NodeInfo): Detail {
 
 function unavailable(node: ClusterNode): Detail {
   if (node.status.state === 'disconnected')
-    return { reason: 'restarts', help: 'wait until its daemon is back' };
+    return { reason: 'is restarting', help: 'wait until its daemon is back' };
   if (node.status.state !== 'ready')
     return { reason: `is ${node.status.state}`, help: 'bring the node back, or remove it' };
   return {
@@ -314,7 +313,7 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
     case 'running':
       return placed(task, nodes);
     case 'complete':
-      return { reason: 'ended with success', help: [] };
+      return { reason: 'completed successfully', help: [] };
     case 'failed':
     case 'rejected':
       return {
@@ -347,9 +346,9 @@ function waiting(task: Task, said: string, nodes: readonly NodeExplanation[]): R
   if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume') return { reason: said, help: [] };
   const looked = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
   if (looked.some((node) => node.refusals.length === 0))
-    return { reason: 'a node can take it; it will be placed in the next turn', help: [] };
+    return { reason: 'a node can take it; it will be scheduled shortly', help: [] };
   if (looked.length === 0) return { reason: 'the cluster has no node for it', help: ['add a node'] };
-  // What stands alone between a node and the task helps most.
+  // The most useful advice is for nodes that fail only one filter.
   const lacksData = (node: NodeExplanation): number => Number(node.refusals[0]?.filter === 'volumes');
   const first = looked.toSorted(
     (a, b) => a.refusals.length - b.refusals.length || lacksData(a) - lacksData(b),

@@ -1,7 +1,7 @@
 /**
- * PURE: what a change would do. The change is made in a tentative copy, the planners run there, the two are compared.
- *
- * Invariant: nothing is left behind in the store, and nothing is proposed.
+ * Dry runs: applies a change tentatively, runs the planners to a fixed point and compares task placement before and
+ * after.
+ * The store is rolled back afterwards, and nothing is proposed.
  */
 import type { Random } from '../../base/random.ts';
 import type { Forecast, ForecastMove, ForecastShortage } from '../../model/forecast.ts';
@@ -14,7 +14,7 @@ import type { Action, Refusal } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { settle } from './settle.ts';
 
-/** A store that takes changes back. */
+/** A store that can apply actions tentatively and roll them back. */
 export interface DraftStore extends StateView {
   tentatively(nowMs: number, run: (apply: (actions: readonly Action[]) => Refusal | null) => void): Action[];
 }
@@ -24,12 +24,12 @@ export interface ForecastContext {
   readonly random: Random;
 }
 
-/** The outcome of a forecast; refused when the change itself does not apply. */
+/** A forecast, or the reason why the change itself does not apply. */
 export type ForecastOutcome =
   | { readonly kind: 'forecast'; readonly forecast: Forecast }
   | { readonly kind: 'refused'; readonly refusal: Refusal };
 
-/** What `change` would do. Jobs are not played: their tasks are shown where they would start. */
+/** Forecasts the effect of `change`. Jobs are not run to completion: their tasks are shown where they would start. */
 export function forecastChange(
   store: DraftStore,
   change: readonly Action[],
@@ -58,11 +58,11 @@ export function forecastChange(
       },
     };
   });
-  // Set above, always: the compiler cannot see that the callback ran.
+  // The callback always sets it, which the compiler cannot see.
   return outcome as unknown as ForecastOutcome;
 }
 
-/** What would happen were the nodes lost or drained. */
+/** Forecasts the effect of losing and draining nodes. */
 export function forecastNodes(
   store: DraftStore,
   nodes: { readonly lose: readonly ClusterNode[]; readonly drain: readonly ClusterNode[] },
@@ -83,7 +83,7 @@ export function forecastNodes(
 function quorumWithout(view: StateView, lost: ReadonlySet<NodeId>): Forecast['quorum'] {
   const managers = [...view.all('node')].filter((node) => node.manager !== undefined);
   if (!managers.some((node) => lost.has(node.id))) return null;
-  // Managers that are down already vote no more than those that are lost.
+  // Managers that are already down do not vote either.
   const left = managers.filter((node) => !lost.has(node.id) && node.status.state !== 'down').length;
   const needed = Math.floor(managers.length / 2) + 1;
   return { managers: managers.length, left, needed, lost: left < needed };
@@ -96,7 +96,7 @@ interface Place {
   readonly hostname: string;
 }
 
-/** The newest wanted task of every slot, by service and slot. */
+/** The newest active task of every slot, keyed by service and slot. */
 function placesOf(view: StateView): Map<string, Place> {
   const places = new Map<string, Place>();
   for (const service of view.all('service')) {
@@ -167,7 +167,7 @@ function moveOf(view: StateView, old: Place | undefined, place: Place): Forecast
 
 function whyGone(view: StateView, old: Place): string {
   const task = view.get('task', old.task.id);
-  return task?.finished === true ? 'its restart policy asks for no replacement' : '';
+  return task?.finished === true ? 'its restart policy does not replace it' : '';
 }
 
 /** Replicated services with fewer running tasks than they should have. */
@@ -187,7 +187,7 @@ function shortageOf(view: StateView, service: Service): ForecastShortage[] {
       task.status.state === 'running' &&
       view.get('node', task.nodeId)?.status.state !== 'down',
   ).length;
-  // A task that did its work and is not started again is missed by nobody.
+  // A slot whose task completed and is not restarted is not a shortage.
   const active = new Set(tasks.filter(isActive).map((task) => task.slot));
   const over = tasks.filter((task) => task.finished === true && task.status.state === 'complete');
   const done = new Set(over.map((task) => task.slot)).difference(active).size;

@@ -1,4 +1,4 @@
-/** PURE: every planner, in the order of a turn. The control loop and forecasts run this same chain. */
+/** The ordered list of planners, shared by the control loop and forecasts. */
 import { planAllocation, planAttachments } from '../allocator/allocator.ts';
 import { planEnforcement } from '../orchestrator/constraint-enforcer.ts';
 import { planGlobal } from '../orchestrator/global.ts';
@@ -17,17 +17,17 @@ import { planUpdates } from '../update/updates.ts';
 export interface NamedPlanner {
   readonly name: string;
   readonly plan: Planner;
-  /** It is the last one, and patches a task once at most (`Store.tentatively`). */
+  /** Set on the last planner, which patches each task at most once (see `Store.tentatively`). */
   readonly concludes?: true;
 }
 
-/** Networks, ports and addresses are planned all together, so only when something of theirs changed. */
+/** The allocator plans all networks, ports and addresses at once, so it runs only when one of its inputs changed. */
 const allocate: Planner = (view, context) => {
   const isNeeded = context.scope?.allocation !== false || view.derived(waitingTasks).new.size > 0;
   return isNeeded ? planAllocation(view, context) : emptyPlan;
 };
 
-/** A task placed just now needs its node attached to its networks before it can be sent there. */
+/** Schedules tasks, then attaches their nodes to their networks: a task cannot be dispatched before that. */
 const place: Planner = (view, context) => {
   const { arrivals, ...plan } = planScheduling(view, context);
   if (arrivals.size === 0 && context.scope?.attachments === false) return plan;
@@ -35,13 +35,13 @@ const place: Planner = (view, context) => {
   return { ...plan, actions: plan.actions.concat(actions), notes: [...plan.notes, ...notes] };
 };
 
-/** Every planner, in the order of a turn: what exists, what should, where it goes, what it is given there. */
+/** The planners in the order of one iteration: clean up, orchestrate, allocate, schedule. */
 export const planners: readonly NamedPlanner[] = [
   // Before the reaper deletes the tasks that show where volumes are.
   { name: 'volumes', plan: planVolumeRecords },
   { name: 'reaper', plan: planReaping },
   { name: 'enforcer', plan: planEnforcement },
-  // Before those that would replace a moved task that failed beside one that still runs.
+  // Before the orchestrators, which would replace a moved task that failed while the original still runs.
   { name: 'rebalance', plan: planRebalancing },
   { name: 'replicated', plan: planReplicated },
   { name: 'global', plan: planGlobal },
@@ -53,5 +53,5 @@ export const planners: readonly NamedPlanner[] = [
   { name: 'scheduler', plan: place, concludes: true },
 ];
 
-/** Those of a forecast, which looks ahead: what a schedule will begin is no outcome of the change it foretells. */
+/** The planners of a forecast. Scheduled runs are excluded: they are not an effect of the change. */
 export const forecastPlanners: readonly NamedPlanner[] = planners.filter(({ name }) => name !== 'schedules');

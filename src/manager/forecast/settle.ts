@@ -1,9 +1,9 @@
 /**
- * PURE: runs the planner chain on a tentative copy until nothing is left to do.
+ * Runs the planners on tentative state until they reach a fixed point.
  *
- * Invariants: workers are played as if every task started, ran and stopped at once and without failure; nodes that
- * are down report nothing; time moves only when nothing else does, to the next wake-up the planners asked for; the
- * work is bounded, whatever the planners do.
+ * - Workers are simulated: every task starts and stops at once, without failure. Nodes that are down report nothing.
+ * - Time advances only when nothing else changes, to the planners' next wake-up.
+ * - The work is bounded, whatever the planners do.
  */
 import type { ClusterNode, Task } from '../../model/objects.ts';
 import type { Random } from '../../base/random.ts';
@@ -13,23 +13,25 @@ import { earlier } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { forecastPlanners } from './planner-chain.ts';
 
-/** Turns of all planners, at most. */
 const TURNS_MAX = 2_000;
-/** Tasks and nodes looked at over all turns, at most: a forecast must not hold up the leader. */
+/** Limit on tasks and nodes visited over all iterations, so that a forecast cannot stall the leader. */
 const VISITS_MAX = 300_000;
-/** Turns that are made however large the cluster is. */
+/** Iterations that run however large the cluster is. */
 const TURNS_MIN = 6;
-/** How far ahead of now a forecast looks, milliseconds. */
+/** How far a forecast advances time. */
 const HORIZON_MS = 60 * 60_000;
 
 export interface SettleContext {
   readonly nowMs: number;
   readonly random: Random;
-  /** Whether reports of the task should be played. */
+  /** Whether to simulate status reports for the task. */
   isPlayed(task: Task): boolean;
 }
 
-/** Plans and plays until nothing changes. @returns whether the end was reached within the bounds. */
+/**
+ * Alternates planning and simulated reports until nothing changes. Returns false if it hit a limit or a rejection
+ * first.
+ */
 export function settle(
   view: StateView,
   apply: (actions: readonly Action[]) => Refusal | null,
@@ -63,7 +65,7 @@ export function settle(
   return false;
 }
 
-/** What the task's node reports next, if anything. */
+/** The next status report that the task's worker would send, if any. */
 function play(task: Task, view: StateView, nowMs: number): Action[] {
   const { state } = task.status;
   if (task.nodeId === '' || isTerminalState(state)) return [];

@@ -1,9 +1,11 @@
 /**
- * PURE: which places a service's tasks want, or do not want, because of other services' tasks there.
+ * Affinity and anti-affinity between services.
  *
- * A place is a node, or all nodes with the same value of a label. Invariants: only wanted tasks count; a required
- * affinity to one's own service binds from the second task on; a required anti-affinity holds both ways, so neither
- * service comes beside the other; a task that runs is never moved for a term.
+ * A term applies to a topology domain: one node, or all nodes with the same value of a label.
+ * - Only tasks that are not being stopped count.
+ * - A required affinity of a service to itself applies from its second task on.
+ * - A required anti-affinity is symmetric: neither service is placed beside the other.
+ * - A running task is never moved to satisfy a term.
  */
 import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ServiceId } from '../../model/ids.ts';
@@ -11,25 +13,27 @@ import type { Service, Task } from '../../model/objects.ts';
 import type { AffinityTerm } from '../../model/spec.ts';
 import { tasksOf, type NodeInfo } from './node-info.ts';
 
-/** What terms are checked against. */
+/** The cluster state that affinity terms are evaluated against. */
 export interface SchedulingContext {
-  /** At least the nodes that have tasks of the service. */
+  /** A superset of the nodes that have tasks of the service. */
   nodesOf(serviceId: ServiceId): Iterable<NodeInfo>;
-  /** Iterated more than once: a getter, or a list. */
+  /** Must be iterable more than once. */
   readonly services: Iterable<Service>;
   /** Services with a required anti-affinity. */
   readonly repellers: ReadonlyMap<ServiceId, Service>;
 }
 
-/** A term made ready for one group of tasks. */
+/** An affinity term, prepared for one group of tasks. */
 export interface PreparedTerm {
   readonly term: AffinityTerm;
-  /** Whether tasks of the group themselves are what the term is about. */
+  /** Whether the term selects the group's own service. */
   readonly isOwn: boolean;
-  /** Nodes of which it may say something else than of their class; those of the group's own tasks aside. */
+  /**
+   * Nodes on which the term may evaluate differently from the rest of their class, apart from the group's own nodes.
+   */
   readonly singledOut: readonly NodeInfo[];
   readonly holds: (info: NodeInfo) => boolean;
-  /** To be called when a task of the group was placed; true where that changes what the term says of other nodes. */
+  /** Records that a task of the group was placed. Returns true if that changes the term's result for other nodes. */
   readonly placed: (info: NodeInfo) => boolean;
 }
 
@@ -41,8 +45,8 @@ function isMeant(term: AffinityTerm, name: string, labels: Readonly<Record<strin
 }
 
 /**
- * The task's own terms, and the required anti-affinities of others against it.
- * @param replaced tasks of its service that wishes do not count, by node id (replaced.ts).
+ * Prepares the task's own terms and other services' required anti-affinities against it.
+ * @param replaced tasks of its service that preferred terms ignore, counted by node id (see replaced.ts).
  */
 export function prepareTerms(
   task: Task,
@@ -95,7 +99,7 @@ function prepareTerm(
     singledOut: topology === undefined ? taken : [],
     holds: (info) => {
       if (term.kind === 'anti-affinity') return !places.has(placeOf(info));
-      // The first task of a service that wants to be near itself goes anywhere.
+      // The first task of a service with an affinity to itself may go anywhere.
       return places.has(placeOf(info)) || (own !== null && places.size === 0);
     },
     placed: (info) => {

@@ -1,8 +1,8 @@
 /**
- * The filters a node must pass to take a task, each able to say in words why nodes were left out.
+ * The filters that a node must pass to receive a task.
  *
- * Invariants: filters are tried in the order of {@link filters}, and a node counts for the first one it fails;
- * `prepare` returns null when the filter has nothing to ask of this task.
+ * Filters run in the order of {@link filters}; an explanation counts each node under the first one it fails. The
+ * filters that Docker Swarm also has keep its order and its messages.
  */
 import { type Constraint, constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { engineRequirements, unmetRequirement } from '../../model/placement/engine-requirements.ts';
@@ -17,18 +17,19 @@ import { reportedLevel } from '../state/feature-levels.ts';
 import { prepareTerms, type PreparedTerm, type SchedulingContext } from './affinity.ts';
 import { hostPortKeys, tasksOf, type NodeInfo } from './node-info.ts';
 
-/** Whether one node passes, for the task the check was prepared for. */
+/** Whether a node passes a filter, for the task that the check was prepared for. */
 export type NodeCheck = (info: NodeInfo) => boolean;
 
-/** One reason a node cannot take a task. */
+/** One placement requirement. */
 export interface Filter {
   readonly name: FilterName;
   /**
-   * @param terms the task's affinities, and those of others that concern it.
-   * @param holders the nodes to which its volumes bind it.
+   * Returns the check for this task, or null if the filter does not apply to it.
+   * @param terms the affinity terms that apply to the task.
+   * @param holders the nodes that its volumes restrict it to.
    */
   prepare(task: Task, terms?: readonly PreparedTerm[], holders?: ReadonlySet<NodeInfo>): NodeCheck | null;
-  /** `count` is the number of nodes left out, 1 or more. */
+  /** Describes the rejection of `count` nodes (at least 1). */
   explain(count: number, task: Task): string;
 }
 
@@ -48,7 +49,7 @@ const runtimeFilter: Filter = {
   explain: (count, task) => `runtime ${task.spec.runtime} ${phrases.runtime} ${nodesText(count)}`,
 };
 
-/** A worker from before pods would run the main container alone, or wait for a sidecar to end, and say nothing. */
+/** A worker that predates pods would silently run only the main container, or wait for a sidecar to exit. */
 const podFilter: Filter = {
   name: 'pods',
   prepare: ({ spec }) => {
@@ -112,7 +113,7 @@ const pluginFilter: Filter = {
     const needsLog = logDriver !== '' && logDriver !== 'none';
     if (volumeDrivers.length === 0 && !needsLog) return null;
     return (info) => {
-      // An engine that lists no plugins at all says nothing about them; so does one without log plugins.
+      // An engine that lists no plugins (or no log plugins) may still have them.
       const { plugins } = info.node.description;
       if (plugins.length === 0) return true;
       if (!volumeDrivers.every((driver) => offersPlugin(info, 'Volume', driver))) return false;
@@ -128,7 +129,7 @@ const constraintFilter: Filter = {
   prepare(task) {
     if (task.spec.placement.constraints.length === 0) return null;
     const parsed = parseConstraints(task.spec.placement.constraints);
-    // Specs are validated when written; one that cannot be read matches nothing rather than everything.
+    // Specs are validated on write. If a constraint is invalid anyway, match no node rather than all.
     if (!parsed.ok) return () => false;
     return (info) => constraintsHold(parsed.value, info.node);
   },
@@ -199,7 +200,7 @@ export const filters: readonly Filter[] = [
   volumeFilter,
 ];
 
-/** Filters that say the same of all nodes of a class, but for those that an affinity singles out. */
+/** Filters whose result is the same for all nodes of a class, except those that an affinity term singles out. */
 const classFilters: ReadonlySet<Filter> = new Set([
   runtimeFilter,
   podFilter,
@@ -209,31 +210,31 @@ const classFilters: ReadonlySet<Filter> = new Set([
   affinityFilter,
 ]);
 
-/** The constraints of a spec; none where they cannot be read. */
+/** Parses constraints; empty if any is invalid. */
 export function constraintsOf(texts: readonly string[]): readonly Constraint[] {
   if (texts.length === 0) return [];
   const parsed = parseConstraints(texts);
   return parsed.ok ? parsed.value : [];
 }
 
-/** What matters to one task of where it goes, prepared once and asked for many nodes. */
+/** The filters and preferences of one task, prepared once and evaluated for many nodes. */
 export interface Pipeline {
   accepts(info: NodeInfo): boolean;
-  /** Asked of a node that nothing singles out: whether all such nodes of its class are refused. */
+  /** Given a node that is not singled out: whether all such nodes of its class are rejected. */
   refusesClass(info: NodeInfo): boolean;
-  /** How many preferred constraints and affinities the node does not meet; null: the task has none. */
+  /** Counts the preferred constraints and affinities that a node does not meet. Null if the task has none. */
   readonly unmet: ((info: NodeInfo) => number) | null;
-  /** Where there are any, placing a task anywhere may change where others can go. */
+  /** The affinity terms. If there are any, placing one task can change where others may go. */
   readonly terms: readonly PreparedTerm[];
-  /** To be called when such a task was placed; true where that changed what is true of other nodes. */
+  /** Records that such a task was placed. Returns true if that changes the result for other nodes. */
   placed(info: NodeInfo): boolean;
-  /** Why none of the nodes takes the task: `no suitable node (...)`, most frequent reason first. */
+  /** Explains why no node accepts the task: `no suitable node (...)`, most frequent reason first. */
   explain(nodes: Iterable<NodeInfo>): string;
   /** The filters the node does not pass, in order. */
   refusals(info: NodeInfo): readonly Filter[];
 }
 
-/** Prepares the filters for a task (or for a group of tasks of the same spec). `replaced`: see {@link prepareTerms}. */
+/** Prepares the filters for a task, or a group of tasks with the same spec. For `replaced` see {@link prepareTerms}. */
 export function preparePipeline(
   task: Task,
   around: SchedulingContext,

@@ -1,8 +1,9 @@
 /**
- * What the scheduler knows of a node: its tasks counted, its resources left, its host ports, its failures.
+ * The scheduler's per-node accounting: task counts, free resources, host ports and recent failures.
  *
- * Invariants: reservations and host ports are held until a task leaves RUNNING, whatever is desired of it; only tasks
- * that are wanted count as load; taking a task away restores exactly what adding it changed.
+ * - A task holds its reservations and host ports until it has ended, whatever its desired state.
+ * - Only tasks that are not being stopped count as load.
+ * - Removing a task undoes exactly what adding it did.
  */
 import { tally } from '../../base/tally.ts';
 import type { ServiceId } from '../../model/ids.ts';
@@ -15,24 +16,24 @@ import {
 } from '../../model/placement/resource-claims.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 
-/** Time in which failures of a service version on a node count against the node. */
+/** How long a failure of a service version counts against a node. */
 export const FAILURE_WINDOW_MS = 5 * 60_000;
 
-/** A node and what tasks take of it. */
+/** A node and what its tasks use of it. */
 export interface NodeInfo {
-  /** The beginning of its id as a number, which compares faster; see {@link compareIds}. */
+  /** The start of the node's id as a number, for fast comparison; see {@link compareIds}. */
   readonly idPrefix: number;
-  /** The same for nodes that differ only in name, address, size and tasks. */
+  /** The equivalence class: equal for nodes that differ only in name, address, size and tasks. */
   className: string;
-  /** It changed, and the orders of nodes do not know yet. */
+  /** Dirty flag: the node changed and the sorted indexes have not been updated yet. */
   isTouched: boolean;
   node: ClusterNode;
-  /** READY and active: may take new tasks. */
+  /** Whether the node is ready and active, and so accepts new tasks. */
   takesTasks: boolean;
   activeTasks: number;
   readonly activeByService: Map<ServiceId, number>;
   available: AvailableResources;
-  /** How many tasks hold a host-mode port, by `tcp/8080`. */
+  /** The number of tasks that hold each host-mode port, keyed like `tcp/8080`. */
   readonly hostPorts: Map<string, number>;
   /** Named generic resources in use, as `gpu/UUID1`. */
   readonly namesTaken: Set<string>;
@@ -40,7 +41,7 @@ export interface NodeInfo {
   readonly failures: Map<string, Task[]>;
 }
 
-/** Names one spec version of one service. */
+/** The key of one spec version of one service. */
 export function versionKey(task: Pick<Task, 'serviceId' | 'specVersion'>): string {
   return `${task.serviceId}/${task.specVersion}`;
 }
@@ -57,7 +58,7 @@ function isOpen(node: ClusterNode): boolean {
   return node.status.state === 'ready' && node.spec.availability === 'active';
 }
 
-/** All that is read of a node by the filters that judge a whole class, by spread keys and by topologies. */
+/** Serializes every node attribute that class-wide filters, spread keys and topologies read. */
 function classNameOf({ spec, description }: ClusterNode): string {
   const { engineLabels, platform, runtimes, runsPods, runsEarlySidecars, engineVersion, plugins } =
     description;
@@ -74,19 +75,21 @@ function classNameOf({ spec, description }: ClusterNode): string {
   ]);
 }
 
-/** Seven ASCII characters are what a number holds exactly. */
+/** A double represents seven ASCII characters exactly. */
 function prefixOf(id: string): number {
   let prefix = 0;
   for (let at = 0; at < 7; at++) prefix = prefix * 128 + (id.charCodeAt(at) || 0);
   return prefix;
 }
 
-/** Lowest id first: the last tie-break. */
+/** Orders nodes by id: the final tie-break. */
 export function compareIds(a: NodeInfo, b: NodeInfo): number {
   return a.idPrefix - b.idPrefix || Number(a.node.id > b.node.id) - Number(a.node.id < b.node.id);
 }
 
-/** How a strategy likes the node's reserved share (the mean of processors and memory), lower better; spread does not care. */
+/**
+ * Scores the node's reserved share (the mean of CPU and memory) for a strategy. Lower is better; `spread` ignores it.
+ */
 export function reservationScore({ node, available }: NodeInfo, strategy: PlacementStrategy): number {
   if (strategy === 'spread') return 0;
   const { nanoCpus, memoryBytes } = node.description.resources;
@@ -95,12 +98,12 @@ export function reservationScore({ node, available }: NodeInfo, strategy: Placem
   return (cpu + memory) / (strategy === 'binpack' ? -2 : 2);
 }
 
-/** How a strategy likes the number of the node's tasks, but for `replaced` of them; lower better. */
+/** Scores the node's task count, less `replaced` tasks, for a strategy. Lower is better. */
 export function loadScore({ activeTasks }: NodeInfo, strategy: PlacementStrategy, replaced = 0): number {
   return strategy === 'binpack' ? replaced - activeTasks : activeTasks - replaced;
 }
 
-/** A node without tasks. */
+/** The accounting of a node without tasks. */
 export function newNodeInfo(node: ClusterNode): NodeInfo {
   return {
     idPrefix: prefixOf(node.id),
@@ -117,7 +120,7 @@ export function newNodeInfo(node: ClusterNode): NodeInfo {
   };
 }
 
-/** Takes over another version of the node; `tasks` are those that hold something there. */
+/** Updates `info` to a new version of the node. `tasks` are those that hold resources on it. */
 export function renewNode(info: NodeInfo, node: ClusterNode, tasks: Iterable<Task>): void {
   info.node = node;
   info.className = classNameOf(node);
@@ -126,7 +129,7 @@ export function renewNode(info: NodeInfo, node: ClusterNode, tasks: Iterable<Tas
   for (const task of tasks) takeClaim(info.available, resourceClaim(task));
 }
 
-/** Whether the task still counts as load of its service: not asked to shut down or to go. */
+/** Whether the task counts as load: its desired state is not `shutdown` or `remove`. */
 export function isWanted(task: Task): boolean {
   return task.desiredState !== 'shutdown' && task.desiredState !== 'remove';
 }
@@ -140,7 +143,7 @@ function countNames({ namesTaken }: NodeInfo, named: NonNullable<Task['genericNa
   }
 }
 
-/** Adds an assigned task to its node (`by` 1), or takes it away (-1). */
+/** Adds an assigned task to its node's accounting (`by` 1) or removes it (-1). */
 export function countTask(info: NodeInfo, task: Task, by: 1 | -1): void {
   takeClaim(info.available, resourceClaim(task), by);
   if (task.endpointPorts.length > 0) for (const key of hostPortKeys(task)) tally(info.hostPorts, key, by);
@@ -150,12 +153,12 @@ export function countTask(info: NodeInfo, task: Task, by: 1 | -1): void {
   tally(info.activeByService, task.serviceId, by);
 }
 
-/** Wanted tasks of the service on the node. */
+/** The number of the service's active tasks on the node. */
 export function tasksOf(info: NodeInfo, serviceId: ServiceId): number {
   return info.activeByService.get(serviceId) ?? 0;
 }
 
-/** Failures of a service version on the node that still count. */
+/** Counts the failures of a service version on the node within the failure window. */
 export function recentFailures(info: NodeInfo, version: string, nowMs: number): number {
   if (info.failures.size === 0) return 0;
   let recent = 0;
@@ -165,7 +168,7 @@ export function recentFailures(info: NodeInfo, version: string, nowMs: number): 
   return recent;
 }
 
-/** Names for the generic resources the task asks for, where the node's have names: the first free ones. */
+/** Picks the first free names for the task's generic resources, if the node names them. */
 export function chooseNames(info: NodeInfo, task: Task): NonNullable<Task['genericNames']> | undefined {
   const names = info.node.description.resources.genericNames;
   const wanted = task.spec.resources.reservations?.generic;

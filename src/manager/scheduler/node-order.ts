@@ -1,34 +1,33 @@
 /**
- * PURE: the nodes that take tasks, class by class in the order of a strategy, so that the best are found without a look
- * at the others (ADR 26).
+ * A sorted index of schedulable nodes, per class, so that the best are found without scanning the rest (ADR 26).
  *
- * Data owned: a copy of what each node is ordered by. Invariant: after `classes()` it is what would be computed from the
- * nodes anew; until the next call, or `forget`, it stands still, whatever is placed meanwhile.
+ * It keeps a copy of each node's sort key and updates lazily: `classes()` brings it up to date, and it then stays
+ * unchanged until the next `classes()` or `forget`, whatever is placed meanwhile.
  */
 import type { ResourceClaim } from '../../model/placement/resource-claims.ts';
 import type { PlacementStrategy } from '../../model/spec.ts';
 import { compareIds, loadScore, type NodeInfo, reservationScore } from './node-info.ts';
 
-/** A block that grows beyond this many nodes is cut in two. */
+/** A block with more nodes is split in two. */
 const BLOCK_NODES_MAX = 128;
 
 type Room = Pick<ResourceClaim, 'nanoCpus' | 'memoryBytes'>;
 
-/** A node as it was when it was sorted in. */
+/** A node with its sort key at the time it was inserted. */
 interface Entry {
   readonly info: NodeInfo;
   className: string;
   first: number;
   second: number;
   isTouched: boolean;
-  /** Null while it is in no list. */
+  /** Null while the node is not in the index. */
   block: Block | null;
 }
 
-/** Neighbours in the order; never empty. */
+/** A non-empty run of consecutive entries. */
 interface Block {
   readonly entries: Entry[];
-  /** The most that any of them has left; null: to be computed. */
+  /** The maximum free resources of any entry, cached; null if stale. */
   room: Room | null;
 }
 
@@ -36,7 +35,7 @@ function compare(a: Entry, b: Entry): number {
   return a.first - b.first || a.second - b.second || compareIds(a.info, b.info);
 }
 
-/** Where `entry` belongs among sorted ones. */
+/** Binary search for the insertion index of `entry`. */
 function placeAmong(entries: readonly Entry[], entry: Entry): number {
   let low = 0;
   let high = entries.length;
@@ -63,16 +62,16 @@ function mayFit(block: Block, { nanoCpus, memoryBytes }: Room): boolean {
   return nanoCpus <= block.room.nanoCpus && memoryBytes <= block.room.memoryBytes;
 }
 
-/** Nodes of one class. */
+/** The nodes of one class, sorted. */
 export interface OrderedNodes {
-  /** Best first. Stretches of nodes without room for `needed` are left out, which binpack puts in front. */
+  /** Yields nodes best first. Skips blocks without room for `needed`, which `binpack` sorts to the front. */
   ascending(needed: Room): Generator<NodeInfo, undefined>;
 }
 
-/** A sorted list in blocks: a change moves the entries of one block only. */
+/** A sorted list split into blocks, so that an insertion or deletion shifts only one block. */
 class BlockList implements OrderedNodes {
   readonly #blocks: Block[];
-  /** Copies of entries that part the blocks: what comes after bound `i` is in a later block than `i`. */
+  /** Separator keys: an entry that sorts after bound `i` belongs to a block after `i`. */
   readonly #bounds: Entry[] = [];
 
   constructor(first: Entry) {
@@ -94,7 +93,7 @@ class BlockList implements OrderedNodes {
     const at = placeAmong(this.#bounds, entry);
     const block = this.#blocks[at] as Block;
     const { entries } = block;
-    // Nodes that were used one after the other come back so.
+    // Fast path: nodes that were used in order are reinserted in order.
     if (compare(entries.at(-1) as Entry, entry) < 0) entries.push(entry);
     else entries.splice(placeAmong(entries, entry), 0, entry);
     entry.block = block;
@@ -116,13 +115,15 @@ class BlockList implements OrderedNodes {
   }
 }
 
-/** One order of all nodes. */
+/** The index for one strategy. */
 export class NodeOrder {
   readonly #strategy: PlacementStrategy;
   readonly #classOf: (info: NodeInfo) => string;
   readonly #classes = new Map<string, BlockList>();
   readonly #entries = new Map<NodeInfo, Entry>();
-  /** Sorted in when the order is next asked for: most of what a plan tries is taken back, and then done for good. */
+  /**
+   * Dirty entries. Sorting them lazily saves work, because a plan's placements are rolled back and then applied again.
+   */
   #touched: Entry[] = [];
 
   constructor(nodes: Iterable<NodeInfo>, strategy: PlacementStrategy, classOf: (info: NodeInfo) => string) {
@@ -131,7 +132,7 @@ export class NodeOrder {
     for (const info of nodes) this.touch(info);
   }
 
-  /** To be called for a node that is new, or of which anything changed. */
+  /** Marks a node as new or changed. */
   touch(info: NodeInfo): void {
     let entry = this.#entries.get(info);
     if (entry === undefined) {
@@ -142,14 +143,14 @@ export class NodeOrder {
     entry.isTouched = true;
   }
 
-  /** To be called for a node that is gone. */
+  /** Removes a node that left the cluster. */
   forget(info: NodeInfo): void {
     this.#catchUp();
     this.#unlist(this.#entries.get(info) as Entry);
     this.#entries.delete(info);
   }
 
-  /** The classes that have nodes, by name. Iterators from before this call must not be used after it. */
+  /** The non-empty classes, by name. Invalidates iterators from earlier calls. */
   classes(): ReadonlyMap<string, OrderedNodes> {
     this.#catchUp();
     return this.#classes;

@@ -1,11 +1,12 @@
 /**
- * PURE: nodes that can take a group of tasks, in the order they should be used: a tree with one level a spread
- * preference and a heap at each of its branches.
+ * Ranks nodes for a group of tasks: a tree with one level per spread preference and a heap in each branch.
  *
- * Owns: the order of one group, made once and updated after each task, so that a task costs the logarithm of the nodes.
- * Invariants: the top of every heap is its best; `tasks` of a branch counts the service's tasks on all its nodes,
- * usable or not. Nodes compare by: failures of this version from FAILURES_MIN on, wishes not met, what the strategy
- * says, lowest id.
+ * The tree is built once per group and updated after each placement, in O(log nodes). A branch's `tasks` counts the
+ * service's tasks on all its nodes, including rejected ones. Nodes compare by:
+ * 1. recent failures of this version, from {@link FAILURES_MIN} on;
+ * 2. unmet preferences;
+ * 3. the strategy's scores;
+ * 4. id.
  */
 import { spreadValue } from '../../model/placement/constraint.ts';
 import type { ServiceId } from '../../model/ids.ts';
@@ -19,10 +20,10 @@ import {
   type NodeInfo,
 } from './node-info.ts';
 
-/** Failures of a service version on a node, within the window, from which the node is used last. */
+/** With this many recent failures of a service version, a node is ranked last for it. */
 export const FAILURES_MIN = 5;
 
-/** What the order depends on. */
+/** The inputs of a ranking. */
 export interface RankedGroup {
   readonly serviceId: ServiceId;
   readonly version: string;
@@ -31,27 +32,29 @@ export interface RankedGroup {
   readonly strategy: PlacementStrategy;
   readonly nowMs: number;
   readonly accepts: (info: NodeInfo) => boolean;
-  /** How many wishes (preferred constraints and affinities) the node does not meet; null: there are none. */
+  /** Counts the preferred constraints and affinities that a node does not meet. Null if there are none. */
   readonly unmet: ((info: NodeInfo) => number) | null;
-  /** Tasks of the service that do not count, by node id (replaced.ts); absent: all do. */
+  /** Tasks of the service to ignore, counted by node id (see replaced.ts). */
   readonly replaced?: ReadonlyMap<string, number>;
 }
 
-/** Where the next task of a group goes. */
+/** Chooses the node for each next task of a group. */
 export interface Ranking {
   /** The best node left, or null when none has room. */
   best(): NodeInfo | null;
-  /** To be called after a task was added to the node `best` returned; `fits`: whether it can take another. */
+  /** Records that a task was placed on the `best` node. `fits`: whether that node accepts another. */
   placed(fits: boolean): void;
-  /** To be called when a task changed what other nodes than its own are worth to the group. */
+  /** Rebuilds the ranking after a placement that affected other nodes, through an affinity. */
   othersChanged(): void;
 }
 
 /** The nodes that a ranking has to compare. */
 export interface Shortlist {
-  /** Among them every node with tasks of the service. */
+  /** Includes every node with tasks of the service. */
   readonly nodes: readonly NodeInfo[];
-  /** The node that stood behind one that was just used: accepted, of the same branch, and no better than that one was. */
+  /**
+   * The next candidate after a node that was just used: accepted, in the same branch, and no better than that node was.
+   */
   successor(used: NodeInfo): NodeInfo | undefined;
 }
 
@@ -64,7 +67,7 @@ interface Candidate {
 }
 
 interface Branch {
-  /** Active tasks of the service below. */
+  /** Active tasks of the service in this subtree. */
   tasks: number;
   best: Candidate | null;
   /** Branches that still have room; null at a leaf. */
@@ -82,7 +85,7 @@ function compare(a: Candidate, b: Candidate): number {
   );
 }
 
-/** The branch with fewer tasks; of equals the one with the better node, so that load evens out. */
+/** Prefers the branch with fewer tasks, then the one with the better node, so that load evens out. */
 function compareBranches(a: Branch, b: Branch): number {
   return a.tasks - b.tasks || compare(a.best as Candidate, b.best as Candidate);
 }
@@ -91,7 +94,7 @@ function replacedOn(info: NodeInfo, { replaced }: RankedGroup): number {
   return replaced === undefined || replaced.size === 0 ? 0 : (replaced.get(info.node.id) ?? 0);
 }
 
-/** Brings what the node is compared by up to date. */
+/** Recomputes the candidate's sort key. */
 function measure(candidate: Candidate, group: RankedGroup): Candidate {
   const { serviceId, strategy, unmet } = group;
   const { info } = candidate;
@@ -148,7 +151,7 @@ function insert<T>(heap: T[], item: T, order: Order<T>): void {
   heap[at] = item;
 }
 
-/** Grows the tree from the nodes; only those the group accepts become usable. Empty branches are cut. */
+/** Builds the tree. Only accepted nodes become candidates, and branches without candidates are pruned. */
 function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: RankedGroup): Branch {
   let tasks = 0;
   const [key, ...rest] = keys;
@@ -171,7 +174,7 @@ function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: Ranked
   return { tasks, best: children[0]?.best ?? null, children, candidates: [] };
 }
 
-/** Brings the way down to the best node up to date, after a task was placed there; `next` joins that node's leaf. */
+/** Updates the path to the best node after a task was placed on it. `next` is added to that node's leaf. */
 function renew(branch: Branch, fits: boolean, next: NodeInfo | undefined, group: RankedGroup): void {
   branch.tasks++;
   const { children, candidates } = branch;
@@ -191,7 +194,7 @@ function renew(branch: Branch, fits: boolean, next: NodeInfo | undefined, group:
   branch.best = children[0]?.best ?? null;
 }
 
-/** Ranks only as many nodes as are used. `list` is asked again whenever others changed. */
+/** Ranks a shortlist that is extended on demand. `list` is called again after `othersChanged`. */
 export function rankSome(list: () => Shortlist, group: RankedGroup): Ranking {
   let shortlist = list();
   let root = grow(shortlist.nodes, group.keys, group);

@@ -1,8 +1,8 @@
 /**
- * PURE: tasks that a start-first update, or a drain, will stop once their successors are up.
+ * Tasks that a start-first update or a drain will stop once their replacements run.
  *
- * They hold what they have on their nodes, so filters count them. The order of nodes does not: it is about where the service is
- * afterwards, and would otherwise keep each new task away from the very node that is about to have none.
+ * Filters count them, because they still hold resources. Ranking ignores them: it aims at the final distribution, and
+ * would otherwise steer each new task away from the very node that is about to become empty.
  */
 import { tally } from '../../base/tally.ts';
 import type { ServiceId, TaskId } from '../../model/ids.ts';
@@ -14,7 +14,7 @@ import { isWanted } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
 import { volumeBinding } from './volume-affinity.ts';
 
-/** How many such tasks of the service each node has, by node id. `without`: a task that is not counted anyway. */
+/** Counts the service's tasks that are being replaced, by node id. Skips the task `without`. */
 export function replacedTasks(
   view: StateView,
   serviceId: ServiceId,
@@ -37,7 +37,7 @@ export function replacedTasks(
   return counts;
 }
 
-/** Whether the scheduler refused `task`, and the filters would give it a place if `old` were gone, and not before. */
+/** Whether `task` is unschedulable now but would pass the filters if `old` were gone. */
 export function blocksReplacement(view: StateView, old: Task, task: Task, context: PlanContext): boolean {
   if (task.status.state !== 'pending' || task.status.error === '' || !holdsPlace(old)) return false;
   const usage = view.derived(clusterUsage);
@@ -45,7 +45,7 @@ export function blocksReplacement(view: StateView, old: Task, task: Task, contex
   if (home === undefined) return false;
   const fits = (): boolean => {
     const pipeline = preparePipeline(task, usage, undefined, volumeBinding(view, task, context)?.nodes);
-    // Only through an affinity does a task matter beyond its node.
+    // A task affects other nodes only through affinity terms.
     const nodes = task.nodeId === '' && pipeline.terms.length > 0 ? usage.nodes : [home];
     return nodes.some((info) => pipeline.accepts(info));
   };

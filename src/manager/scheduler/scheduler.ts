@@ -1,9 +1,10 @@
 /**
- * The scheduler: waiting tasks to nodes. A planner: same view and time, same plan.
+ * The scheduler: a deterministic planner that assigns pending tasks to nodes.
  *
- * Invariants: a task is assigned only to a node that passes every filter with all earlier assignments of the plan
- * counted; preassigned tasks go first; the same input gives the same placement; a task that cannot be placed keeps
- * its reason, rewritten only when the reason changes (counts alone at most once in REASON_REFRESH_MS).
+ * - A task is assigned only to a node that passes every filter, counting the plan's earlier assignments.
+ * - Preassigned tasks go first.
+ * - An unschedulable task's status is rewritten only when the reason changes; a change of node counts alone is
+ *   rate-limited by {@link REASON_REFRESH_MS}.
  */
 import type { NodeId, ServiceId } from '../../model/ids.ts';
 import { localVolumes } from '../../model/placement/local-volumes.ts';
@@ -39,7 +40,7 @@ import { recordPlacement } from './volume-records.ts';
 /** Status text of a task that was just assigned. */
 export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
 
-/** Node counts in a reason are brought up to date at most this often, however often nodes come and go. */
+/** Minimum interval between updates of the node counts in an unschedulable task's status. */
 export const REASON_REFRESH_MS = 30_000;
 
 /** A plan under construction. */
@@ -48,17 +49,17 @@ interface Draft {
   readonly usage: ClusterUsage;
   readonly context: PlanContext;
   readonly nowMs: number;
-  /** Of every task that is assigned. */
+  /** The status shared by all tasks that this plan assigns. */
   readonly status: TaskStatus;
   readonly actions: Action[];
   readonly arrivals: Map<string, Set<string>>;
-  /** The service for which this plan writes the records of a volume, by the volume's name. */
+  /** By volume name, the service for which this plan writes that volume's records. */
   readonly volumes: Map<string, ServiceId>;
   /** Ids of the volume records that this plan writes. */
   readonly records: Set<string>;
   /** {@link replacedTasks} by service. */
   readonly replaced: Map<ServiceId, ReadonlyMap<string, number>>;
-  /** Tasks that found no node, to be explained once all others are placed, so that the reason holds. */
+  /** Tasks that found no node. They are explained after all others are placed, so that the reason is final. */
   readonly unplaced: Unplaced[];
   assigned: number;
   wakeAt: number | null;
@@ -68,7 +69,7 @@ interface Unplaced {
   readonly key: string;
   readonly tasks: readonly Task[];
   readonly pipeline: Pipeline;
-  /** The nodes that were looked at; null: all. */
+  /** The only node that was considered; null if all were. */
   readonly node: NodeInfo | null;
   readonly binding: VolumeBinding | null;
 }
@@ -113,7 +114,7 @@ function planGroups(draft: Draft, pending: Iterable<Task>): void {
   draft.usage.refusals.clear();
   for (const [key, tasks] of free) {
     const refusal = refusedBefore.get(key);
-    // Where nothing changed that could make room, the answer is the one the tasks have.
+    // If nothing happened that could free capacity, the cached result still holds.
     const isSame = refusal?.at === draft.usage.changes && tasks.every((task) => task.status.error !== '');
     if (refusal !== undefined && isSame && (refusal.refreshAt ?? Infinity) > draft.nowMs) {
       draft.usage.refusals.set(key, refusal);
@@ -125,7 +126,7 @@ function planGroups(draft: Draft, pending: Iterable<Task>): void {
 
 type Groups = ReadonlyMap<string, Task[]>;
 
-/** Tasks by service and spec version, which all pass or fail the same filters; the oldest group first. */
+/** Groups tasks by service and spec version, since these pass the same filters. The oldest group comes first. */
 function groupTasks(
   view: StateView,
   tasks: Iterable<Task>,
@@ -135,12 +136,12 @@ function groupTasks(
   let last: Task | undefined;
   let version = '';
   for (const task of tasks) {
-    // Tasks of a service come one after the other, and a new text would have to be hashed anew.
+    // A service's tasks are adjacent. Reusing the key string avoids hashing a new one for each task.
     if (task.serviceId !== last?.serviceId || task.specVersion !== last.specVersion)
       version = versionKey(task);
     last = task;
     const groups = task.nodeId === '' ? free : preassigned;
-    // A slot with data of its own goes where that is.
+    // A slot with its own volume data is scheduled separately.
     const key = hasKnownVolumes(view, task) ? `${version}/${task.slot}` : version;
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [task]);
@@ -149,7 +150,7 @@ function groupTasks(
   return { preassigned: inOrder(preassigned), free: inOrder(free) };
 }
 
-/** The order in which a table gives its rows depends on its history, and must not matter. */
+/** Sorts groups and tasks, so that placement does not depend on the table's insertion order. */
 function inOrder(groups: Map<string, Task[]>): Groups {
   for (const tasks of groups.values()) {
     if (tasks.length > 1) tasks.sort((a, b) => a.slot - b.slot || (a.id < b.id ? -1 : 1));
@@ -169,7 +170,7 @@ function placePreassigned(draft: Draft, key: string, tasks: readonly Task[]): vo
   const pipeline = preparePipeline(tasks[0] as Task, draft.usage);
   for (const task of tasks) {
     const info = draft.usage.get(task.nodeId as NodeId);
-    // Without its node the task is the orchestrator's to remove.
+    // If the node is gone, the orchestrator removes the task.
     if (info === undefined) continue;
     if (!pipeline.accepts(info))
       draft.unplaced.push({ key, tasks: [task], pipeline, node: info, binding: null });
@@ -204,7 +205,10 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
   }
 }
 
-/** Whether this plan writes a record that decides where the task goes. The next turn sees it. */
+/**
+ * Whether this plan writes a volume record that determines where the task goes. The task then waits for the next
+ * iteration.
+ */
 function isRecordPending({ volumes, records }: Draft, task: Task): boolean {
   if (volumes.size === 0) return false;
   return localVolumes(task).some(
@@ -234,8 +238,8 @@ function awaitsVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
 }
 
 /**
- * Tasks of a stop-first update whose best place is one that their predecessor holds until it has stopped. They cannot start before
- * that anyway, and anywhere else they would leave the service worse spread than it was.
+ * Finds the tasks of a stop-first update whose best node is the one that their predecessor occupies. They wait for it:
+ * they cannot start earlier anyway, and any other node would spread the service less evenly.
  */
 function awaitingPlaces(
   draft: Draft,
@@ -301,7 +305,7 @@ function rank(
   return binding === null ? rankFor(usage, tasks, pipeline, group) : rankAll([...binding.nodes], group);
 }
 
-/** @returns whether other nodes are worth more or less to the group now. */
+/** Assigns the task. Returns true if that changes the ranking of other nodes. */
 function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline): boolean {
   const claim = claimOf(task, info);
   const place = { nodeId: info.node.id, status: draft.status };
@@ -314,7 +318,7 @@ function assign(draft: Draft, task: Task, info: NodeInfo, pipeline: Pipeline): b
   return pipeline.placed(info);
 }
 
-/** The generic resources the task gets on the node; null: it asks for none. */
+/** The generic resources that the task claims on the node; null if it reserves none. */
 function claimOf(task: Task, info: NodeInfo): Pick<Task, 'genericResources' | 'genericNames'> | null {
   const genericResources = task.spec.resources.reservations?.generic;
   if (genericResources === undefined || Object.keys(genericResources).length === 0) return null;
@@ -324,17 +328,17 @@ function claimOf(task: Task, info: NodeInfo): Pick<Task, 'genericResources' | 'g
 
 function explainGroup(draft: Draft, { key, tasks, pipeline, node, binding }: Unplaced): void {
   const refusals = pipeline.explain(node === null ? draft.usage.nodes : [node]);
-  // First, so that it shows where the text is truncated.
+  // The volume comes first, so that it survives truncation.
   const reason = binding === null ? refusals : refusals.replace('(', () => `(${describeWait(binding)}; `);
   let refreshAt = binding?.untilMs ?? null;
   for (const task of tasks) refreshAt = earlier(refreshAt, explainTask(task, reason, draft));
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
-  // Room that this plan took is free again should the plan be lost.
+  // Cache only if this plan assigned nothing: if the plan is lost, the capacity it took is free again.
   if (node === null && pipeline.terms.length === 0 && draft.assigned === 0)
     draft.usage.refusals.set(key, { at: draft.usage.changes, refreshAt });
 }
 
-/** Writes the reason; returns when it may be written, where it was written too short a while ago. */
+/** Writes the reason to the task's status. If the write is rate-limited, returns when to retry. */
 function explainTask(task: Task, reason: string, draft: Draft): number | null {
   const { status } = task;
   if (status.error === reason) return null;

@@ -1,9 +1,10 @@
 /**
- * PURE: the few nodes among which the place of a task is, however many there are (ADR 26).
+ * Narrows scheduling to a few candidates, however large the cluster is (ADR 26).
  *
- * Some nodes are singled out for a task: by tasks or failures of its service, or by an affinity. The others of a
- * class differ only in what their order says, so the first of them that is accepted stands for all.
- * Invariant: ranking the shortlist gives the same places as ranking all nodes.
+ * Some nodes are singled out for a task, by tasks or failures of its service or by an affinity. The other nodes of a
+ * class differ only in their sort key, so the first accepted one represents them all.
+ *
+ * Invariant: ranking the shortlist gives the same placement as ranking all nodes.
  */
 import type { Task } from '../../model/objects.ts';
 import { resourceClaim } from '../../model/placement/resource-claims.ts';
@@ -12,12 +13,12 @@ import type { NodeInfo } from './node-info.ts';
 import { rankAll, type RankedGroup, type Ranking, rankSome, type Shortlist } from './ranking.ts';
 import type { ClusterUsage } from './usage.ts';
 
-/** With more tasks or classes than this share of the nodes, a look at all nodes is cheaper. */
+/** With more tasks or classes than this fraction of the nodes, scanning all nodes is cheaper. */
 const FEW_SHARE = 1 / 8;
-/** With more classes than this, passing over nodes that a constraint refuses is likely cheaper than asking each class. */
+/** With more classes than this, skipping rejected nodes one by one is likely cheaper than checking each class. */
 const FEW_CLASSES_MAX = 64;
 
-/** Ranks the nodes for tasks of one spec, in the way that costs least. */
+/** Ranks the nodes for tasks of one spec, by shortlist or by full scan, whichever is cheaper. */
 export function rankFor(
   usage: ClusterUsage,
   tasks: readonly Task[],
@@ -28,7 +29,7 @@ export function rankFor(
   const { constraints, preferredConstraints = [], platforms } = task.spec.placement;
   for (const { pinnedTo } of constraintsOf(constraints)) {
     if (pinnedTo === null) continue;
-    // The service's other nodes count for the spread.
+    // The service's other nodes are included because they count towards the spread.
     const named = pinnedTo.flatMap((name) => usage.nodesCalled(name));
     return rankAll([...new Set([...named, ...usage.nodesOf(task.serviceId)])], group);
   }
@@ -59,7 +60,7 @@ function shortlist(
   isByClass: boolean,
 ): Shortlist {
   const single = singledOut(usage, task, pipeline);
-  /** The rest of each class, by the node that stands for it. */
+  /** The remaining nodes of each class, keyed by its current representative. */
   const behind = new Map<NodeInfo, Queue>();
   const draw = (queue: Queue): NodeInfo | undefined => {
     for (let info = queue.next().value; info !== undefined; info = queue.next().value) {

@@ -1,9 +1,8 @@
 /**
- * PURE: every node with what its tasks take of it; kept up with each change of
- * the state, so that a plan costs what it places and not the size of the cluster.
+ * The resource usage of every node, maintained incrementally so that the cost of a plan does not grow with the cluster.
  *
- * Data owned: one NodeInfo a node. Invariants: it is at any time what would be computed from the view anew; what a
- * plan tries out (`attempt`) is taken back before it returns.
+ * Invariants: it always equals what would be computed from the view, and placements made inside `attempt` are rolled
+ * back before it returns.
  */
 import { assertDefined } from '../../base/assert.ts';
 import type { ServiceId } from '../../model/ids.ts';
@@ -23,14 +22,14 @@ import {
 } from './node-info.ts';
 import { NodeOrder, type OrderedNodes } from './node-order.ts';
 
-/** Whether the task takes something of its node. */
+/** Whether the task occupies its node: it is assigned and has not ended. */
 export function holdsPlace(task: Task | null): task is Task {
   if (task === null || task.nodeId === '') return false;
   const rank = taskStateRank[task.status.state];
   return rank >= taskStateRank.assigned && rank <= taskStateRank.running;
 }
 
-/** Whether the task takes the same of its node as before: all but the last word of its worker. */
+/** Whether a change leaves the task's usage the same, as a status report does. */
 function takesSame(before: Task, after: Task): boolean {
   return (
     before.nodeId === after.nodeId &&
@@ -56,11 +55,11 @@ function keepsOthersAway(service: Service | null): boolean {
   );
 }
 
-/** What the scheduler found of a group of tasks that has no place. */
+/** The cached result for a group of unschedulable tasks. */
 export interface Refusal {
-  /** `ClusterUsage.changes` then: only nodes changed since can be different. */
+  /** The value of `ClusterUsage.changes` for which the result holds. */
   readonly at: number;
-  /** When counts in the reasons may be written anew; null: they are as they should be. */
+  /** When the node counts in the tasks' statuses may be refreshed; null if they are current. */
   readonly refreshAt: number | null;
 }
 
@@ -72,21 +71,21 @@ interface Trial {
 
 /** The usage of all nodes. Get it by `view.derived(clusterUsage)`. */
 export class ClusterUsage implements Follower {
-  /** Services that want some others' tasks away from their own. */
+  /** Services with a required anti-affinity. */
   readonly repellers = new Map<ServiceId, Service>();
-  /** What the last plans found, by {@link versionKey}. */
+  /** Cached results for unschedulable groups, by {@link versionKey}. */
   readonly refusals = new Map<string, Refusal>();
   readonly #view: StateView;
   readonly #byId = new Map<string, NodeInfo>();
   /** By id and by host name, in lower case. */
   readonly #byName = new Map<string, Set<NodeInfo>>();
-  /** Nodes with `isTouched`, of which the orders are told when one is next asked for. */
+  /** Dirty nodes, passed to the sorted indexes when one is next requested. */
   #touched: NodeInfo[] = [];
-  /** Null after nodes came or went. */
+  /** Cache; null after a node was added or removed. */
   #nodes: NodeInfo[] | null = null;
-  /** Those in use, by {@link ClusterUsage.classes}'s arguments. */
+  /** The sorted indexes created so far, by the arguments of {@link ClusterUsage.classes}. */
   readonly #orders: { strategy: PlacementStrategy; isByClass: boolean; order: NodeOrder }[] = [];
-  /** Where the attempts under way have placed tasks. */
+  /** The nodes on which the current attempts have placed tasks. */
   readonly #triedNodes = new Map<ServiceId, NodeInfo[]>();
   #changes = 0;
   #tried: Trial[] | null = null;
@@ -99,12 +98,12 @@ export class ClusterUsage implements Follower {
     for (const isByClass of [false, true]) this.classes('spread', isByClass);
   }
 
-  /** Counts what may make room: nodes that changed and tasks that left. */
+  /** A counter of events that may free capacity: node changes and tasks leaving their nodes. */
   get changes(): number {
     return this.#changes;
   }
 
-  /** Every node, by id. */
+  /** All nodes, sorted by id. */
   get nodes(): readonly NodeInfo[] {
     this.#nodes ??= [...this.#byId.values()].sort(compareIds);
     return this.#nodes;
@@ -127,7 +126,7 @@ export class ClusterUsage implements Follower {
     return [...(this.#byName.get(name) ?? [])];
   }
 
-  /** Nodes where tasks of the service are or were, also on trial. */
+  /** Nodes that have or had tasks of the service, including tentative ones. */
   nodesOf(serviceId: ServiceId): Set<NodeInfo> {
     const nodes = new Set(this.#triedNodes.get(serviceId));
     for (const { nodeId } of this.#view.tasksOfService(serviceId)) {
@@ -137,7 +136,7 @@ export class ClusterUsage implements Follower {
     return nodes;
   }
 
-  /** The nodes in the order of a strategy: by their classes, or all as one. Kept up from its first use on. */
+  /** The nodes sorted for a strategy, by class or as a single class. The index is maintained from its first use on. */
   classes(strategy: PlacementStrategy, isByClass: boolean): ReadonlyMap<string, OrderedNodes> {
     this.#tellOrders();
     const kept = this.#orders.find((one) => one.strategy === strategy && one.isByClass === isByClass);
@@ -147,7 +146,7 @@ export class ClusterUsage implements Follower {
     return order.classes();
   }
 
-  /** Lets `run` place and displace tasks; all of it is taken back afterwards. */
+  /** Runs `run`, which may call `place` and `displace`, then rolls those back. */
   attempt<T>(run: () => T): T {
     const before = this.#tried;
     const tried: Trial[] = [];
@@ -161,7 +160,7 @@ export class ClusterUsage implements Follower {
     }
   }
 
-  /** Adds a task to a node, until the `attempt` around this is over. */
+  /** Adds a task to a node until the enclosing `attempt` ends. */
   place(info: NodeInfo, task: Task): void {
     this.#try(info, task, 1);
     const nodes = this.#triedNodes.get(task.serviceId);
@@ -169,13 +168,13 @@ export class ClusterUsage implements Follower {
     else nodes.push(info);
   }
 
-  /** Takes a task away from its node, until the `attempt` around this is over. */
+  /** Removes a task from its node until the enclosing `attempt` ends. */
   displace(info: NodeInfo, task: Task): void {
     this.#try(info, task, -1);
   }
 
   #try(info: NodeInfo, task: Task, by: 1 | -1): void {
-    assertDefined(this.#tried, 'tasks are moved on trial only inside an attempt').push({ info, task, by });
+    assertDefined(this.#tried, 'tentative placement outside an attempt').push({ info, task, by });
     this.#count(info, task, by);
   }
 
@@ -191,7 +190,7 @@ export class ClusterUsage implements Follower {
         this.#serviceChanged(change.before, change.after);
         break;
       case 'volume':
-        // A task whose data moved, or was given up, may go elsewhere.
+        // A task whose data moved or was abandoned may now be schedulable.
         if (change.before !== null) this.refusals.clear();
         break;
       default:
@@ -236,7 +235,7 @@ export class ClusterUsage implements Follower {
   #nodeChanged(before: ClusterNode | null, after: ClusterNode | null): void {
     this.#changes++;
     if (after === null) {
-      const gone = assertDefined(this.#byId.get(before?.id ?? ''), 'a node that goes was there');
+      const gone = assertDefined(this.#byId.get(before?.id ?? ''), 'a removed node was known');
       this.#tellOrders();
       for (const { order } of this.#orders) order.forget(gone);
       this.#unname(gone);
@@ -247,7 +246,7 @@ export class ClusterUsage implements Follower {
     const known = this.#byId.get(after.id);
     if (known === undefined) {
       const info = this.#add(after);
-      // Usually none: a node that is new, or whose removal is taken back.
+      // Usually there are none, unless the node's removal is being rolled back.
       for (const task of this.#view.tasksOfNode(after.id)) {
         if (holdsPlace(task)) this.#count(info, task, 1);
         if (isFailure(task)) this.#addFailure(task);
@@ -288,7 +287,7 @@ export class ClusterUsage implements Follower {
   #serviceChanged(before: Service | null, after: Service | null): void {
     if (keepsOthersAway(before)) {
       this.repellers.delete((before as Service).id);
-      // Whoever it kept away may go anywhere now.
+      // Tasks that it excluded may now be schedulable.
       this.refusals.clear();
     }
     if (after !== null && keepsOthersAway(after)) this.repellers.set(after.id, after);

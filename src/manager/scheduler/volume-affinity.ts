@@ -1,8 +1,9 @@
 /**
- * PURE: the nodes to which a task is bound by the data of its local volumes, and for how long (docs/VOLUMES.md, ADR 33).
+ * Restricts a task to the nodes that hold its local volumes, and decides how long it waits for them (ADR 33).
  *
- * Invariants: a node that has the task's data and can take the task gets it; the wait counts from the task's creation, so a new
- * leader continues it; the affinity is read from the service, so a change applies to tasks that already wait.
+ * - A node that has the task's data and passes the filters gets the task.
+ * - The wait counts from the task's creation, so a new leader continues it.
+ * - The affinity is read from the service, so a change also applies to tasks that are already waiting.
  */
 import { constraintsHold } from '../../model/placement/constraint.ts';
 import {
@@ -23,33 +24,33 @@ import { currentHolder, volumeIndex } from './volume-index.ts';
 
 type Time = Pick<PlanContext, 'nowMs' | 'steadySinceMs'>;
 
-/** The only nodes that a task may go to for now. */
+/** The nodes that a task is currently restricted to. */
 export interface VolumeBinding {
-  /** The volumes that bind it. */
+  /** The volumes that cause the restriction. */
   readonly names: readonly string[];
-  /** Where their data is. */
+  /** The nodes that hold their data. */
   readonly holders: readonly NodeInfo[];
-  /** The holders that have all of it: none where required volumes are on different nodes. */
+  /** The holders that have all the data. Empty if required volumes are on different nodes. */
   readonly nodes: ReadonlySet<NodeInfo>;
   /** When the task stops waiting; null: never. */
   readonly untilMs: number | null;
 }
 
-/** A volume with the record of its data, and the node that has it now. */
+/** A volume, its location record and the node that holds it now. */
 interface Home {
   readonly volume: LocalVolume;
   readonly record: VolumeLocation;
   readonly info: NodeInfo;
 }
 
-/** Whether a record locates data, or a task that may be creating it right now. */
+/** Whether a record points to data, or to a live task that may be creating it. */
 export function isInForce(view: StateView, record: VolumeLocation): boolean {
   if (record.unused !== true) return true;
   const user = view.get('task', record.user?.taskId ?? '');
   return user !== undefined && !isTerminalState(user.status.state);
 }
 
-/** The node that has the data of a record; undefined where there is none, or the volume turned out not to be local. */
+/** The node that holds a record's data; undefined if there is none or the volume turned out not to be local. */
 export function holderOf(view: StateView, record: VolumeLocation, name: string): NodeInfo | undefined {
   const node = view.get('node', record.nodeId);
   if (node === undefined || !isInForce(view, record)) return undefined;
@@ -77,7 +78,7 @@ export function hasKnownVolumes(view: StateView, task: Task): boolean {
   return localVolumes(task).some(({ name, isOfSlot }) => isOfSlot || view.derived(volumeIndex).has(name));
 }
 
-/** Where the task must go at this time; null: anywhere. Tasks with a preset node are never bound. */
+/** The task's restriction at this time; null if it may go anywhere. Tasks of global services are never restricted. */
 export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBinding | null {
   if (!hasKnownVolumes(view, task)) return null;
   const { mode, task: spec = task.spec } = view.get('service', task.serviceId)?.spec ?? {};
@@ -88,14 +89,14 @@ export function volumeBinding(view: StateView, task: Task, time: Time): VolumeBi
   const required = homes.filter(({ volume }) =>
     affinity === undefined ? volume.isOfSlot : search.isRequired,
   );
-  // A job, such as a backup, works on the data of a service, and follows it.
+  // A job, such as a backup, follows the data of the service it works on.
   const followed = mode?.kind === 'replicated-job' && !required.some(({ volume }) => volume.isOfSlot);
   const shared = followed ? bindToOtherServices(search, true) : null;
   if (shared !== null) return shared;
   if (required.length > 0) return bindRequired(required);
   const [home] = homes;
   if (home !== undefined) return bindPreferred(search, home, homes) ?? bindToOtherServices(search, false);
-  // Further replicas of a shared name are expected to have volumes of their own, and a removed node is not waited for.
+  // Further replicas that share a volume name are expected to get their own copies. A removed node is not waited for.
   const volumes = localVolumes(task);
   const isGivenUp = volumes.some(({ id }) => view.get('volume', removedId(id)) !== undefined);
   const mayWait = !isGivenUp && (task.slot <= 1 || volumes.some(({ isOfSlot }) => isOfSlot));
@@ -128,13 +129,13 @@ function bindPreferred(search: Search, { info, record }: Home, homes: readonly H
   const added = task.spec.placement.constraints.filter((one) => !record.user?.constraints.includes(one));
   if (!constraintsHold(constraintsOf(added), info.node)) return null;
   if (time.nowMs < binding.untilMs || canTake(search, binding.holders)) return binding;
-  // However long its predecessor takes to stop, the node is only busy.
+  // The node is only busy until the predecessor has stopped, so wait without a deadline.
   return info.takesTasks && stoppingUser(view, task, info) !== undefined
     ? { ...binding, untilMs: null }
     : null;
 }
 
-/** Binds to the data of other services that use the same name: to that of the same slot, if there is one. */
+/** Binds to the data of other services that use the same volume name, preferring the same slot. */
 function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | null {
   const { view, task } = search;
   const found = localVolumes(task).flatMap(({ name }) =>
@@ -160,13 +161,16 @@ function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | 
   );
 }
 
-/** Where the user of a record is about to start without its data. */
+/** The node on which a record's task is about to start without its data. */
 function destinationOf(view: StateView, { displaced }: VolumeLocation): NodeInfo | undefined {
   const task = view.get('task', displaced?.taskId ?? '') ?? null;
   return holdsPlace(task) && isWanted(task) ? view.derived(clusterUsage).get(task.nodeId) : undefined;
 }
 
-/** Binds to volumes that no record knows: created by hand, under another orchestrator, or before a rejoin. */
+/**
+ * Binds to volumes that nodes report but no record covers: created manually, by another orchestrator, or before a
+ * rejoin.
+ */
 function bindToReporters(search: Search, mayWait: boolean): VolumeBinding | null {
   const { view, task } = search;
   const usage = view.derived(clusterUsage);
@@ -188,7 +192,10 @@ function isCandidate(task: Task, info: NodeInfo): boolean {
   return constraintsHold(constraintsOf(task.spec.placement.constraints), info.node);
 }
 
-/** Data that is not the task's own is waited for only while its nodes are unavailable, unless it is required. */
+/**
+ * Binds to data that is not the task's own. Unless it is required, the task waits only while all its nodes are
+ * unavailable.
+ */
 function bindToCopies(
   search: Search,
   copies: readonly { readonly name: string; readonly info: NodeInfo }[],
@@ -216,7 +223,7 @@ function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: Time): n
   return VOLUME_WAIT_MS + (isAhead ? steadySinceMs : Math.max(meta.createdAt, steadySinceMs));
 }
 
-/** An earlier task of the slot that was asked to stop and may still write to the task's volumes on that node. */
+/** An earlier task of the slot that is stopping and may still write to the task's volumes on this node. */
 export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except = ''): Task | undefined {
   if (localVolumes(task).length === 0) return undefined;
   for (const old of view.tasksOfNode(info.node.id)) {
@@ -228,7 +235,7 @@ export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except
   return undefined;
 }
 
-/** What a bound task waits for, in words. */
+/** Describes what a restricted task is waiting for. */
 export function describeWait({ names, holders, nodes, untilMs }: VolumeBinding): string {
   const hosts = holders.map(({ node }) => node.description.hostname).toSorted();
   const volumes = `volume ${names.join(', ')}`;

@@ -1,7 +1,7 @@
 /**
- * PURE: where volumes are, by name: the replicated records, and what nodes report of their engines.
+ * An index by volume name of the replicated location records and of the volumes that nodes report.
  *
- * Invariant: it equals what would be computed from the view again.
+ * It is maintained incrementally and always equals what would be computed from the view.
  */
 import type { NodeId } from '../../model/ids.ts';
 import { volumeName } from '../../model/placement/local-volumes.ts';
@@ -38,7 +38,7 @@ class ByName<K, V> {
 
 /** Get it by `view.derived(volumeIndex)`. */
 export class VolumeIndex implements Follower {
-  /** Records by id, in groups that say the same about where data is. */
+  /** Records by id, grouped so that the records of a group imply the same location. */
   readonly #groups = new ByName<string, Map<string, VolumeLocation>>();
   /** Nodes that report a local volume of the name. */
   readonly reporters = new ByName<NodeId, ClusterNode>();
@@ -48,12 +48,12 @@ export class VolumeIndex implements Follower {
     for (const node of view.all('node')) this.#nodeChanged(null, node);
   }
 
-  /** Whether any record or node knows a volume of this name. */
+  /** Whether any record or node report mentions this volume name. */
   has(name: string): boolean {
     return this.#groups.has(name) || this.reporters.has(name);
   }
 
-  /** Records of the name: one for each service and node, however many replicas share it there. */
+  /** The records of a volume name: one per service and node, however many replicas share it there. */
   records(name: string): VolumeLocation[] {
     return this.#groups.get(name).flatMap((group) => group.values().next().value ?? []);
   }
@@ -84,7 +84,7 @@ export function volumeIndex(view: StateView): VolumeIndex {
   return new VolumeIndex(view);
 }
 
-/** A record whose task has not started yet stands alone: what it says depends on that task. */
+/** A record whose task has not started yet is its own group, because its meaning depends on that task. */
 function groupOf({ id, nodeId, user, unused, displaced }: VolumeLocation): string {
   const isSettled = unused !== true && (displaced?.nodeId ?? nodeId) === nodeId;
   return isSettled ? `${nodeId} ${user?.service}` : id;
@@ -99,7 +99,7 @@ export function reportsVolume(node: ClusterNode, name: string): boolean {
   return localNames(node).includes(name);
 }
 
-/** The node that has the volume that `node` had: a later membership of its machine, or else itself. */
+/** The node that now has `node`'s volume: the same machine after it rejoined, or else `node` itself. */
 export function currentHolder(view: StateView, node: ClusterNode, name: string): ClusterNode {
   if (isNodeUp(node)) return node;
   const successors = view
@@ -110,8 +110,8 @@ export function currentHolder(view: StateView, node: ClusterNode, name: string):
 }
 
 /**
- * Whether `later` is the machine of `former`, joined again. Clones of a machine share its host name or engine id and may have
- * a volume of the same name, so the two must also not have been members side by side.
+ * Whether `later` is the machine of `former` after a rejoin. Clones share a host name or engine id and may have a
+ * volume of the same name, so the two must also not have been members at the same time.
  */
 function isSameMachine(former: ClusterNode, later: ClusterNode): boolean {
   if (later.meta.createdAt <= former.meta.createdAt) return false;

@@ -1,8 +1,9 @@
 /**
- * PURE: writes the records of where volumes are.
+ * Maintains the records of where local volumes are.
  *
- * Invariants: a record changes its node only after a task has started there, so a failed attempt loses no location; only a
- * task newer than the recorded one moves it; a task that is placed away from its data is recorded with the placement.
+ * - A record moves to another node only after a task has started there, so a failed attempt loses no location.
+ * - Only a task newer than the recorded one moves it.
+ * - A task that is placed away from its data is recorded together with that placement.
  */
 import type { NodeId } from '../../model/ids.ts';
 import {
@@ -20,7 +21,7 @@ import { holderOf, isInForce, placedAt, removedId } from './volume-affinity.ts';
 import { currentHolder, reportsVolume, volumeIndex } from './volume-index.ts';
 
 const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
-/** Time after which a node has surely reported a volume that a task created. */
+/** After this long, a node has certainly reported a volume that a task created. */
 const REPORTED_MS = 30_000;
 
 function write(before: VolumeLocation | undefined, object: VolumeLocation): Action {
@@ -40,7 +41,7 @@ function recordOf({ id, name }: LocalVolume, task: Task, nodeId: NodeId): Volume
   return { id, meta: NEW_META, nodeId, name, user };
 }
 
-/** The records that go with placing a task on a node. */
+/** The record changes for placing a task on a node. */
 export function recordPlacement(view: StateView, task: Task, node: ClusterNode, nowMs: number): Action[] {
   return localVolumes(task).flatMap((volume) => {
     const before = view.get('volume', volume.id);
@@ -57,7 +58,7 @@ export function recordPlacement(view: StateView, task: Task, node: ClusterNode, 
   });
 }
 
-/** Why a task on `node` does not get the data that the volume has, or had; null where it does or there is none. */
+/** A warning if a task on `node` will not see the volume's existing data; otherwise null. */
 function missingData(
   view: StateView,
   { id, name }: LocalVolume,
@@ -143,7 +144,7 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
   const known = before ?? view.get('volume', removedId(volume.id));
   if (known !== undefined) {
     const isThere = known.nodeId === task.nodeId;
-    // The task's history may outlive the task that moved the volume.
+    // An old task may stay in the history longer than the task that moved the volume.
     if (!isThere && task.meta.createdAt <= placedAt(known)) return null;
     if (isThere && known.unused !== true && known.user !== undefined) return null;
   }
@@ -152,14 +153,14 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
   return write(before, displaced === undefined ? record : { ...record, displaced });
 }
 
-/** What removing a node does to its volumes. */
+/** The effect of removing a node on its volume records. */
 export interface VolumeRemoval {
   readonly actions: readonly Action[];
-  /** Records of data that the cluster gives up. */
+  /** Records of the data that the cluster abandons. */
   readonly givenUp: readonly VolumeLocation[];
 }
 
-/** Hands the node's records to its machine where that joined again, and gives up the others. */
+/** Transfers the node's records to its machine if that has rejoined, and abandons the rest. */
 export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRemoval {
   const actions: Action[] = [];
   const givenUp: VolumeLocation[] = [];

@@ -78,7 +78,7 @@ export function printServices(
     )
     .sort((a, b) => naturalCompare(a.spec.name, b.spec.name))
     .map((service) => serviceRow(service, cli.clock.nowMs()));
-  // Columns of what no service of the list has are left out.
+  // Omit columns that are empty for every service.
   const extras = [autoscaleColumns, scheduleColumns].filter((columns) =>
     rows.some((row) => columns.some(([, field]) => row[field] !== '')),
   );
@@ -138,7 +138,7 @@ export function registerServicePs(parent: SwarmdCommand, run: Run): void {
       );
       const options = self.opts<TaskFlags>();
       if (exitCode === 0 || tasks.length > 0) printTasks(cli, tasks, nodes, options);
-      // Not for scripts, which read the list.
+      // Omit the notes from output meant for scripts.
       if (options.quiet !== true && options.format === undefined)
         for (const note of notes) printError(cli, note);
       return exitCode;
@@ -146,7 +146,7 @@ export function registerServicePs(parent: SwarmdCommand, run: Run): void {
   });
 }
 
-/** The last and the next run of a job with a schedule; how a service stands that scales itself. */
+/** Notes on a service's autoscaling, or on its last and next scheduled run. */
 function notesOf(service: ScaledView, nowMs: number): string[] {
   const { name } = service.spec;
   const scaling = autoscaleFacts(service, nowMs).map(
@@ -158,7 +158,7 @@ function notesOf(service: ScaledView, nowMs: number): string[] {
   return [`${name}: last run ${last || 'none yet'}, next run ${next || 'none'}`];
 }
 
-/** A service by reference; an unknown one is told with the nearest name. */
+/** Fetches a service. A NOT_FOUND error suggests the nearest name. */
 export async function inspectService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ServiceView> {
   try {
     return await api.call('service.inspect', { ref }, { signal: cli.interrupt });
@@ -167,14 +167,14 @@ export async function inspectService(cli: CliEnv, api: ApiConnection, ref: strin
   }
 }
 
-/** The same with what its tasks need, where it scales itself. */
+/** Like {@link inspectService}, with the leader's autoscaling measurement. */
 export async function viewService(cli: CliEnv, api: ApiConnection, ref: string): Promise<ScaledView> {
   const service = await inspectService(cli, api, ref);
   const [view = service] = await withAutoscaling(api, [service], cli.interrupt);
   return view;
 }
 
-/** The error, with the nearest name where it says that there is no service `ref`. */
+/** Adds the nearest service name to a NOT_FOUND error; returns other errors unchanged. */
 export async function withNearestService(
   cli: CliEnv,
   api: ApiConnection,
@@ -192,10 +192,10 @@ export async function withNearestService(
 
 export function registerServiceInspect(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('inspect', 'show everything about services')
+    .sub('inspect', 'show details of services')
     .argument('<service...>', 'names or ids')
     .value('-f, --format <format>', 'json or a template such as "{{.Spec.Name}}"')
-    .flag('--pretty', 'for people');
+    .flag('--pretty', 'print in a human-readable format');
   withConnectionFlags(command).run(run, (refs, self) => {
     const { cli } = run;
     return withApi(self, cli, async (api) => {

@@ -56,7 +56,7 @@ async function logs(cli: CliEnv, command: SwarmdCommand, ref: string): Promise<n
         printBatch(cli, batch, flags);
       }
     } catch (error) {
-      // Ctrl-C is how a follow ends.
+      // Ctrl-C is the normal way to stop following.
       if (!cli.interrupt.aborted) throw await withNearestService(cli, api, error, ref);
     }
     return exitCode;

@@ -8,12 +8,12 @@ import { inspectService } from './list.ts';
 
 export function registerServiceRun(parent: SwarmdCommand, run: Run): void {
   const command = parent
-    .sub('run', 'run a job now, whatever its schedule says, and wait for its end')
+    .sub('run', 'run a job now, regardless of its schedule, and wait for it to finish')
     .argument('<service>', 'name or id')
-    .flag('--replace', 'end the last run if it goes on')
+    .flag('--replace', 'stop the last run if it is still in progress')
     .flag('-d, --detach', 'do not wait')
     .flag('-q, --quiet', 'no progress')
-    .value('--timeout <duration>', 'longest wait');
+    .value('--timeout <duration>', 'maximum time to wait');
   withConnectionFlags(command).run(run, ([ref = ''], self) => {
     const { cli } = run;
     const flags = new FlagReader(self.opts());

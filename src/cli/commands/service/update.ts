@@ -37,7 +37,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
   const flags = new FlagReader(command.opts());
   const timeoutMs = flags.durationMs('timeout') ?? null;
   if (flags.bool('rollback') === true && flags.bool('dry-run') === true) {
-    throw new UsageError('--dry-run does not go with --rollback', fullName(command));
+    throw new UsageError('--dry-run cannot be used with --rollback', fullName(command));
   }
   if (flags.bool('rollback') === true) return rollback(cli, command, ref);
   return withApi(command, cli, async (api) => {
@@ -95,7 +95,7 @@ export function registerServiceRollback(parent: SwarmdCommand, run: Run): void {
     .argument('<service>', 'name or id')
     .flag('-d, --detach', 'do not wait')
     .flag('-q, --quiet', 'no progress')
-    .value('--timeout <duration>', 'longest wait');
+    .value('--timeout <duration>', 'maximum time to wait');
   withConnectionFlags(command);
   command.run(run, (args, self) => rollback(run.cli, self, args[0] ?? ''));
 }
@@ -108,7 +108,7 @@ async function rollback(cli: CliEnv, command: SwarmdCommand, ref: string): Promi
     const service = await inspectService(cli, api, ref);
     await retryOnConflict(async () => {
       const { specVersion, meta } = await inspectService(cli, api, service.id);
-      requireSameSpec(ref, service, { specVersion }, 'look at it, then roll it back');
+      requireSameSpec(ref, service, { specVersion }, 'inspect it, then roll it back');
       await api.call('service.rollback', { ref: service.id, version: meta.version }, { signal });
     });
     printLine(cli, ref);
@@ -126,8 +126,8 @@ export function registerServiceScale(parent: SwarmdCommand, run: Run): void {
     .argument('<service=replicas...>', 'services and their replicas')
     .flag('-d, --detach', 'do not wait')
     .flag('-q, --quiet', 'no progress')
-    .value('--timeout <duration>', 'longest wait for each service')
-    .flag('--dry-run', 'show where the tasks would go, each service for itself; nothing is changed');
+    .value('--timeout <duration>', 'maximum time to wait for each service')
+    .flag('--dry-run', 'show where the tasks would go, for each service separately; nothing is changed');
   withConnectionFlags(command);
   command.run(run, (args, self) => scale(run.cli, self, args));
 }
@@ -138,7 +138,7 @@ function parseScale(
 ): { readonly ref: string; readonly replicas: number } {
   const match = /^(.+)=([0-9]{1,9})$/.exec(text);
   if (match === null)
-    throw new UsageError(`"${text}" is not SERVICE=REPLICAS, such as web=3`, fullName(command), 1);
+    throw new UsageError(`invalid argument "${text}": must be SERVICE=REPLICAS, such as web=3`, fullName(command), 1);
   return { ref: match[1] ?? '', replicas: Number(match[2]) };
 }
 
@@ -180,7 +180,7 @@ async function scale(cli: CliEnv, command: SwarmdCommand, args: readonly string[
   });
 }
 
-/** The refusal of a number with what was typed in place of the field that it sets. */
+/** Replaces the spec field's name in a validation error with the argument that the user typed. */
 function asTyped(error: unknown, typed: string): unknown {
   if (!(error instanceof SwarmdError)) return error;
   const { code, message, details, cause } = error;
@@ -191,7 +191,7 @@ function asTyped(error: unknown, typed: string): unknown {
   );
 }
 
-/** Scales one service; gives it as it was before. */
+/** Scales one service and returns its previous state. */
 async function scaleOne(
   cli: CliEnv,
   api: ApiConnection,

@@ -569,8 +569,8 @@ describe('a job with a schedule', () => {
     assert.equal(stderr, 'night: last run running for 3 hours, next run in 2 hours\n');
     const explained = (await cli.run('service', 'explain', 'night')).stdout;
     assert.match(explained, /Schedule: 0 3 \* \* \* in Asia\/Tokyo\n/);
-    assert.match(explained, /due at .* Asia\/Tokyo; it began 2 hours late, as no manager led before\n/);
-    assert.match(explained, /Left out: the run due at .* Asia\/Tokyo, because the one before it went on\n/);
+    assert.match(explained, /due at .* Asia\/Tokyo; it began 2 hours late, because there was no leader\n/);
+    assert.match(explained, /Left out: the run due at .* Asia\/Tokyo, because the previous run was still in progress\n/);
     assert.match(explained, /help: --when-running replace/);
     const pretty = (await cli.run('service', 'inspect', '--pretty', 'night')).stdout;
     assert.match(pretty, /Next run: +in 2 hours, at .* Asia\/Tokyo\n/);
