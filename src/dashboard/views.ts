@@ -18,7 +18,7 @@ export interface Subject {
 
 /** A problem, or something else worth reporting. */
 export interface Finding {
-  readonly tone: Exclude<Severity, 'fine'>;
+  readonly severity: Exclude<Severity, 'fine'>;
   /** The services or nodes that share this finding; empty for the cluster as a whole. */
   readonly subjects: readonly Subject[];
   /** A predicate of the subject's name: `runs 0 of 2 tasks`. */
@@ -34,14 +34,14 @@ export interface Finding {
 export interface NodeRow {
   readonly id: string;
   readonly name: string;
-  readonly tone: Severity;
+  readonly severity: Severity;
   /** `ready`, `down for 3 minutes`, `ready, drained`. */
   readonly state: string;
   /** `leader`, `manager` or `worker`. */
   readonly role: string;
   readonly tasks: number;
   /** The reserved fraction of CPU (and, below, memory), from 0 to 1. */
-  readonly processors: number;
+  readonly cpu: number;
   readonly memory: number;
   /** `4 CPU, 8 GiB` */
   readonly size: string;
@@ -52,7 +52,7 @@ export interface ServiceRow {
   readonly name: string;
   /** Empty if the service is not part of a stack. */
   readonly stack: string;
-  readonly tone: Severity;
+  readonly severity: Severity;
   /** Whether the service has tasks that no node accepts, and no more urgent problem. */
   readonly isUnschedulable: boolean;
   /** `running`, `starting`, `suspended`. */
@@ -72,7 +72,7 @@ export interface ServiceRow {
 
 export interface StackRow {
   readonly name: string;
-  readonly tone: Severity;
+  readonly severity: Severity;
   readonly services: number;
 }
 
@@ -92,7 +92,7 @@ export interface TaskRow {
   readonly service: Subject;
   /** Null if the task is not assigned. */
   readonly node: Subject | null;
-  readonly tone: Severity;
+  readonly severity: Severity;
   /** `running for 3 minutes` */
   readonly state: string;
   /** Why it is in that state, or what went wrong. */
@@ -163,7 +163,7 @@ export interface Plan {
   readonly confirm: string;
   readonly effects: readonly string[];
   /** The request to send unchanged to apply the action. */
-  readonly wish: ActionRequest;
+  readonly action: ActionRequest;
 }
 
 /** A response of the dashboard server. The client sends `seen` back to receive only changes. */

@@ -17,7 +17,7 @@ import type { AutoscaleView } from '../model/api.ts';
 import type { NodeId, ServiceId } from '../model/ids.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { commitLatest } from './api/commit.ts';
-import type { NodeApiContext } from './api/nodes.ts';
+import type { NodeApiContext } from './api/context.ts';
 import { requestStats } from './api/stats.ts';
 import {
   decideScale,

@@ -27,7 +27,7 @@ import {
 } from './membership/address-announcer.ts';
 import { PendingRemovals } from './membership/pending-removals.ts';
 import { isLeaderMethod, isRead, runMethod, withKey } from './api/methods.ts';
-import type { NodeApiContext } from './api/nodes.ts';
+import type { NodeApiContext } from './api/context.ts';
 import type { ListenProbe } from './dispatcher/manager-probes.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import { BlockedNodes, translateLeaderError, noLeaderError, REMOVED_NODE } from './membership/errors.ts';

@@ -14,7 +14,7 @@ import {
   parseAnnouncement,
   takeAnnouncement,
 } from './membership/address-announcer.ts';
-import type { NodeApiContext } from './api/nodes.ts';
+import type { NodeApiContext } from './api/context.ts';
 import { hostOf, requirePeer } from './dispatcher/responses.ts';
 import type { DispatcherServer } from './dispatcher/server.ts';
 import type { BlockedNodes } from './membership/errors.ts';

@@ -108,6 +108,15 @@ export function failedTaskIn(message: string): string | null {
   return / of task (\S+)$/.exec(message)?.[1] ?? null;
 }
 
+/** The allocator's reason for a subnet that is taken. `taken` describes the subnet of the other network. */
+export function subnetOverlapText(subnet: string, taken: string, network: string): string {
+  return `subnet ${subnet} overlaps ${taken} of network ${network}`;
+}
+
+export function isSubnetOverlap(reason: string): boolean {
+  return reason.includes(' overlaps ');
+}
+
 /** Whether a node's warning is about this published port of the service. */
 export function isPortWarning(
   warning: string,

@@ -36,16 +36,16 @@ export async function readPage<T>(path: string, seen: string, signal: AbortSigna
 }
 
 /** Previews the effects of an action. */
-export async function planAction(wish: ActionRequest): Promise<Plan> {
-  return (await (await sendWish('plan', wish)).json()) as Plan;
+export async function planAction(action: ActionRequest): Promise<Plan> {
+  return (await (await sendAction('plan', action)).json()) as Plan;
 }
 
-export async function applyAction(wish: ActionRequest): Promise<void> {
-  await sendWish('make', wish);
+export async function applyAction(action: ActionRequest): Promise<void> {
+  await sendAction('apply', action);
 }
 
-function sendWish(path: string, wish: ActionRequest): Promise<Response> {
-  return ask(`/api/wish/${path}`, { method: 'POST', body: JSON.stringify(wish) });
+function sendAction(path: string, action: ActionRequest): Promise<Response> {
+  return ask(`/api/action/${path}`, { method: 'POST', body: JSON.stringify(action) });
 }
 
 /** Streams a service's logs until `signal` aborts. */

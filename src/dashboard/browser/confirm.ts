@@ -6,7 +6,7 @@ import { applyAction, planAction } from './api.ts';
 /** The state of an open dialog. */
 export interface Confirmation {
   readonly offer: ActionOffer;
-  readonly wish: ActionRequest;
+  readonly action: ActionRequest;
   /** Null while the preview is loading or the action is being applied. */
   readonly plan: Plan | null;
   readonly problem: string;
@@ -19,7 +19,7 @@ type Ask = (question: Confirmation | null) => void;
 export function open(offer: ActionOffer, id: string, ask: Ask): void {
   const { kind, count } = offer;
   think(
-    { offer, wish: { kind, id, ...(count === undefined ? {} : { count }) }, plan: null, problem: '' },
+    { offer, action: { kind, id, ...(count === undefined ? {} : { count }) }, plan: null, problem: '' },
     ask,
   );
 }
@@ -30,7 +30,7 @@ let latest = 0;
 function think(question: Confirmation, ask: Ask): void {
   const mine = ++latest;
   ask(question);
-  planAction(question.wish).then(
+  planAction(question.action).then(
     (plan) => {
       if (mine === latest) ask({ ...question, plan });
     },
@@ -43,21 +43,21 @@ function think(question: Confirmation, ask: Ask): void {
 function make(question: Confirmation, plan: Plan, ask: Ask): void {
   latest++;
   ask({ ...question, plan: null });
-  applyAction(plan.wish).then(
+  applyAction(plan.action).then(
     () => ask(null),
     (error: Error) => ask({ ...question, plan: null, problem: error.message }),
   );
 }
 
 export function confirmationDialog(question: Confirmation, ask: Ask): JSX.Element {
-  const { offer, wish, plan, problem } = question;
+  const { offer, action, plan, problem } = question;
   const close = (): void => {
     latest++;
     ask(null);
   };
   const setCount = ({ currentTarget }: TargetedEvent<HTMLInputElement>): void =>
     think(
-      { ...question, wish: { ...wish, count: currentTarget.valueAsNumber || 0 }, plan: null, problem: '' },
+      { ...question, action: { ...action, count: currentTarget.valueAsNumber || 0 }, plan: null, problem: '' },
       ask,
     );
   return h(
@@ -76,7 +76,7 @@ export function confirmationDialog(question: Confirmation, ask: Ask): JSX.Elemen
           'label',
           null,
           'Tasks',
-          h('input', { type: 'number', min: 0, value: wish.count ?? 0, onInput: setCount }),
+          h('input', { type: 'number', min: 0, value: action.count ?? 0, onInput: setCount }),
         ),
     problem !== ''
       ? h('p', { role: 'alert' }, problem)

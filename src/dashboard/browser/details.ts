@@ -15,11 +15,11 @@ export interface LogLine {
 
 function head(
   kind: string,
-  row: { readonly name: string; readonly tone: Severity; readonly state: string },
+  row: { readonly name: string; readonly severity: Severity; readonly state: string },
 ): JSX.Element[] {
   return [
     h('p', { class: 'crumb' }, h('a', { href: '#/' }, 'Cluster'), ` / ${kind}`),
-    h('h1', { tabIndex: -1 }, row.name, h('span', { class: 'state' }, mark(row.tone), row.state)),
+    h('h1', { tabIndex: -1 }, row.name, h('span', { class: 'state' }, mark(row.severity), row.state)),
   ];
 }
 

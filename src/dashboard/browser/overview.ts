@@ -44,7 +44,7 @@ export function overviewPage({ page, stack, choice, choose }: OverviewProps): JS
 
 /** The headline that summarizes the findings. */
 export function verdict(findings: Overview['findings']): string {
-  const count = (tone: string): number => findings.filter((finding) => finding.tone === tone).length;
+  const count = (severity: string): number => findings.filter((finding) => finding.severity === severity).length;
   const [broken, troubled] = [count('broken'), count('troubled')];
   if (broken + troubled === 0) return 'Everything is all right';
   const things = (number: number, one: string, many: string): string[] =>
@@ -61,14 +61,14 @@ function stackList({ stacks }: Overview): JSX.Element {
   return h(
     'ul',
     { class: 'stacks' },
-    stacks.map(({ name, tone, services }) =>
+    stacks.map(({ name, severity, services }) =>
       h(
         'li',
         { key: name },
         h(
           'a',
           { href: `#/stack/${encodeURIComponent(name)}` },
-          mark(tone),
+          mark(severity),
           name,
           h('small', null, ` ${services}`),
         ),
@@ -91,11 +91,11 @@ function nodeTable(nodes: readonly NodeRow[]): JSX.Element {
   return table<NodeRow>(
     'Nodes',
     [
-      { title: 'Name', cell: (node) => [mark(node.tone), linkTo({ kind: 'node', ...node })] },
+      { title: 'Name', cell: (node) => [mark(node.severity), linkTo({ kind: 'node', ...node })] },
       { title: 'State', kind: 'tight', cell: (node) => node.state },
       { title: 'Role', cell: (node) => node.role },
       { title: 'Tasks', cell: (node) => [node.tasks, h('span', { class: 'narrow' }, ' tasks')] },
-      { title: 'Reserved', cell: (node) => [share('CPU', node.processors), share('memory', node.memory)] },
+      { title: 'Reserved', cell: (node) => [share('CPU', node.cpu), share('memory', node.memory)] },
       { title: 'Size', kind: 'tight low', cell: (node) => node.size },
     ],
     nodes,
@@ -144,7 +144,7 @@ function serviceTable(services: readonly ServiceRow[]): JSX.Element {
   return table<ServiceRow>(
     'Services',
     [
-      { title: 'Name', cell: (service) => [mark(service.tone), linkTo({ kind: 'service', ...service })] },
+      { title: 'Name', cell: (service) => [mark(service.severity), linkTo({ kind: 'service', ...service })] },
       { title: 'State', kind: 'tight', cell: (service) => service.state },
       { title: 'Tasks', cell: (service) => service.tasks },
       { title: 'Runs', cell: (service) => h('code', null, service.work) },

@@ -5,7 +5,7 @@ import type { Finding, Subject, TaskRow, Severity } from '../views.ts';
 /** Limit on the subjects that a finding names. */
 const NAMED = 8;
 
-const toneWords: Readonly<Record<Severity, string>> = {
+const severityLabels: Readonly<Record<Severity, string>> = {
   broken: 'Broken',
   troubled: 'In trouble',
   notice: 'Notice',
@@ -13,8 +13,8 @@ const toneWords: Readonly<Record<Severity, string>> = {
 };
 
 /** A severity icon, distinguished by shape and color, with a label for screen readers. */
-export function mark(tone: Severity): JSX.Element {
-  return h('span', { class: `mark ${tone}`, role: 'img', 'aria-label': toneWords[tone] });
+export function mark(severity: Severity): JSX.Element {
+  return h('span', { class: `mark ${severity}`, role: 'img', 'aria-label': severityLabels[severity] });
 }
 
 export function linkTo({ kind, id, name }: Subject): JSX.Element {
@@ -82,14 +82,14 @@ export function findingList(findings: readonly Finding[], isOwnPage = false): JS
   );
 }
 
-function findingItem({ tone, subjects, what, why, help }: Finding, isOwnPage: boolean): JSX.Element {
+function findingItem({ severity, subjects, what, why, help }: Finding, isOwnPage: boolean): JSX.Element {
   const named = subjects.slice(0, NAMED).flatMap((subject, i) => [i === 0 ? '' : ', ', linkTo(subject)]);
   const more = subjects.length > NAMED ? ` and ${subjects.length - NAMED} more` : '';
   const each = subjects.length > 1 ? ': each ' : ' ';
   return h(
     'li',
-    { class: tone },
-    mark(tone),
+    { class: severity },
+    mark(severity),
     h(
       'div',
       null,
@@ -117,7 +117,7 @@ export function taskTable(label: string, tasks: readonly TaskRow[], withService:
       {
         title: 'Task',
         cell: (task) => [
-          mark(task.tone),
+          mark(task.severity),
           withService ? h('a', { href: `#/service/${task.service.id}` }, task.name) : task.name,
         ],
       },

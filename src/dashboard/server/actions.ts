@@ -17,18 +17,18 @@ const MOVES = 8;
 
 /** Parses an untrusted action request. Throws INVALID_ARGUMENT if it is malformed. */
 export function readAction(text: string): ActionRequest {
-  const wish = parseJson(text) as Partial<ActionRequest> | null;
-  const isWish =
-    typeof wish === 'object' &&
-    actionKinds.includes(wish?.kind as ActionKind) &&
-    typeof wish?.id === 'string' &&
-    ['number', 'undefined'].includes(typeof wish.specVersion) &&
-    ['boolean', 'undefined'].includes(typeof wish.endsRun);
-  if (!isWish) throw new SwarmdError('INVALID_ARGUMENT', 'invalid action');
-  const { count = 0 } = wish;
+  const action = parseJson(text) as Partial<ActionRequest> | null;
+  const isValid =
+    typeof action === 'object' &&
+    actionKinds.includes(action?.kind as ActionKind) &&
+    typeof action?.id === 'string' &&
+    ['number', 'undefined'].includes(typeof action.specVersion) &&
+    ['boolean', 'undefined'].includes(typeof action.endsRun);
+  if (!isValid) throw new SwarmdError('INVALID_ARGUMENT', 'invalid action');
+  const { count = 0 } = action;
   if (!Number.isSafeInteger(count) || count < 0)
     throw new SwarmdError('INVALID_ARGUMENT', 'invalid number of tasks: must be a non-negative integer');
-  return wish as ActionRequest;
+  return action as ActionRequest;
 }
 
 function parseJson(text: string): unknown {
@@ -40,8 +40,8 @@ function parseJson(text: string): unknown {
 }
 
 /** Previews the effects of an action without changing anything. */
-export async function planAction(api: ApiClient, wish: ActionRequest, signal: AbortSignal): Promise<Plan> {
-  const { kind, id } = wish;
+export async function planAction(api: ApiClient, action: ActionRequest, signal: AbortSignal): Promise<Plan> {
+  const { kind, id } = action;
   if (kind === 'drain' || kind === 'activate') return await planNode(api, kind, id, signal);
   const service = await api.call('service.inspect', { ref: id }, { signal });
   const { name } = service.spec;
@@ -54,7 +54,7 @@ export async function planAction(api: ApiClient, wish: ActionRequest, signal: Ab
     title,
     confirm,
     effects,
-    wish: { ...wish, specVersion: service.specVersion, ...more },
+    action: { ...action, specVersion: service.specVersion, ...more },
   });
   if (kind === 'run') {
     const endsRun = hasRun(service);
@@ -64,13 +64,13 @@ export async function planAction(api: ApiClient, wish: ActionRequest, signal: Ab
     ];
     return plan(`Run ${name} now`, 'Run', effects, { endsRun });
   }
-  const spec = wantedSpec(service, wish);
+  const spec = wantedSpec(service, action);
   const forecast = await api.call('service.forecast', { service: id, spec }, { signal });
   const effects = effectsOf(forecast, (move) => move.service === name);
   switch (kind) {
     case 'scale': {
       const after = spec.autoscale === undefined ? [] : ['Autoscaling continues from there.'];
-      return plan(`Scale ${name}`, `Scale to ${wish.count ?? 0}`, [...effects, ...after]);
+      return plan(`Scale ${name}`, `Scale to ${action.count ?? 0}`, [...effects, ...after]);
     }
     case 'restart':
       return plan(`Restart ${name}`, 'Restart', [`Its tasks are replaced, ${paceOf(spec)}.`, ...effects]);
@@ -110,22 +110,22 @@ async function planNode(
   signal: AbortSignal,
 ): Promise<Plan> {
   const { description } = await api.call('node.inspect', { ref: id }, { signal });
-  const wish = { kind, id } as const;
+  const action = { kind, id } as const;
   if (kind === 'activate') {
     const effects = ['It may be given tasks again. Those that run elsewhere stay there.'];
-    return { title: `Activate ${description.hostname}`, confirm: 'Activate', effects, wish };
+    return { title: `Activate ${description.hostname}`, confirm: 'Activate', effects, action };
   }
   const forecast = await api.call('node.forecast', { lose: [], drain: [id] }, { signal });
   const effects = [
     'Its tasks go elsewhere, and it is given no others.',
     ...effectsOf(forecast, (move) => move.from === description.hostname),
   ];
-  return { title: `Drain ${description.hostname}`, confirm: 'Drain', effects, wish };
+  return { title: `Drain ${description.hostname}`, confirm: 'Drain', effects, action };
 }
 
 /** Applies a previewed action. */
-export async function applyAction(api: ApiClient, wish: ActionRequest, signal: AbortSignal): Promise<void> {
-  const { kind, id, specVersion = -1, endsRun = false } = wish;
+export async function applyAction(api: ApiClient, action: ActionRequest, signal: AbortSignal): Promise<void> {
+  const { kind, id, specVersion = -1, endsRun = false } = action;
   if (kind === 'drain' || kind === 'activate') {
     await retryOnConflict(async () => {
       const { meta, spec } = await api.call('node.inspect', { ref: id }, { signal });
@@ -140,7 +140,7 @@ export async function applyAction(api: ApiClient, wish: ActionRequest, signal: A
     const latest = { ref: id, version: service.meta.version };
     if (kind === 'run') await api.call('service.run', { ref: id, replace: endsRun }, { signal });
     else if (kind === 'rollback') await api.call('service.rollback', latest, { signal });
-    else await api.call('service.update', { ...latest, spec: wantedSpec(service, wish) }, { signal });
+    else await api.call('service.update', { ...latest, spec: wantedSpec(service, action) }, { signal });
   });
 }
 

@@ -9,13 +9,13 @@ import type { ApiClient } from '../../model/api.ts';
 import type { ClusterLists } from './findings.ts';
 
 /** Refresh interval for what depends on time: service conditions, and texts such as "3 minutes ago". */
-export const REWORD_MS = 10_000;
+export const REFRESH_MS = 10_000;
 /** The pause after a read, as a multiple of its duration. */
 const REST = 9;
 
 interface Copy {
   readonly index: number;
-  /** The {@link REWORD_MS} period in which the services were read. */
+  /** The {@link REFRESH_MS} period in which the services were read. */
   readonly period: number;
   readonly lists: ClusterLists;
   readonly restUntilMs: number;
@@ -35,7 +35,7 @@ export class ClusterCache {
     this.#signal = signal;
   }
 
-  /** A cheap version string that changes with the applied index and every {@link REWORD_MS}. */
+  /** A cheap version string that changes with the applied index and every {@link REFRESH_MS}. */
   async moment(): Promise<string> {
     return `${await this.#index()}.${this.#period()}`;
   }
@@ -50,7 +50,7 @@ export class ClusterCache {
   }
 
   #period(): number {
-    return Math.floor(this.#clock.nowMs() / REWORD_MS);
+    return Math.floor(this.#clock.nowMs() / REFRESH_MS);
   }
 
   async #index(): Promise<number> {

@@ -13,11 +13,11 @@ export interface ClusterLists {
   readonly tasks: readonly Task[];
 }
 
-const toneRank: Readonly<Record<Severity, number>> = { broken: 0, troubled: 1, notice: 2, fine: 3 };
+const severityRank: Readonly<Record<Severity, number>> = { broken: 0, troubled: 1, notice: 2, fine: 3 };
 
 /** Negative when `a` is worse than `b`. */
 export function compareSeverities(a: Severity, b: Severity): number {
-  return toneRank[a] - toneRank[b];
+  return severityRank[a] - severityRank[b];
 }
 
 /** The health of every service. */
@@ -34,12 +34,12 @@ export function assessServices(
 /** The findings about managers, nodes and services, worst first. */
 export function findingsOf(
   nodes: readonly NodeView[],
-  judgements: ReadonlyMap<ServiceView, ServiceHealth>,
+  healths: ReadonlyMap<ServiceView, ServiceHealth>,
 ): Finding[] {
-  const ofServices = Array.from(judgements).flatMap(([{ id, spec }, { tone, finding }]): Finding[] =>
-    finding === null || tone === 'fine'
+  const ofServices = Array.from(healths).flatMap(([{ id, spec }, { severity, finding }]): Finding[] =>
+    finding === null || severity === 'fine'
       ? []
-      : [{ tone, subjects: [{ kind: 'service', id, name: spec.name }], ...finding }],
+      : [{ severity, subjects: [{ kind: 'service', id, name: spec.name }], ...finding }],
   );
   return grouped([...managerFindings(nodes), ...nodes.flatMap(nodeFindings), ...ofServices]);
 }
@@ -47,7 +47,7 @@ export function findingsOf(
 /** Merges findings that read the same, and puts the worst first. */
 export function grouped(findings: readonly Finding[]): Finding[] {
   return together(findings).toSorted(
-    (a, b) => compareSeverities(a.tone, b.tone) || reach(b) - reach(a) || byName(a, b),
+    (a, b) => compareSeverities(a.severity, b.severity) || reach(b) - reach(a) || byName(a, b),
   );
 }
 
@@ -61,8 +61,8 @@ function byName(a: Finding, b: Finding): number {
 }
 
 function together(findings: readonly Finding[]): Finding[] {
-  const groups = Map.groupBy(findings, ({ tone, subjects, what, why, help }) =>
-    JSON.stringify([tone, subjects[0]?.kind, what, why, help]),
+  const groups = Map.groupBy(findings, ({ severity, subjects, what, why, help }) =>
+    JSON.stringify([severity, subjects[0]?.kind, what, why, help]),
   );
   return [...groups.values()].map((group) => {
     const failed = group.flatMap(({ failedTasks = {} }) => Object.entries(failedTasks));
@@ -84,7 +84,7 @@ function managerFindings(nodes: readonly NodeView[]): Finding[] {
     const isSmall = reachable === managers.length;
     return [
       {
-        tone: isSmall ? 'notice' : 'troubled',
+        severity: isSmall ? 'notice' : 'troubled',
         subjects: [],
         what: `No manager may fail now: ${reachable} of ${managers.length} are reachable, and ${needed} are needed`,
         why: lack,
@@ -95,7 +95,7 @@ function managerFindings(nodes: readonly NodeView[]): Finding[] {
   // A cluster of one or two nodes cannot have three managers.
   if (managers.length !== 1 || nodes.length < 3) return [];
   const what = 'There is one manager only';
-  return [{ tone: 'notice', subjects: [], what, why: lack, help: 'make two more nodes managers' }];
+  return [{ severity: 'notice', subjects: [], what, why: lack, help: 'make two more nodes managers' }];
 }
 
 export function nodeSubject({ id, description }: NodeView): Subject {
@@ -107,7 +107,7 @@ export function nodeFindings(node: NodeView): Finding[] {
   const { status, spec, description } = node;
   const subjects = [nodeSubject(node)];
   const found: Finding[] = (description.warnings ?? []).map((why) => ({
-    tone: 'troubled',
+    severity: 'troubled',
     subjects,
     what: 'has a problem',
     why,
@@ -115,7 +115,7 @@ export function nodeFindings(node: NodeView): Finding[] {
   }));
   if (status.state === 'disconnected') {
     found.push({
-      tone: 'notice',
+      severity: 'notice',
       subjects,
       what: 'is restarting: it keeps its tasks and takes no new ones',
       why: '',
@@ -123,7 +123,7 @@ export function nodeFindings(node: NodeView): Finding[] {
     });
   } else if (status.state !== 'ready') {
     found.push({
-      tone: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
+      severity: spec.availability === 'drain' ? 'notice' : status.state === 'down' ? 'broken' : 'troubled',
       subjects,
       what: status.state === 'down' ? 'is down' : 'is not responding',
       why: status.message,
@@ -131,7 +131,7 @@ export function nodeFindings(node: NodeView): Finding[] {
     });
   } else if (spec.availability !== 'active') {
     found.push({
-      tone: 'notice',
+      severity: 'notice',
       subjects,
       what:
         spec.availability === 'drain' ? 'is drained: it runs no tasks' : 'is paused: it takes no new tasks',
@@ -146,13 +146,13 @@ export function nodeFindings(node: NodeView): Finding[] {
 export function nodeHealth(
   node: NodeView,
   nowMs: number,
-): { readonly tone: Severity; readonly state: string } {
+): { readonly severity: Severity; readonly state: string } {
   const { status, spec, meta } = node;
   const [worst = 'fine'] = nodeFindings(node)
-    .map((finding): Severity => finding.tone)
+    .map((finding): Severity => finding.severity)
     .toSorted(compareSeverities);
   const since = humanDuration(nowMs - (status.since ?? meta.updatedAt));
   const state = status.state === 'ready' ? 'ready' : `${status.state} for ${since}`;
-  const wish = { active: '', pause: ', paused', drain: ', drained' }[spec.availability];
-  return { tone: worst, state: `${state}${wish}` };
+  const suffix = { active: '', pause: ', paused', drain: ', drained' }[spec.availability];
+  return { severity: worst, state: `${state}${suffix}` };
 }

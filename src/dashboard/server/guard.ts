@@ -24,7 +24,7 @@ export interface Rejection {
 /** Paths with this prefix return cluster data and require the token. */
 export const DATA_PREFIX = '/api/';
 /** Paths with this prefix take actions, by POST. */
-export const ACTION_PREFIX = '/api/wish/';
+export const ACTION_PREFIX = '/api/action/';
 
 /** Returns why a request is rejected, or null if it is allowed. */
 export function checkRequest({ method, path, headers }: GuardedRequest, token: string): Rejection | null {

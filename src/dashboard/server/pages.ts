@@ -40,10 +40,10 @@ import type {
 const PAST_TASKS = 20;
 
 export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
-  const judgements = assessServices(lists, nowMs);
+  const healths = assessServices(lists, nowMs);
   const live = lists.tasks.filter(isWanted);
   const onNode = Map.groupBy(live, (task) => task.nodeId);
-  const services = Array.from(judgements, ([service, judgement]) => serviceRow(service, judgement, nowMs));
+  const services = Array.from(healths, ([service, health]) => serviceRow(service, health, nowMs));
   const running = live.filter((task) => task.status.state === 'running').length;
   const { nodes } = lists;
   return {
@@ -52,10 +52,10 @@ export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
       countText(services.length, 'service'),
       `${countText(running, 'task')} running`,
     ].join(', '),
-    findings: findingsOf(nodes, judgements),
-    nodes: nodes.map((node) => nodeRow(node, onNode.get(node.id) ?? [], nowMs)).toSorted(byToneAndName),
+    findings: findingsOf(nodes, healths),
+    nodes: nodes.map((node) => nodeRow(node, onNode.get(node.id) ?? [], nowMs)).toSorted(bySeverityAndName),
     stacks: stackRows(services),
-    services: services.toSorted(byToneAndName),
+    services: services.toSorted(bySeverityAndName),
   };
 }
 
@@ -63,11 +63,11 @@ function countText(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-function byToneAndName(
-  a: { readonly tone: Severity; readonly name: string },
-  b: { readonly tone: Severity; readonly name: string },
+function bySeverityAndName(
+  a: { readonly severity: Severity; readonly name: string },
+  b: { readonly severity: Severity; readonly name: string },
 ): number {
-  return compareSeverities(a.tone, b.tone) || naturalCompare(a.name, b.name);
+  return compareSeverities(a.severity, b.severity) || naturalCompare(a.name, b.name);
 }
 
 /** Whether a task is not known to have ended. One on a node that is down may have. */
@@ -85,12 +85,12 @@ function stackRows(services: readonly ServiceRow[]): StackRow[] {
   stacks.delete('');
   return Array.from(stacks, ([name, members]) => ({
     name,
-    tone: members.map((member) => member.tone).toSorted(compareSeverities)[0] ?? 'fine',
+    severity: members.map((member) => member.severity).toSorted(compareSeverities)[0] ?? 'fine',
     services: members.length,
-  })).toSorted(byToneAndName);
+  })).toSorted(bySeverityAndName);
 }
 
-function serviceRow(service: ScaledView, { tone, state, reason }: ServiceHealth, nowMs: number): ServiceRow {
+function serviceRow(service: ScaledView, { severity, state, reason }: ServiceHealth, nowMs: number): ServiceRow {
   const { spec, endpoint, meta, scheduleStatus } = service;
   // Each scheduled run updates the service object without changing its spec.
   const changedAt =
@@ -100,7 +100,7 @@ function serviceRow(service: ScaledView, { tone, state, reason }: ServiceHealth,
     id: service.id,
     name: spec.name,
     stack: spec.labels[STACK_LABEL] ?? '',
-    tone,
+    severity,
     state,
     isUnschedulable: reason === 'Unschedulable',
     tasks: replicasText(service),
@@ -124,7 +124,7 @@ function nodeRow(node: NodeView, tasks: readonly Task[], nowMs: number): NodeRow
     ...nodeHealth(node, nowMs),
     role: node.managerStatus?.leader === true ? 'leader' : node.spec.role,
     tasks: tasks.length,
-    processors: share(
+    cpu: share(
       claims.map((claim) => claim.nanoCpus),
       nanoCpus,
     ),
@@ -150,7 +150,7 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
       name: slot > 0 ? `${name}.${slot}` : `${name}.${node?.name ?? task.id}`,
       service: { kind: 'service', id: serviceId, name },
       node,
-      tone: toneOf(task),
+      severity: severityOf(task),
       state: isTerminalState(status.state)
         ? `${status.state} ${age} ago`
         : `${status.state} for ${age}${isWanted(task) ? '' : ', to be stopped'}`,
@@ -159,7 +159,7 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
   };
 }
 
-function toneOf(task: Task): Severity {
+function severityOf(task: Task): Severity {
   const { state } = task.status;
   const conditions = conditionsOf(task);
   if (isLive(task) && !isWanted(task)) return 'notice';
@@ -180,15 +180,15 @@ export interface ServiceFacts {
 
 export function servicePageOf(facts: ServiceFacts, nowMs: number): ServicePage {
   const { service, tasks, nodes, explanation } = facts;
-  const judgements = assessServices({ nodes, services: [service], tasks }, nowMs);
-  const judgement = judgements.get(service) as ServiceHealth;
+  const healths = assessServices({ nodes, services: [service], tasks }, nowMs);
+  const health = healths.get(service) as ServiceHealth;
   const rowOf = taskRows(nodes, nowMs);
   const explained = new Map(explanation.tasks.map((task) => [task.taskId, task]));
   const isNow = (task: Task): boolean => isLive(task) || explained.has(task.id);
   return {
-    row: serviceRow(service, judgement, nowMs),
-    findings: findingsOf([], judgements).map((finding) =>
-      judgement.reason === 'Unschedulable' ? { ...finding, help: placementHelp(explanation.nodes) } : finding,
+    row: serviceRow(service, health, nowMs),
+    findings: findingsOf([], healths).map((finding) =>
+      health.reason === 'Unschedulable' ? { ...finding, help: placementHelp(explanation.nodes) } : finding,
     ),
     tasks: tasks
       .filter(isNow)

@@ -136,10 +136,10 @@ async function respond(
 
 /** Previews or applies an action. */
 async function grant(path: string, body: string, api: ApiClient, signal: AbortSignal): Promise<Plan | null> {
-  const wish = readAction(body);
-  if (path === `${ACTION_PREFIX}plan`) return await planAction(api, wish, signal);
-  if (path !== `${ACTION_PREFIX}make`) throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
-  await applyAction(api, wish, signal);
+  const action = readAction(body);
+  if (path === `${ACTION_PREFIX}plan`) return await planAction(api, action, signal);
+  if (path !== `${ACTION_PREFIX}apply`) throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
+  await applyAction(api, action, signal);
   return null;
 }
 

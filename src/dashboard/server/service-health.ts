@@ -6,12 +6,12 @@ import { scalingConditions, serviceConditionsOf } from '../../model/service-cond
 import type { Finding, Severity } from '../views.ts';
 
 export interface ServiceHealth {
-  readonly tone: Severity;
+  readonly severity: Severity;
   readonly reason: HealthCondition['reason'] | 'MaxReplicas';
   /** A label of one or two words. */
   readonly state: string;
   /** Null if there is nothing to report. */
-  readonly finding: Omit<Finding, 'tone' | 'subjects'> | null;
+  readonly finding: Omit<Finding, 'severity' | 'subjects'> | null;
 }
 
 const SEVERITIES: Readonly<Record<HealthCondition['type'], Severity>> = {
@@ -58,18 +58,18 @@ export function serviceHealth(service: ScaledView, tasks: readonly Task[], nowMs
   const [limit] =
     autoscaling === undefined ? [] : (autoscaling.conditions ?? scalingConditions(service, autoscaling));
   // A newer manager may send codes that these tables lack.
-  const tone = SEVERITIES[type] ?? 'notice';
+  const severity = SEVERITIES[type] ?? 'notice';
   const state = LABELS[reason] ?? reason;
-  if (type === 'Terminating') return { tone, reason, state, finding: null };
-  if (limit !== undefined && (tone === 'fine' || tone === 'notice')) {
+  if (type === 'Terminating') return { severity, reason, state, finding: null };
+  if (limit !== undefined && (severity === 'fine' || severity === 'notice')) {
     const finding = { what: limit.message, why: '', help: limit.hint };
-    return { tone: 'troubled', reason: limit.reason, state: 'at its limit', finding };
+    return { severity: 'troubled', reason: limit.reason, state: 'at its limit', finding };
   }
   const failed = taskId === undefined ? {} : { failedTasks: { [service.id]: taskId } };
   return {
-    tone,
+    severity,
     reason,
     state,
-    finding: tone === 'fine' ? null : { what: message, why: cause, help: hint, ...failed },
+    finding: severity === 'fine' ? null : { what: message, why: cause, help: hint, ...failed },
   };
 }

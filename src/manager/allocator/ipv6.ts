@@ -12,6 +12,7 @@ import {
   prefixesOverlap,
   prefixStart,
 } from '../../model/network/ip-address.ts';
+import { subnetOverlapText } from '../../model/status-texts.ts';
 import type { Ipv4Block } from './ipv4.ts';
 
 /** Number of automatic subnets: the /64s of the cluster's unique local /48 (RFC 4193). */
@@ -35,7 +36,7 @@ export function chooseSubnet6(
     const other = used.find((one) => prefixesOverlap(one.prefix, prefix));
     return other === undefined
       ? ok(requested)
-      : refuse(`subnet ${requested} overlaps that of network ${other.name}`);
+      : refuse(subnetOverlapText(requested, 'that', other.name));
   }
   const site = BigInt(`0xfd${createHash('sha256').update(clusterId).digest('hex').slice(0, 10)}`) << 80n;
   for (let index = 0; index < AUTOMATIC_SUBNETS; index++) {

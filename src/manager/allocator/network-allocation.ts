@@ -9,6 +9,7 @@ import type { Network } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 import { type IpPrefix, parseIpPrefix } from '../../model/network/ip-address.ts';
+import { subnetOverlapText } from '../../model/status-texts.ts';
 import { chooseSubnet6 } from './ipv6.ts';
 import {
   blocksOverlap,
@@ -172,7 +173,7 @@ function explicitBlock(text: string, hosts: ReturnType<typeof nodeBlocks>, draft
   }
   const other = draft.used.find((entry) => blocksOverlap(entry.block, block.value));
   if (other === undefined) return block;
-  return refuse(`subnet ${text} overlaps ${formatBlock(other.block)} of network ${other.name}`);
+  return refuse(subnetOverlapText(text, formatBlock(other.block), other.name));
 }
 
 /**

@@ -1,22 +1,10 @@
 /** Proposes an API call's actions to Raft and maps the outcome to a result or an error. */
 import { assertNever } from '../../base/assert.ts';
 import { SwarmdError } from '../../base/errors.ts';
-import type { Random } from '../../base/random.ts';
-import { type Action, BATCH_BYTES_MAX, type Proposer, type Refusal } from '../state/actions.ts';
-import type { StateView } from '../state/view.ts';
+import { type Action, BATCH_BYTES_MAX, type Refusal } from '../state/actions.ts';
+import type { ApiContext } from './context.ts';
 import { nameTaken } from './lookup.ts';
-import { AppliedBefore, type IdempotencyKey } from './idempotency.ts';
-
-/** The dependencies of API methods. */
-export interface ApiContext {
-  readonly view: StateView;
-  readonly proposer: Proposer;
-  readonly random: Random;
-  /** Wall-clock milliseconds. */
-  nowMs(): number;
-  /** The call's idempotency key, if it has one. */
-  readonly call?: IdempotencyKey;
-}
+import { AppliedBefore } from './idempotency.ts';
 
 /** Proposes actions and resolves with their log index. Throws a SwarmdError for any other outcome. */
 export async function commit(

@@ -5,7 +5,8 @@ import type { ApiParams } from '../../model/api.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
 import type { AttachedContainer, ClusterNode } from '../../model/objects.ts';
 import type { Action } from '../state/actions.ts';
-import { type ApiContext, commitLatest } from './commit.ts';
+import { commitLatest } from './commit.ts';
+import type { ApiContext } from './context.ts';
 import { findNetwork, findNode } from './lookup.ts';
 
 /** Limit on manual attachments per node. */

@@ -9,7 +9,7 @@ import type { Action } from '../state/actions.ts';
 import { commitLatest, rejectionError } from './commit.ts';
 import { credentialActions } from './credentials.ts';
 import { findService } from './lookup.ts';
-import type { NodeApiContext } from './nodes.ts';
+import type { NodeApiContext } from './context.ts';
 import { newService, removal, updatedService } from './services.ts';
 
 export async function deployServices(

@@ -18,7 +18,7 @@ import { readExamination, readVxlanMeasurement } from '../../model/validation/do
 import { newId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
 import { findNode } from './lookup.ts';
-import type { NodeApiContext } from './nodes.ts';
+import type { NodeApiContext } from './context.ts';
 
 type Examined = Extract<NodeResult, { kind: 'examined' }>;
 type Call = (node: ClusterNode, method: string, params: unknown, timeoutMs: number) => Promise<unknown>;

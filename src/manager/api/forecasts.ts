@@ -8,7 +8,7 @@ import { forecastChange, forecastNodes, type ForecastOutcome } from '../forecast
 import type { Action } from '../state/actions.ts';
 import { rejectionError } from './commit.ts';
 import { findNode, findService, findTask } from './lookup.ts';
-import type { NodeApiContext } from './nodes.ts';
+import type { NodeApiContext } from './context.ts';
 import { newService, updatedService } from './services.ts';
 
 export function explainServiceOf(

@@ -10,18 +10,8 @@ import { deployServices } from './deploy.ts';
 import { examineCluster } from './doctor.ts';
 import { explainServiceOf, explainTaskOf, forecastNodesOf, forecastService } from './forecasts.ts';
 import { findConfig, findNetwork, findSecret } from './lookup.ts';
-import {
-  apiCertificate,
-  inspectCluster,
-  inspectNode,
-  joinTokens,
-  listNodes,
-  type NodeApiContext,
-  removeNode,
-  unlockKey,
-  updateCluster,
-  updateNode,
-} from './nodes.ts';
+import { apiCertificate, inspectCluster, inspectNode, joinTokens, listNodes, removeNode, unlockKey, updateCluster, updateNode } from './nodes.ts';
+import type { NodeApiContext } from './context.ts';
 import { createNetwork, ofStack, removeNetwork } from './objects.ts';
 import { configMethods, secretMethods, withoutData } from './payloads.ts';
 import { rotateRoot } from './root-rotation.ts';

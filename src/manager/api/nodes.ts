@@ -1,56 +1,32 @@
 /** API methods of nodes and of the cluster. They run on the leader. */
 import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
-import type { Claims } from '../keyed-lock.ts';
 import type {
   ApiParams,
   ApiResult,
-  AutoscaleView,
   ClusterView,
   NodeView,
   RemovedNode,
 } from '../../model/api.ts';
-import type { NodeId, ServiceId } from '../../model/ids.ts';
+import type { NodeId } from '../../model/ids.ts';
 import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.ts';
 import { issueApiCertificate } from '../../pki/api-certificate.ts';
 import { createJoinSecret, formatJoinToken, rootDigest } from '../../pki/join-token.ts';
 import { nodeCertificateLifetimeMs } from '../../pki/certificate-authority.ts';
 import { createUnlockKey } from '../../pki/unlock-key.ts';
-import type { RaftStatus } from '../../raft/types.ts';
-import type { RpcConnection } from '../../rpc/types.ts';
-import type { DraftStore } from '../forecast/forecast.ts';
 import { removeNodeVolumes } from '../scheduler/volume-records.ts';
 import type { Action } from '../state/actions.ts';
 import { levelOf } from '../state/feature-levels.ts';
 import { nodesToRenew } from './root-trust.ts';
 import type { StateView } from '../state/view.ts';
-import { type ApiContext, commit, commitLatest, outOfSequence } from './commit.ts';
-import type { PendingRemovals } from '../membership/pending-removals.ts';
+import { commit, commitLatest, outOfSequence } from './commit.ts';
+import type { ApiContext, NodeApiContext } from './context.ts';
 import { findNode } from './lookup.ts';
 import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
 import { required } from './services.ts';
 import { givenUpData } from './volume-views.ts';
-
-/** The dependencies of methods that need more than the replicated state. */
-export interface NodeApiContext extends ApiContext {
-  /** The state, with support for tentative changes. */
-  readonly view: DraftStore;
-  raftStatus(): RaftStatus;
-  /** Removes a manager from the Raft cluster; resolves once that is committed. */
-  removeMember(raftId: number, signal: AbortSignal): Promise<void>;
-  /** Transfers leadership to another manager. */
-  handOver(signal: AbortSignal): Promise<void>;
-  /** Members that are being removed and must not be added again meanwhile. */
-  readonly leaving: PendingRemovals;
-  /** Runs a change while holding the locks in `claims`, so that what it validates still holds when it is applied. */
-  inTurn<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
-  /** The connection of a node's worker to this leader; null if there is none. */
-  connectionOf(nodeId: NodeId): RpcConnection | null;
-  /** This leader's last measurement of each autoscaled service. */
-  autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
-}
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   const status = context.raftStatus();

@@ -7,8 +7,10 @@ import { parseNetworkSpec } from '../../model/validation/objects.ts';
 import { networkRefusal } from '../allocator/network-allocation.ts';
 import { isEncrypted } from '../../model/defaults.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
+import { isSubnetOverlap } from '../../model/status-texts.ts';
 import type { StateView } from '../state/view.ts';
-import { type ApiContext, commit } from './commit.ts';
+import { commit } from './commit.ts';
+import type { ApiContext } from './context.ts';
 import { findNetwork, requireFreeName } from './lookup.ts';
 import { required } from './services.ts';
 
@@ -43,7 +45,7 @@ export async function createNetwork(
 
 /** Docker's words for a subnet that is taken. */
 function poolOverlap(refusal: string): string {
-  return / overlaps /.test(refusal) ? 'Pool overlaps with other one on this address space: ' : '';
+  return isSubnetOverlap(refusal) ? 'Pool overlaps with other one on this address space: ' : '';
 }
 
 /** Why the network cannot be encrypted between all nodes; null if it can. */

@@ -14,7 +14,8 @@ import { parseConfigSpec, parseSecretSpec } from '../../model/validation/objects
 import type { Action } from '../state/actions.ts';
 import { payloadsLength } from '../state/payload-length.ts';
 import type { StateView } from '../state/view.ts';
-import { type ApiContext, commit, outOfSequence } from './commit.ts';
+import { commit, outOfSequence } from './commit.ts';
+import type { ApiContext } from './context.ts';
 import { findConfig, findSecret, requireFreeName } from './lookup.ts';
 import { NEW_META, rejectIfInUse } from './objects.ts';
 import { required } from './services.ts';

@@ -17,9 +17,9 @@ import type { RaftMember } from '../../raft/types.ts';
 import { newRaftId } from '../membership/raft-id.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
-import { type ApiContext, commit, commitLatest } from './commit.ts';
+import { commit, commitLatest } from './commit.ts';
+import type { ApiContext, NodeApiContext } from './context.ts';
 import { nodeView } from './node-view.ts';
-import type { NodeApiContext } from './nodes.ts';
 
 /** Makes a worker a manager. It takes part in consensus once it has caught up, a moment after this returns. */
 export async function promoteNode(

@@ -10,7 +10,8 @@ import {
 import { createJoinSecret, rootDigest } from '../../pki/join-token.ts';
 import { nodesToRenew, signingAuthority } from './root-trust.ts';
 import type { Action } from '../state/actions.ts';
-import { type ApiContext, commit, commitLatest } from './commit.ts';
+import { commit, commitLatest } from './commit.ts';
+import type { ApiContext } from './context.ts';
 import { inspectCluster, theCluster } from './nodes.ts';
 
 /** Starts a rotation to the given root or a generated one. Throws FAILED_PRECONDITION if one is in progress. */

@@ -16,7 +16,8 @@ import { isRunning, scheduled, withRun } from '../orchestrator/schedules.ts';
 import { startRollback, startUpdate } from '../update/start.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
-import { type ApiContext, commit, commitLatest, outOfSequence } from './commit.ts';
+import { commit, commitLatest, outOfSequence } from './commit.ts';
+import type { ApiContext } from './context.ts';
 import { credentialActions } from './credentials.ts';
 import { findNode, findService, findTask, requireFreeName } from './lookup.ts';
 import { withVolumeWarnings } from './volume-views.ts';
@@ -75,17 +76,17 @@ export async function updateService(
 
 /**
  * Validates a spec and builds the service that `service.update` would store. Does not check the version.
- * @param keepsNumber keep the current replica count of an autoscaled service.
+ * @param keepsReplicas keep the current replica count of an autoscaled service.
  */
 export function updatedService(
   context: Pick<ApiContext, 'view' | 'nowMs'>,
   current: Service,
   asked: ServiceSpec,
-  keepsNumber = false,
+  keepsReplicas = false,
 ): Service {
   const { view } = context;
   const parsed = required(parseServiceSpec(asked));
-  const spec = resolveReferences(view, keepsNumber ? keepScaledReplicas(parsed, current.spec) : parsed);
+  const spec = resolveReferences(view, keepsReplicas ? keepScaledReplicas(parsed, current.spec) : parsed);
   if (spec.name !== current.spec.name) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',

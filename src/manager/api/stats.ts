@@ -4,7 +4,7 @@ import type { TaskStatsView } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { Task } from '../../model/objects.ts';
 import type { TaskStats } from '../../model/task-io.ts';
-import type { NodeApiContext } from './nodes.ts';
+import type { NodeApiContext } from './context.ts';
 import { findReachableTask, originOf, runningTasks } from './task-lookup.ts';
 import { findService } from './lookup.ts';
 

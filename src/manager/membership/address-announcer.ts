@@ -15,7 +15,8 @@ import { announcementSchema } from '../../model/validation/rpc-schema.ts';
 import type { RaftMember, RaftStatus } from '../../raft/types.ts';
 import { parseAddress } from '../../rpc/address.ts';
 import type { RpcConnection } from '../../rpc/types.ts';
-import { type ApiContext, commitLatest } from '../api/commit.ts';
+import { commitLatest } from '../api/commit.ts';
+import type { ApiContext } from '../api/context.ts';
 import type { StateView } from '../state/view.ts';
 
 /** The RPC method with which a manager announces its address. */

@@ -5,7 +5,8 @@
  * done. Services, tasks, networks and join secrets are unchanged.
  */
 import type { ClusterNode } from '../../model/objects.ts';
-import { type ApiContext, commitLatest } from '../api/commit.ts';
+import { commitLatest } from '../api/commit.ts';
+import type { ApiContext } from '../api/context.ts';
 import type { Action } from '../state/actions.ts';
 import type { StateView } from '../state/view.ts';
 

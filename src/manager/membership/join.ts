@@ -8,7 +8,8 @@ import type { JoinResponse, JoinRequest } from '../../model/session/messages.ts'
 import { joinRequestSchema } from '../../model/validation/rpc-schema.ts';
 import { issueNodeCertificate } from '../../pki/certificate-authority.ts';
 import { describeJoinTokenRefusal, parseJoinToken, roleOfSecret, rootDigest } from '../../pki/join-token.ts';
-import { type ApiContext, commit } from '../api/commit.ts';
+import { commit } from '../api/commit.ts';
+import type { ApiContext } from '../api/context.ts';
 import { AppliedBefore } from '../api/idempotency.ts';
 import { theCluster } from '../api/nodes.ts';
 import { managerPeers } from '../dispatcher/core/assignments.ts';

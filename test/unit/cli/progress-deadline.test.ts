@@ -40,7 +40,7 @@ describe('waiting for a service that does not come up', () => {
     });
     assert.equal(exitCode, 1);
     assert.match(stderr, /^Error: service web does not come up: 5 tasks in a row ended, .* with: exit 3\n/);
-    assert.match(stderr, /stays as it is\. To look: swarmd service ps web\n$/);
+    assert.match(stderr, /stays as it is\. To check: swarmd service ps web\n$/);
   });
 
   it('tells where the output is when the tasks ended by themselves', async () => {

@@ -219,7 +219,7 @@ describe('waiting', () => {
     const { exitCode, stderr } = await update('paused');
     assert.deepEqual(
       [exitCode, stderr],
-      [1, 'Error: the reason\nThe next update goes on from here; to go back: swarmd service rollback web\n'],
+      [1, 'Error: the reason\nThe next update resumes from here; to go back: swarmd service rollback web\n'],
     );
   });
 
@@ -279,7 +279,7 @@ describe('waiting', () => {
     cli.api.settle = () => setImmediate(() => cli.interrupt.abort(new Error('interrupted')));
     const { exitCode, stderr } = await cli.run('service', 'create', '--name', 'web', 'nginx');
     assert.equal(exitCode, 0);
-    assert.match(stderr, /goes on without this command\. To look: swarmd service ps web/);
+    assert.match(stderr, /continues in the background\. To check: swarmd service ps web/);
   });
 
   /** Says that a rollback completed, and lets the tasks run a little later. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
-import { ClusterCache, REWORD_MS } from '../../../src/dashboard/server/cluster-cache.ts';
+import { ClusterCache, REFRESH_MS } from '../../../src/dashboard/server/cluster-cache.ts';
 import { FakeApi } from '../../support/fakes/api.ts';
 
 test('in an idle cluster only the services are read again, because their conditions age', async () => {
@@ -14,6 +14,6 @@ test('in an idle cluster only the services are read again, because their conditi
   };
   assert.deepEqual(await listsRead(), ['node.list', 'service.list', 'task.list']);
   assert.deepEqual(await listsRead(), []);
-  await clock.advance(REWORD_MS);
+  await clock.advance(REFRESH_MS);
   assert.deepEqual(await listsRead(), ['service.list']);
 });

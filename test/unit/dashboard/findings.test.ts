@@ -41,18 +41,18 @@ function manager(id: string, over: Parameters<typeof aNode>[1] & { reachable?: b
   return { ...aNode(id, rest), managerStatus: { leader: id === 'a', reachable, address: '' } };
 }
 
-/** `tone subjects: what | why` */
+/** `severity subjects: what | why` */
 function told(findings: readonly Finding[]): string[] {
   return findings.map(
-    ({ tone, subjects, what, why }) =>
-      `${tone} ${subjects.map((one) => one.name).join('+')}: ${what} | ${why}`,
+    ({ severity, subjects, what, why }) =>
+      `${severity} ${subjects.map((one) => one.name).join('+')}: ${what} | ${why}`,
   );
 }
 
 describe('what is wrong with a service', () => {
   const judge = (of: ScaledView, ...tasks: readonly Task[]): string => {
-    const { tone, state, finding } = serviceHealth(of, tasks, NOW);
-    return `${tone}, ${state}${finding === null ? '' : `: ${finding.what} | ${finding.why}`}`;
+    const { severity, state, finding } = serviceHealth(of, tasks, NOW);
+    return `${severity}, ${state}${finding === null ? '' : `: ${finding.what} | ${finding.why}`}`;
   };
 
   it('is nothing while it runs, starts, is updated or is not wanted', () => {
@@ -197,12 +197,12 @@ describe('what is wrong with a cluster', () => {
       manager('c', { status: down, reachable: false }),
       aNode('d', { spec: { availability: 'drain' } }),
     ];
-    const judgements = assessServices({ nodes, services, tasks: lost }, NOW);
-    assert.deepEqual(told(findingsOf(nodes, judgements)), [
+    const healths = assessServices({ nodes, services, tasks: lost }, NOW);
+    assert.deepEqual(told(findingsOf(nodes, healths)), [
       'broken x+y: runs 0 of 1 task | no suitable node',
       'broken c: is down | no heartbeat',
       'broken z: runs 0 of 2 tasks | no suitable node',
-      'troubled : No manager may fail now: 2 of 3 answer, and 2 are needed | without a majority of managers tasks go on, but nothing can be changed or replaced',
+      'troubled : No manager may fail now: 2 of 3 are reachable, and 2 are needed | without a majority of managers tasks keep running, but nothing can be changed or replaced',
       'notice d: is drained: it runs no tasks | ',
     ]);
   });
@@ -219,12 +219,12 @@ describe('what is wrong with a cluster', () => {
 
   it('counts managers only where one more could help', () => {
     const of = (...nodes: readonly NodeView[]): string[] =>
-      findingsOf(nodes, new Map()).map(({ tone, what }) => `${tone} ${what}`);
+      findingsOf(nodes, new Map()).map(({ severity, what }) => `${severity} ${what}`);
     assert.deepEqual(of(manager('a')), []);
     assert.deepEqual(of(manager('a'), aNode('w')), []);
     assert.deepEqual(of(manager('a'), aNode('v'), aNode('w')), ['notice There is one manager only']);
     assert.deepEqual(of(manager('a'), manager('b')), [
-      'notice No manager may fail now: 2 of 2 answer, and 2 are needed',
+      'notice No manager may fail now: 2 of 2 are reachable, and 2 are needed',
     ]);
     assert.deepEqual(of(manager('a'), manager('b'), manager('c')), []);
   });

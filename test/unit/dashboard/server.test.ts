@@ -160,10 +160,10 @@ describe('swarmd dashboard', () => {
     );
   });
 
-  const wish = async (step: 'plan' | 'make', what: unknown): Promise<Answer> =>
-    await ask(`/api/wish/${step}`, {}, 'POST', typeof what === 'string' ? what : JSON.stringify(what));
+  const action = async (step: 'plan' | 'apply', what: unknown): Promise<Answer> =>
+    await ask(`/api/action/${step}`, {}, 'POST', typeof what === 'string' ? what : JSON.stringify(what));
 
-  it('tells what a wish would do, and makes it as it was told', async () => {
+  it('tells what a action would do, and makes it as it was told', async () => {
     const { id } = cli.api.service('web');
     const move = { kind: 'create', from: '', to: 'alpha', reason: '' } as const;
     cli.api.forecast = {
@@ -175,13 +175,13 @@ describe('swarmd dashboard', () => {
       settled: true,
       quorum: null,
     };
-    const plan = JSON.parse((await wish('plan', { kind: 'scale', id, count: 2 })).body) as Plan;
+    const plan = JSON.parse((await action('plan', { kind: 'scale', id, count: 2 })).body) as Plan;
     assert.deepEqual([plan.confirm, plan.effects], ['Scale to 2', ['web.2 starts on alpha.']]);
     assert.equal(cli.api.service('web').taskCounts.desired, 1, 'nothing is changed yet');
-    assert.equal((await wish('make', plan.wish)).status, 204);
+    assert.equal((await action('apply', plan.action)).status, 204);
     assert.equal(cli.api.service('web').taskCounts.desired, 2);
 
-    const again = await wish('make', plan.wish);
+    const again = await action('apply', plan.action);
     assert.equal(again.status, 412, 'the service is another one than was seen');
     assert.match(again.body, /somebody else changed service web/);
   });
@@ -192,8 +192,8 @@ describe('swarmd dashboard', () => {
       ['drain', 'drain'],
       ['activate', 'active'],
     ] as const) {
-      const plan = JSON.parse((await wish('plan', { kind, id })).body) as Plan;
-      assert.equal((await wish('make', plan.wish)).status, 204);
+      const plan = JSON.parse((await action('plan', { kind, id })).body) as Plan;
+      assert.equal((await action('apply', plan.action)).status, 204);
       assert.equal(cli.api.nodes.find((node) => node.id === id)?.spec.availability, availability);
     }
   });
@@ -208,14 +208,14 @@ describe('swarmd dashboard', () => {
       { kind: 'scale', id, count: -1 },
       'x'.repeat(5_000),
     ];
-    for (const body of wrong) assert.equal((await wish('make', body)).status, 400, JSON.stringify(body));
+    for (const body of wrong) assert.equal((await action('apply', body)).status, 400, JSON.stringify(body));
     const restart = JSON.stringify({ kind: 'restart', id });
-    assert.equal((await ask('/api/wish/make', { authorization: 'Bearer x' }, 'POST', restart)).status, 401);
+    assert.equal((await ask('/api/action/apply', { authorization: 'Bearer x' }, 'POST', restart)).status, 401);
     assert.equal(
-      (await ask('/api/wish/make', { origin: 'http://evil.example' }, 'POST', restart)).status,
+      (await ask('/api/action/apply', { origin: 'http://evil.example' }, 'POST', restart)).status,
       403,
     );
-    assert.equal((await ask('/api/wish/make')).status, 405);
+    assert.equal((await ask('/api/action/apply')).status, 405);
   });
 
   it('takes no other methods', async () => {

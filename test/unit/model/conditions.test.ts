@@ -9,7 +9,9 @@ import {
   AWAITS_PLACE_MESSAGE,
   AWAITS_VOLUME_MESSAGE,
   failedTaskIn,
+  isSubnetOverlap,
   progressText,
+  subnetOverlapText,
   updateFailureText,
   warningNote,
 } from '../../../src/model/status-texts.ts';
@@ -93,6 +95,7 @@ describe('task conditions', () => {
       assert.equal(written, released);
       assert.deepEqual(codes({ state, message: released }), [expected]);
     }
+    assert.ok(isSubnetOverlap(subnetOverlapText('10.0.0.0/24', '10.0.0.0/16', 'lan')));
     const paused = 'update paused due to failure or early termination of task abc';
     assert.equal(updateFailureText('update paused', 'abc'), paused);
     assert.deepEqual([failedTaskIn(paused), failedTaskIn('manually requested rollback')], ['abc', null]);

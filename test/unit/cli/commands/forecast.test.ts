@@ -36,7 +36,7 @@ describe('dry runs and whatif', () => {
         'move      web.1   one    two',
         'pending   web.2   one          no suitable node',
         'service web would run 1 of 2 tasks',
-        '1 of 3 managers would be left, 2 are needed: the quorum would be lost: running tasks go on, but nothing could be changed or replaced',
+        '1 of 3 managers would be left, 2 are needed: the quorum would be lost: tasks would keep running, but nothing could be changed or replaced',
         'nothing was changed',
         '',
       ].join('\n'),
@@ -97,7 +97,7 @@ describe('explain', () => {
       assert.match(stdout, /could run on 2 of 3 nodes, in this order:\n/);
       assert.match(
         stdout,
-        /\n1 +one +1 +2 +0 +fits\n2 +three .*fits, 2 of the wishes not met\n- +two .*ready: is down\n/,
+        /\n1 +one +1 +2 +0 +fits\n2 +three .*fits, 2 of the preferences not met\n- +two .*ready: is down\n/,
       );
       const json = await cli.run(...args, '--format', 'json');
       assert.equal((JSON.parse(json.stdout) as { nodes: unknown[] }).nodes.length, 3);

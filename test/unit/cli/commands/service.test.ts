@@ -388,7 +388,7 @@ describe('service update, rollback, scale and rm', () => {
     assert.deepEqual([quiet.exitCode, quiet.stdout], [0, 'web scaled to 2\n']);
     const bad = await cli.run('service', 'scale', 'web=many');
     assert.equal(bad.exitCode, 1);
-    assert.match(bad.stderr, /"web=many" is not SERVICE=REPLICAS/);
+    assert.match(bad.stderr, /invalid argument "web=many": must be SERVICE=REPLICAS/);
   });
 
   it('refuse to scale a global service', async () => {
@@ -570,7 +570,7 @@ describe('a job with a schedule', () => {
     const explained = (await cli.run('service', 'explain', 'night')).stdout;
     assert.match(explained, /Schedule: 0 3 \* \* \* in Asia\/Tokyo\n/);
     assert.match(explained, /due at .* Asia\/Tokyo; it began 2 hours late, because there was no leader\n/);
-    assert.match(explained, /Left out: the run due at .* Asia\/Tokyo, because the previous run was still in progress\n/);
+    assert.match(explained, /Skipped: the run due at .* Asia\/Tokyo, because the previous run was still in progress\n/);
     assert.match(explained, /help: --when-running replace/);
     const pretty = (await cli.run('service', 'inspect', '--pretty', 'night')).stdout;
     assert.match(pretty, /Next run: +in 2 hours, at .* Asia\/Tokyo\n/);

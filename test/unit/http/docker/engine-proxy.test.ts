@@ -273,7 +273,7 @@ describe('Docker API: the door to the engine', () => {
     asked = [];
     const outside = await create('shared', '192.0.2.1');
     assert.equal(outside.status, 400);
-    assert.match(JSON.stringify(outside.body), /'192\.0\.2\.1' is no address in the subnet/);
+    assert.match(JSON.stringify(outside.body), /invalid address '192\.0\.2\.1': must be in the subnet/);
     assert.deepEqual(calls(), [
       'POST /v1.41/containers/create?name=new',
       'DELETE /v1.41/containers/beef?force=1&v=1',

@@ -8,7 +8,7 @@ import {
   runMethod,
 } from '../../../../src/manager/api/methods.ts';
 import { nearest } from '../../../../src/manager/api/lookup.ts';
-import type { NodeApiContext } from '../../../../src/manager/api/nodes.ts';
+import type { NodeApiContext } from '../../../../src/manager/api/context.ts';
 import { type Action, BATCH_BYTES_MAX } from '../../../../src/manager/state/actions.ts';
 import type { ApiParams, ApiResult } from '../../../../src/model/api.ts';
 import {

@@ -1,0 +1,42 @@
+/** What the manager provides to API methods. */
+import type { Random } from '../../base/random.ts';
+import type { AutoscaleView } from '../../model/api.ts';
+import type { NodeId, ServiceId } from '../../model/ids.ts';
+import type { RaftStatus } from '../../raft/types.ts';
+import type { RpcConnection } from '../../rpc/types.ts';
+import type { DraftStore } from '../forecast/forecast.ts';
+import type { Claims } from '../keyed-lock.ts';
+import type { PendingRemovals } from '../membership/pending-removals.ts';
+import type { Proposer } from '../state/actions.ts';
+import type { StateView } from '../state/view.ts';
+import type { IdempotencyKey } from './idempotency.ts';
+
+/** The dependencies of API methods. */
+export interface ApiContext {
+  readonly view: StateView;
+  readonly proposer: Proposer;
+  readonly random: Random;
+  /** Wall-clock milliseconds. */
+  nowMs(): number;
+  /** The call's idempotency key, if it has one. */
+  readonly call?: IdempotencyKey;
+}
+
+/** The dependencies of methods that need more than the replicated state. */
+export interface NodeApiContext extends ApiContext {
+  /** The state, with support for tentative changes. */
+  readonly view: DraftStore;
+  raftStatus(): RaftStatus;
+  /** Removes a manager from the Raft cluster; resolves once that is committed. */
+  removeMember(raftId: number, signal: AbortSignal): Promise<void>;
+  /** Transfers leadership to another manager. */
+  handOver(signal: AbortSignal): Promise<void>;
+  /** Members that are being removed and must not be added again meanwhile. */
+  readonly leaving: PendingRemovals;
+  /** Runs a change while holding the locks in `claims`, so that what it validates still holds when it is applied. */
+  inTurn<T>(claims: Claims, run: () => Promise<T>): Promise<T>;
+  /** The connection of a node's worker to this leader; null if there is none. */
+  connectionOf(nodeId: NodeId): RpcConnection | null;
+  /** This leader's last measurement of each autoscaled service. */
+  autoscaling(): ReadonlyMap<ServiceId, AutoscaleView>;
+}
