@@ -31,21 +31,21 @@ export class ProgressDeadline {
   }
 
   /** Returns why further waiting is pointless, or null. `done` is the number of tasks that have converged. */
-  lostBecause(service: ServiceView, tasks: readonly Task[], done: number, nowMs: number): Problem | null {
-    const own = tasks.filter((task) => isOfNow(service, task) && task.desiredState !== 'remove');
+  check(service: ServiceView, tasks: readonly Task[], done: number, nowMs: number): Problem | null {
+    const own = tasks.filter((task) => isCurrent(service, task) && task.desiredState !== 'remove');
     const failing = this.#countFailures(service, own);
     const { state } = service.updateStatus ?? {};
     if (state !== 'updating' && state !== 'rollback_started') {
       const alive = new Set(
         own.filter((task) => !isTerminalState(task.status.state)).map((task) => slotOf(service, task)),
       );
-      const given = own.find(
+      const abandoned = own.find(
         (task) => task.finished === true && hasFailed(task) && !alive.has(slotOf(service, task)),
       );
-      if (given !== undefined)
+      if (abandoned !== undefined)
         return taskProblem(
-          given,
-          `task ${given.id.slice(0, 12)} ${given.status.state} and is not started again: ${given.status.error}`,
+          abandoned,
+          `task ${abandoned.id.slice(0, 12)} ${abandoned.status.state} and is not started again: ${abandoned.status.error}`,
         );
       if (failing !== undefined) {
         return taskProblem(
@@ -73,15 +73,15 @@ export class ProgressDeadline {
   }
 
   #stuckBecause(own: readonly Task[], done: number, nowMs: number): Problem | null {
-    const stuck = own.filter((task) => patienceMs(task) !== null);
-    const goesOn = own.some((task) => isJobAtWork(task));
-    if (stuck.length === 0 || goesOn || done !== this.#done) this.#stuckSince = null;
+    const stuck = own.filter((task) => deadlineMs(task) !== null);
+    const isJobRunning = own.some((task) => isRunningJobTask(task));
+    if (stuck.length === 0 || isJobRunning || done !== this.#done) this.#stuckSince = null;
     this.#done = done;
-    if (stuck.length === 0 || goesOn) return null;
+    if (stuck.length === 0 || isJobRunning) return null;
     this.#stuckSince ??= nowMs;
     const waited = nowMs - this.#stuckSince;
-    const lost = stuck.find((task) => waited >= (patienceMs(task) ?? 0));
-    return lost === undefined ? null : taskProblem(lost, lost.status.error);
+    const expired = stuck.find((task) => waited >= (deadlineMs(task) ?? 0));
+    return expired === undefined ? null : taskProblem(expired, expired.status.error);
   }
 }
 
@@ -90,7 +90,7 @@ function hasFailed({ status: { state } }: Task): boolean {
 }
 
 /** Whether the task has the service's current spec and, for a job, belongs to its current run. */
-function isOfNow(service: ServiceView, task: Task): boolean {
+function isCurrent(service: ServiceView, task: Task): boolean {
   return isUpToDate(service, task) && task.jobIteration === service.jobIteration;
 }
 
@@ -99,12 +99,12 @@ function slotOf({ spec: { mode } }: ServiceView, task: Task): string {
 }
 
 /** A job's other tasks may be waiting for a running one to finish. */
-function isJobAtWork({ jobIteration, status: { state } }: Task): boolean {
+function isRunningJobTask({ jobIteration, status: { state } }: Task): boolean {
   return jobIteration !== undefined && state === 'running';
 }
 
 /** How long the task may stay blocked; null if it is not blocked. */
-function patienceMs(task: Task): number | null {
+function deadlineMs(task: Task): number | null {
   const blocked = task.desiredState === 'shutdown' ? undefined : findCondition(task, 'Blocked');
   if (blocked === undefined) return null;
   return blocked.reason === 'NotReady' ? NOT_READY_MS : UNSCHEDULABLE_MS;

@@ -51,19 +51,19 @@ export function exitCodeOf(outcome: WaitOutcome, strict: boolean): number {
   }
 }
 
-interface Watch {
+interface PollResult {
   readonly view: ProgressView;
   readonly service: ServiceView;
   readonly tasks: readonly Task[];
 }
 
-async function look(
+async function poll(
   api: ApiConnection,
   ref: string,
   options: WaitOptions,
   { clock, interrupt: signal }: CliEnv,
-): Promise<Watch> {
-  const service = withNews(await api.call('service.inspect', { ref }, { signal }), options);
+): Promise<PollResult> {
+  const service = withoutKnownUpdate(await api.call('service.inspect', { ref }, { signal }), options);
   const [tasks, nodes] = await Promise.all([
     api.call('task.list', { service: service.id, node: null, stack: null }, { signal }),
     api.call('node.list', {}, { signal }),
@@ -72,13 +72,13 @@ async function look(
 }
 
 /** Drops the status of a finished update that predates the command, or of a rollback that the user requested. */
-function withNews(service: ServiceView, { before, isRollback }: WaitOptions): ServiceView {
+function withoutKnownUpdate(service: ServiceView, { before, isRollback }: WaitOptions): ServiceView {
   const { updateStatus, ...rest } = service;
   if (updateStatus === undefined) return service;
   const isOver = updateStatus.completedAt !== undefined;
   const isOld = before?.startedAt === updateStatus.startedAt && before.state === updateStatus.state;
-  const isWanted = isRollback === true && updateStatus.state === 'rollback_completed';
-  return isOver && (isOld || isWanted) ? rest : service;
+  const isRequested = isRollback === true && updateStatus.state === 'rollback_completed';
+  return isOver && (isOld || isRequested) ? rest : service;
 }
 
 /** Prints progress until the service `ref` converges, fails or times out. */
@@ -90,12 +90,12 @@ export async function waitForService(
 ): Promise<WaitOutcome> {
   const screen = new ProgressScreen(cli, options.quiet);
   const startedAt = cli.clock.monotonicMs();
-  const steadiness = new Steadiness();
-  let patience: ProgressDeadline | null = null;
-  let undoneBecause: Problem | null = null;
+  const stability = new StabilityWindow();
+  let deadline: ProgressDeadline | null = null;
+  let rollbackCause: Problem | null = null;
   try {
     for (;;) {
-      const { view, service, tasks } = await look(api, ref, options, cli);
+      const { view, service, tasks } = await poll(api, ref, options, cli);
       const now = cli.clock.monotonicMs();
       const { name, mode } = service.spec;
       const due = options.isRun === true ? null : dueText(service);
@@ -103,32 +103,32 @@ export async function waitForService(
         if (!options.quiet) printLine(cli, `service ${name} ${due}`);
         return { kind: 'converged', isScheduled: true };
       }
-      if (service.updateStatus?.state === 'rollback_started') undoneBecause = view.interruption;
-      const ended = endOf(view, undoneBecause);
+      if (service.updateStatus?.state === 'rollback_started') rollbackCause = view.interruption;
+      const ended = endOf(view, rollbackCause);
       if (ended !== null) {
         const what = ended.kind === 'rolled-back' ? 'rolled back' : `service ${name} paused`;
         screen.show(view, `${what}: ${ended.message}`);
         return ended;
       }
-      const empty = view.wanted === 0 && mode.kind === 'global' && now - startedAt < GLOBAL_SETTLE_MS;
-      const steadyMs = steadiness.lastsMs(view.state === 'converged' && !empty, tasks, now);
-      if (steadyMs === null) screen.show(view, '');
+      const empty = view.desired === 0 && mode.kind === 'global' && now - startedAt < GLOBAL_SETTLE_MS;
+      const stableMs = stability.stableForMs(view.state === 'converged' && !empty, tasks, now);
+      if (stableMs === null) screen.show(view, '');
       else {
-        const left = view.wanted === 0 ? 0 : Math.min(monitorMs(service), options.watchMaxMs) - steadyMs;
+        const left = view.desired === 0 ? 0 : Math.min(monitorMs(service), options.watchMaxMs) - stableMs;
         if (left <= 0) {
           screen.show(view, `verify: service ${name} converged`);
           return { kind: 'converged' };
         }
         screen.show(view, `verify: waiting ${humanDuration(left + 999)} to see that the tasks are stable`);
       }
-      patience ??= new ProgressDeadline(tasks);
-      const lost = patience.lostBecause(service, tasks, view.done, now);
-      if (lost !== null) {
+      deadline ??= new ProgressDeadline(tasks);
+      const failure = deadline.check(service, tasks, view.done, now);
+      if (failure !== null) {
         const what = isJob(service) ? 'does not succeed' : 'does not come up';
-        return { ...lost, kind: 'failing', message: `service ${name} ${what}: ${lost.message}` };
+        return { ...failure, kind: 'failing', message: `service ${name} ${what}: ${failure.message}` };
       }
       if (options.timeoutMs !== null && now - startedAt > options.timeoutMs) {
-        const why = view.errors.at(-1) ?? { message: `${view.done} of ${view.wanted} tasks run` };
+        const why = view.errors.at(-1) ?? { message: `${view.done} of ${view.desired} tasks run` };
         const time = humanDuration(options.timeoutMs);
         return {
           ...why,
@@ -146,15 +146,15 @@ export async function waitForService(
 }
 
 /** Measures how long a service has been converged with the same running tasks. */
-class Steadiness {
+class StabilityWindow {
   #since = 0;
   #running: string | null = null;
 
   /** The duration so far; null while the service is not converged. */
-  lastsMs(isAsWanted: boolean, tasks: readonly Task[], nowMs: number): number | null {
+  stableForMs(isConverged: boolean, tasks: readonly Task[], nowMs: number): number | null {
     // Compare ids: a task may have ended and been replaced between two polls.
     const ids = tasks.flatMap(({ id, status }) => (status.state === 'running' ? id : []));
-    const running = isAsWanted ? ids.toSorted().join() : null;
+    const running = isConverged ? ids.toSorted().join() : null;
     if (running !== this.#running) this.#since = nowMs;
     this.#running = running;
     return running === null ? null : nowMs - this.#since;
@@ -171,16 +171,16 @@ function monitorMs(service: ServiceView): number {
 }
 
 /**
- * The outcome if the update has ended badly. `undoneBecause` is the rollback's cause, which its final status no longer
+ * The outcome if the update has ended badly. `rollbackCause` is the rollback's cause, which its final status no longer
  * has.
  */
-function endOf(view: ProgressView, undoneBecause: Problem | null): (WaitOutcome & Problem) | null {
+function endOf(view: ProgressView, rollbackCause: Problem | null): (WaitOutcome & Problem) | null {
   switch (view.state) {
     case 'paused':
     case 'rollback-paused':
       return { ...view.interruption, kind: view.state };
     case 'rolled-back':
-      return { ...(undoneBecause ?? view.interruption), kind: 'rolled-back' };
+      return { ...(rollbackCause ?? view.interruption), kind: 'rolled-back' };
     default:
       return null;
   }
@@ -196,20 +196,20 @@ const STYLES = {
 
 /** Draws progress: in place on a terminal, otherwise as lines that differ from the last. */
 class ProgressScreen {
-  readonly #outside: CliEnv;
+  readonly #cli: CliEnv;
   readonly #quiet: boolean;
   readonly #errors = new Set<string>();
   #drawn = 0;
   #last = '';
 
   constructor(cli: CliEnv, quiet: boolean) {
-    this.#outside = cli;
+    this.#cli = cli;
     this.#quiet = quiet;
   }
 
   show(view: ProgressView, note: string): void {
     if (this.#quiet) return;
-    const { terminal } = this.#outside;
+    const { terminal } = this.#cli;
     if (!terminal.isTty) {
       this.#plain(
         view,
@@ -220,10 +220,10 @@ class ProgressScreen {
     const width = Math.max(20, terminal.columns);
     const cut = (line: string): string => escapeValue(line).slice(0, width - 1);
     const lines = view.lines.map(cut);
-    if (note !== '') lines.push(styled(this.#outside, STYLES[view.state], cut(note)));
+    if (note !== '') lines.push(styled(this.#cli, STYLES[view.state], cut(note)));
     const text = `${this.#up()}${lines.map((line) => `\r\u001B[2K${line}\n`).join('')}\u001B[J`;
     this.#drawn = lines.length;
-    printRaw(this.#outside, text);
+    printRaw(this.#cli, text);
   }
 
   /** Keeps the drawn lines on screen after Ctrl-C. */
@@ -240,14 +240,14 @@ class ProgressScreen {
       if (line === '' || line === this.#last) continue;
       if (line === view.lines[0] && this.#last.startsWith('verify') && note !== '') continue;
       this.#last = line;
-      printLine(this.#outside, escapeValue(line));
+      printLine(this.#cli, escapeValue(line));
     }
     for (const { message: error } of view.errors) {
       // Deduplicate errors that differ only in a port or a task id.
       const key = error.replaceAll(/:\d+/g, '').replace(/^task \w+ /, '');
       if (this.#errors.has(key)) continue;
       this.#errors.add(key);
-      printLine(this.#outside, `  ${escapeValue(error)}`);
+      printLine(this.#cli, `  ${escapeValue(error)}`);
     }
   }
 }

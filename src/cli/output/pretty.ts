@@ -13,13 +13,13 @@ import { scheduleFacts } from './schedule.ts';
 
 type Lines = Line[];
 /** Lines with a non-empty value. */
-type ToldLines = readonly (readonly [label: string, value: string | number])[];
+type NonEmptyLines = readonly (readonly [label: string, value: string | number])[];
 
-function told(lines: Lines): ToldLines {
+function nonEmpty(lines: Lines): NonEmptyLines {
   return lines.flatMap(([label, value]) => (value === undefined || value === '' ? [] : [[label, value]]));
 }
 
-function render(lines: ToldLines): string {
+function render(lines: NonEmptyLines): string {
   return lines
     .map(
       ([label, value]) =>
@@ -80,14 +80,18 @@ export function prettyService(service: ScaledView, networks: readonly Network[],
 }
 
 /** A service as labelled lines. */
-export function serviceLines(service: ScaledView, networks: readonly Network[], nowMs: number): ToldLines {
+export function serviceLines(
+  service: ScaledView,
+  networks: readonly Network[],
+  nowMs: number,
+): NonEmptyLines {
   const { spec } = service;
   const { task, mode } = spec;
   const { container } = task;
   const { running, desired } = service.taskCounts;
   const { limits, reservations } = task.resources;
   const { placement } = task;
-  return told([
+  return nonEmpty([
     ['ID:', service.id],
     ['Name:', spec.name],
     ['Labels:', pairsText(spec.labels)],
@@ -153,9 +157,9 @@ export function prettyNode(node: NodeView): string {
 }
 
 /** A node as labelled lines. */
-export function nodeLines(node: NodeView): ToldLines {
+export function nodeLines(node: NodeView): NonEmptyLines {
   const { description, status, spec, managerStatus } = node;
-  return told([
+  return nonEmpty([
     ['ID:', node.id],
     ['Labels:', pairsText(spec.labels)],
     ['Hostname:', description.hostname],

@@ -27,7 +27,7 @@ export function taskProblem(task: Task, message: string): Problem {
 export interface ProgressView {
   readonly state: 'progressing' | 'converged' | 'paused' | 'rolled-back' | 'rollback-paused';
   readonly done: number;
-  readonly wanted: number;
+  readonly desired: number;
   /** `overall progress: …`, then one line per slot. */
   readonly lines: readonly string[];
   /** Errors to print once each, newest last. */
@@ -72,17 +72,17 @@ export function progressView(
   if (mode.kind === 'replicated-job' || mode.kind === 'global-job') return jobView(service, tasks);
   const slots =
     mode.kind === 'replicated' ? replicatedSlots(tasks, mode.replicas) : globalSlots(tasks, nodes);
-  const wanted =
+  const desired =
     mode.kind === 'replicated' ? mode.replicas : Math.max(slots.length, service.taskCounts.desired);
   const done = slots.filter((slot) => slot.current !== undefined && isDone(service, slot.current)).length;
   const surplus = tasks.filter(
     (task) => task.desiredState === 'running' && !isTerminalState(task.status.state),
   ).length;
-  const settled = done === wanted && surplus <= wanted;
-  const lines = [`overall progress: ${done} out of ${wanted} tasks`];
+  const settled = done === desired && surplus <= desired;
+  const lines = [`overall progress: ${done} out of ${desired} tasks`];
   if (slots.length <= SLOT_LINES_MAX) {
     for (const slot of slots)
-      lines.push(slotLine(slot, mode.kind === 'replicated' ? `${slot.name}/${wanted}` : slot.name));
+      lines.push(slotLine(slot, mode.kind === 'replicated' ? `${slot.name}/${desired}` : slot.name));
   }
   const outcome = updateOutcome(service);
   const state = outcome ?? (settled && !isUpdating(service) ? 'converged' : 'progressing');
@@ -93,7 +93,7 @@ export function progressView(
   const interruption = conditions.find((condition) => condition.type === 'UpdateInterrupted') ?? {
     message: '',
   };
-  return { state, done, wanted, lines, errors, interruption };
+  return { state, done, desired, lines, errors, interruption };
 }
 
 function isUpdating(service: ServiceView): boolean {
@@ -128,7 +128,7 @@ function newestFirst(a: Task, b: Task): number {
   return b.meta.createdAt - a.meta.createdAt || b.meta.version - a.meta.version;
 }
 
-function isWanted(task: Task): boolean {
+function shouldRun(task: Task): boolean {
   return task.desiredState === 'running' || task.desiredState === 'ready';
 }
 
@@ -137,7 +137,7 @@ function slotOf(name: string, tasks: readonly Task[]): Slot {
   return {
     name,
     current:
-      sorted.find((task) => isWanted(task) && !isTerminalState(task.status.state)) ??
+      sorted.find((task) => shouldRun(task) && !isTerminalState(task.status.state)) ??
       sorted.find((task) => task.status.state === 'complete' && task.finished === true),
     lastFailed: sorted.find((task) => task.status.error !== '' && isTerminalState(task.status.state)),
   };
@@ -150,7 +150,7 @@ function replicatedSlots(tasks: readonly Task[], replicas: number): Slot[] {
     bySlot.set(task.slot, [...(bySlot.get(task.slot) ?? []), task]);
   }
   // Slots are usually 1..n, but the lowest may be gone for a moment while a removed one stops.
-  const used = [...bySlot.keys()].filter((slot) => bySlot.get(slot)?.some(isWanted)).sort((a, b) => a - b);
+  const used = [...bySlot.keys()].filter((slot) => bySlot.get(slot)?.some(shouldRun)).sort((a, b) => a - b);
   const slots = used.slice(0, replicas);
   for (let next = 1; slots.length < replicas; next++) if (!slots.includes(next)) slots.push(next);
   return slots.sort((a, b) => a - b).map((slot, i) => slotOf(String(i + 1), bySlot.get(slot) ?? []));
@@ -163,7 +163,7 @@ function globalSlots(tasks: readonly Task[], nodes: readonly ClusterNode[]): Slo
       byNode.set(task.nodeId, [...(byNode.get(task.nodeId) ?? []), task]);
   }
   return [...byNode]
-    .filter(([, own]) => own.some(isWanted))
+    .filter(([, own]) => own.some(shouldRun))
     .map(([nodeId, own]) => {
       const hostname = nodes.find((node) => node.id === nodeId)?.description.hostname;
       return slotOf(hostname ?? nodeId.slice(0, 12), own);
@@ -205,13 +205,13 @@ function jobView(service: ServiceView, tasks: readonly Task[]): ProgressView {
   );
   const done = own.filter((task) => task.status.state === 'complete').length;
   const active = own.filter((task) => !isTerminalState(task.status.state)).length;
-  const wanted = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
+  const desired = mode.kind === 'replicated-job' ? mode.totalCompletions : service.taskCounts.desired;
   const failed = own.filter((task) => task.status.error !== '');
   return {
-    state: done >= wanted && wanted > 0 && active === 0 ? 'converged' : 'progressing',
+    state: done >= desired && desired > 0 && active === 0 ? 'converged' : 'progressing',
     done,
-    wanted,
-    lines: [`job progress: ${done} out of ${wanted} complete`, `active tasks: ${active}`],
+    desired,
+    lines: [`job progress: ${done} out of ${desired} complete`, `active tasks: ${active}`],
     errors: failed.map(errorOf),
     interruption: { message: '' },
   };

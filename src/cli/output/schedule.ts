@@ -67,7 +67,7 @@ export function scheduleFacts(service: Counted, nowMs: number): readonly (readon
   return [
     ['Schedule:', scheduleText(schedule)],
     ['Last run:', last],
-    ...(leftOut === undefined ? [] : [['Skipped:', leftOutText(leftOut, at)] as const]),
+    ...(leftOut === undefined ? [] : [['Skipped:', skippedText(leftOut, at)] as const]),
     ['Next run:', `${nextRunText(service, nowMs)}${next}`],
   ];
 }
@@ -79,18 +79,21 @@ export function scheduleHelp({ scheduleStatus }: Scheduled): string | null {
   return 'help: --when-running replace ends such a run when the next is due; --restart-max-attempts ends one that only fails';
 }
 
-function leftOutText(
+function skippedText(
   { dueAt, reason }: NonNullable<ScheduleStatus['leftOut']>,
   at: (ms: number) => string,
 ): string {
   const why =
-    reason === 'running' ? 'the previous run was still in progress' : 'there was no leader before its deadline';
+    reason === 'running'
+      ? 'the previous run was still in progress'
+      : 'there was no leader before its deadline';
   return `the run due at ${at(dueAt)}, because ${why}`;
 }
 
 function startText({ dueAt, startedAt }: JobRun, at: (ms: number) => string): string {
   if (dueAt === undefined) return `started manually at ${at(startedAt)}`;
   const lateMs = startedAt - dueAt;
-  const late = lateMs < PROMPT_MS ? '' : `; it began ${humanDuration(lateMs)} late, because there was no leader`;
+  const late =
+    lateMs < PROMPT_MS ? '' : `; it began ${humanDuration(lateMs)} late, because there was no leader`;
   return `due at ${at(dueAt)}${late}`;
 }

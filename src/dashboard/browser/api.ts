@@ -15,24 +15,24 @@ export function takeToken(): void {
   history.replaceState(null, '', '/');
 }
 
-async function ask(path: string, init: RequestInit): Promise<Response> {
+async function request(path: string, init: RequestInit): Promise<Response> {
   // Read on every request: another tab may have stored the token of a restarted server.
   const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN) ?? ''}` };
-  const answer = await fetch(path, { ...init, headers }).catch((error: unknown) => {
+  const response = await fetch(path, { ...init, headers }).catch((error: unknown) => {
     if (init.signal?.aborted === true) throw error;
     throw new Error(
       '"swarmd dashboard" is not responding. Start it again, and open the address that it prints.',
     );
   });
-  if (answer.ok) return answer;
-  const { message } = (await answer.json()) as { readonly message: string };
+  if (response.ok) return response;
+  const { message } = (await response.json()) as { readonly message: string };
   throw new Error(message);
 }
 
 /** Fetches a page; null if nothing changed since `seen`. */
 export async function readPage<T>(path: string, seen: string, signal: AbortSignal): Promise<Page<T> | null> {
-  const answer = await ask(`/api/${path}?seen=${encodeURIComponent(seen)}`, { signal });
-  return answer.status === 204 ? null : ((await answer.json()) as Page<T>);
+  const response = await request(`/api/${path}?seen=${encodeURIComponent(seen)}`, { signal });
+  return response.status === 204 ? null : ((await response.json()) as Page<T>);
 }
 
 /** Previews the effects of an action. */
@@ -45,12 +45,12 @@ export async function applyAction(action: ActionRequest): Promise<void> {
 }
 
 function sendAction(path: string, action: ActionRequest): Promise<Response> {
-  return ask(`/api/action/${path}`, { method: 'POST', body: JSON.stringify(action) });
+  return request(`/api/action/${path}`, { method: 'POST', body: JSON.stringify(action) });
 }
 
 /** Streams a service's logs until `signal` aborts. */
 export async function* readLog(service: string, signal: AbortSignal): AsyncGenerator<LogPiece> {
-  const { body } = await ask(`/api/logs/${service}`, { signal });
+  const { body } = await request(`/api/logs/${service}`, { signal });
   let rest = '';
   for await (const text of (body as ReadableStream<BufferSource>).pipeThrough(new TextDecoderStream())) {
     const lines = (rest + text).split('\n');

@@ -13,52 +13,52 @@ export interface Confirmation {
 }
 
 /** Updates the dialog; null closes it. */
-type Ask = (question: Confirmation | null) => void;
+type SetDialog = (dialog: Confirmation | null) => void;
 
 /** Opens the dialog for an action on the service or node `id`. */
-export function open(offer: ActionOffer, id: string, ask: Ask): void {
+export function open(offer: ActionOffer, id: string, setDialog: SetDialog): void {
   const { kind, count } = offer;
-  think(
+  preview(
     { offer, action: { kind, id, ...(count === undefined ? {} : { count }) }, plan: null, problem: '' },
-    ask,
+    setDialog,
   );
 }
 
 /** The sequence number of the latest preview request. Responses to earlier ones are dropped. */
 let latest = 0;
 
-function think(question: Confirmation, ask: Ask): void {
+function preview(dialog: Confirmation, setDialog: SetDialog): void {
   const mine = ++latest;
-  ask(question);
-  planAction(question.action).then(
+  setDialog(dialog);
+  planAction(dialog.action).then(
     (plan) => {
-      if (mine === latest) ask({ ...question, plan });
+      if (mine === latest) setDialog({ ...dialog, plan });
     },
     (error: Error) => {
-      if (mine === latest) ask({ ...question, problem: error.message });
+      if (mine === latest) setDialog({ ...dialog, problem: error.message });
     },
   );
 }
 
-function make(question: Confirmation, plan: Plan, ask: Ask): void {
+function apply(dialog: Confirmation, plan: Plan, setDialog: SetDialog): void {
   latest++;
-  ask({ ...question, plan: null });
+  setDialog({ ...dialog, plan: null });
   applyAction(plan.action).then(
-    () => ask(null),
-    (error: Error) => ask({ ...question, plan: null, problem: error.message }),
+    () => setDialog(null),
+    (error: Error) => setDialog({ ...dialog, plan: null, problem: error.message }),
   );
 }
 
-export function confirmationDialog(question: Confirmation, ask: Ask): JSX.Element {
-  const { offer, action, plan, problem } = question;
+export function confirmationDialog(dialog: Confirmation, setDialog: SetDialog): JSX.Element {
+  const { offer, action, plan, problem } = dialog;
   const close = (): void => {
     latest++;
-    ask(null);
+    setDialog(null);
   };
   const setCount = ({ currentTarget }: TargetedEvent<HTMLInputElement>): void =>
-    think(
-      { ...question, action: { ...action, count: currentTarget.valueAsNumber || 0 }, plan: null, problem: '' },
-      ask,
+    preview(
+      { ...dialog, action: { ...action, count: currentTarget.valueAsNumber || 0 }, plan: null, problem: '' },
+      setDialog,
     );
   return h(
     'dialog',
@@ -96,7 +96,7 @@ export function confirmationDialog(question: Confirmation, ask: Ask): JSX.Elemen
         {
           class: 'chief',
           disabled: plan === null,
-          onClick: () => plan !== null && make(question, plan, ask),
+          onClick: () => plan !== null && apply(dialog, plan, setDialog),
         },
         plan?.confirm ?? offer.label,
       ),

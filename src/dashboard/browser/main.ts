@@ -9,16 +9,16 @@ import { type LogLine, nodePage, servicePage } from './details.ts';
 import { type Choice, overviewPage, verdict } from './overview.ts';
 import { readLog, readPage, takeToken } from './api.ts';
 
-const ASK_MS = 2_000;
+const POLL_MS = 2_000;
 /** Limit on the log lines that are kept. */
 const LINES = 1_000;
 
-type Place =
+type Route =
   | { readonly kind: 'overview'; readonly stack: string | null }
   | { readonly kind: 'service' | 'node'; readonly id: string };
 
 interface Shown {
-  readonly place: Place;
+  readonly route: Route;
   /** Null until it is loaded. */
   readonly page: Overview | ServicePage | NodePage | null;
   readonly seen: string;
@@ -26,17 +26,17 @@ interface Shown {
   readonly problem: string;
   readonly choice: Choice;
   readonly log: readonly LogLine[];
-  readonly question: Confirmation | null;
+  readonly dialog: Confirmation | null;
 }
 
-let shown: Shown = fresh(placeOf(location.hash));
+let shown: Shown = fresh(routeOf(location.hash));
 /** Aborts the current page's requests on navigation. */
-let visit = new AbortController();
+let navigation = new AbortController();
 let isDrawing = false;
 /** Set on navigation: the next render focuses the heading, for screen readers. */
 let hasMoved = false;
 
-function placeOf(hash: string): Place {
+function routeOf(hash: string): Route {
   const [, kind, id = ''] = /^#\/(service|node|stack)\/(.+)$/.exec(hash) ?? [];
   if (kind === 'service' || kind === 'node') return { kind, id };
   return { kind: 'overview', stack: kind === 'stack' ? nameIn(id) : null };
@@ -51,15 +51,15 @@ function nameIn(text: string): string {
   }
 }
 
-function fresh(place: Place): Shown {
+function fresh(route: Route): Shown {
   return {
-    place,
+    route,
     page: null,
     seen: '',
     problem: '',
     choice: { filter: '', all: false },
     log: [],
-    question: null,
+    dialog: null,
   };
 }
 
@@ -77,27 +77,28 @@ function show(change: Partial<Shown>): void {
   });
 }
 
-function view({ place, page, problem, choice, log, question }: Shown): JSX.Element {
+function view({ route: place, page, problem, choice, log, dialog: question }: Shown): JSX.Element {
   return h(
     'div',
     { class: problem === '' ? 'frame' : 'frame old' },
     h('header', null, h('a', { href: '#/', class: 'brand' }, 'swarmd')),
     problem === '' ? null : h('p', { class: 'problem', role: 'alert' }, problem),
     page === null ? h('main', { 'aria-busy': problem === '' }) : content(place, page, choice, log),
-    question === null ? null : confirmationDialog(question, asker()),
+    question === null ? null : confirmationDialog(question, dialogSetter()),
   );
 }
 
 function content(
-  place: Place,
+  route: Route,
   page: NonNullable<Shown['page']>,
   choice: Choice,
   log: Shown['log'],
 ): JSX.Element {
-  const act = (offer: ActionOffer): void => open(offer, (page as ServicePage | NodePage).row.id, asker());
-  switch (place.kind) {
+  const act = (offer: ActionOffer): void =>
+    open(offer, (page as ServicePage | NodePage).row.id, dialogSetter());
+  switch (route.kind) {
     case 'overview': {
-      const { stack } = place;
+      const { stack } = route;
       return overviewPage({
         page: page as Overview,
         stack,
@@ -113,16 +114,16 @@ function content(
 }
 
 /** Returns the dialog's update function, valid until navigation. Closing the dialog refreshes the page. */
-function asker(): (question: Confirmation | null) => void {
-  const { signal } = visit;
-  return (question) => {
+function dialogSetter(): (dialog: Confirmation | null) => void {
+  const { signal } = navigation;
+  return (dialog) => {
     if (signal.aborted) return;
-    show({ question });
-    if (question === null) void refresh(signal);
+    show({ dialog });
+    if (dialog === null) void refresh(signal);
   };
 }
 
-function titleOf({ place, page }: Shown): string {
+function titleOf({ route: place, page }: Shown): string {
   if (page === null) return 'swarmd';
   if (place.kind !== 'overview') return `${(page as ServicePage | NodePage).row.name} – swarmd`;
   return place.stack === null
@@ -139,12 +140,12 @@ async function follow({ signal }: AbortController): Promise<void> {
 }
 
 async function refresh(signal: AbortSignal): Promise<void> {
-  const { place, seen } = shown;
+  const { route: place, seen } = shown;
   try {
     const path = place.kind === 'overview' ? 'overview' : `${place.kind}/${place.id}`;
-    const answer = await readPage<NonNullable<Shown['page']>>(path, seen, signal);
+    const response = await readPage<NonNullable<Shown['page']>>(path, seen, signal);
     if (signal.aborted) return;
-    if (answer !== null) show({ page: answer.page, seen: answer.seen, problem: '' });
+    if (response !== null) show({ page: response.page, seen: response.seen, problem: '' });
     else if (shown.problem !== '') show({ problem: '' });
     document.title = titleOf(shown);
   } catch (error) {
@@ -165,7 +166,7 @@ function pause(signal: AbortSignal): Promise<void> {
       signal.removeEventListener('abort', done);
       resolve();
     };
-    const timer = setTimeout(done, ASK_MS);
+    const timer = setTimeout(done, POLL_MS);
     document.addEventListener('visibilitychange', done);
     signal.addEventListener('abort', done);
   });
@@ -212,15 +213,15 @@ async function showLog(service: string, signal: AbortSignal): Promise<boolean> {
 }
 
 function go(): void {
-  visit.abort();
-  visit = new AbortController();
-  const place = placeOf(location.hash);
+  navigation.abort();
+  navigation = new AbortController();
+  const route = routeOf(location.hash);
   // The overview and the stack pages share one response.
-  const isSame = place.kind === 'overview' && shown.place.kind === 'overview';
-  show({ ...fresh(place), ...(isSame ? { page: shown.page, seen: shown.seen } : {}) });
+  const isSame = route.kind === 'overview' && shown.route.kind === 'overview';
+  show({ ...fresh(route), ...(isSame ? { page: shown.page, seen: shown.seen } : {}) });
   scrollTo(0, 0);
-  void follow(visit);
-  if (place.kind === 'service') void followLog(place.id, visit);
+  void follow(navigation);
+  if (route.kind === 'service') void followLog(route.id, navigation);
 }
 
 takeToken();

@@ -59,12 +59,14 @@ export async function planAction(api: ApiClient, action: ActionRequest, signal: 
   if (kind === 'run') {
     const endsRun = hasRun(service);
     const effects = [
-      endsRun ? 'The last run is still in progress. It is stopped, and a new one starts.' : 'A run begins now.',
+      endsRun
+        ? 'The last run is still in progress. It is stopped, and a new one starts.'
+        : 'A run begins now.',
       ...(service.spec.schedule === undefined ? [] : ['Its schedule stays as it is.']),
     ];
     return plan(`Run ${name} now`, 'Run', effects, { endsRun });
   }
-  const spec = wantedSpec(service, action);
+  const spec = resultingSpec(service, action);
   const forecast = await api.call('service.forecast', { service: id, spec }, { signal });
   const effects = effectsOf(forecast, (move) => move.service === name);
   switch (kind) {
@@ -94,7 +96,7 @@ function hasRun({ scheduleStatus, taskCounts }: ServiceView): boolean {
 }
 
 /** The service spec that an action results in. */
-function wantedSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }: ActionRequest): ServiceSpec {
+function resultingSpec({ spec, previousSpec }: ServiceView, { kind, count = 0 }: ActionRequest): ServiceSpec {
   if (kind === 'rollback') return previousSpec ?? spec;
   if (kind === 'scale') {
     if (spec.mode.kind === 'replicated') return { ...spec, mode: { ...spec.mode, replicas: count } };
@@ -140,11 +142,11 @@ export async function applyAction(api: ApiClient, action: ActionRequest, signal:
     const latest = { ref: id, version: service.meta.version };
     if (kind === 'run') await api.call('service.run', { ref: id, replace: endsRun }, { signal });
     else if (kind === 'rollback') await api.call('service.rollback', latest, { signal });
-    else await api.call('service.update', { ...latest, spec: wantedSpec(service, action) }, { signal });
+    else await api.call('service.update', { ...latest, spec: resultingSpec(service, action) }, { signal });
   });
 }
 
-/** Describes a forecast in sentences. `isMeant` selects the action's own moves from those that would happen anyway. */
+/** Describes a forecast in sentences. `selects` selects the action's own moves from those that would happen anyway. */
 function effectsOf(forecast: Forecast, isMeant: (move: ForecastMove) => boolean): string[] {
   const moves = forecast.moves.filter(isMeant);
   const services = new Set(moves.map((move) => move.service));

@@ -13,7 +13,7 @@ export const REFRESH_MS = 10_000;
 /** The pause after a read, as a multiple of its duration. */
 const REST = 9;
 
-interface Copy {
+interface Snapshot {
   readonly index: number;
   /** The {@link REFRESH_MS} period in which the services were read. */
   readonly period: number;
@@ -26,8 +26,8 @@ export class ClusterCache {
   readonly #clock: Clock;
   /** The dashboard's own signal, not a request's: several requests may share one read. */
   readonly #signal: AbortSignal;
-  #copy: Copy | null = null;
-  #reading: Promise<Copy> | null = null;
+  #snapshot: Snapshot | null = null;
+  #reading: Promise<Snapshot> | null = null;
 
   constructor(api: ApiClient, clock: Clock, signal: AbortSignal) {
     this.#api = api;
@@ -36,7 +36,7 @@ export class ClusterCache {
   }
 
   /** A cheap version string that changes with the applied index and every {@link REFRESH_MS}. */
-  async moment(): Promise<string> {
+  async version(): Promise<string> {
     return `${await this.#index()}.${this.#period()}`;
   }
 
@@ -58,13 +58,13 @@ export class ClusterCache {
     return raft?.appliedIndex ?? 0;
   }
 
-  async #read(): Promise<Copy> {
+  async #read(): Promise<Snapshot> {
     const begunMs = this.#clock.monotonicMs();
-    if (this.#copy !== null && begunMs < this.#copy.restUntilMs) return this.#copy;
+    if (this.#snapshot !== null && begunMs < this.#snapshot.restUntilMs) return this.#snapshot;
     // Read first, so that the lists are at least as new.
     const index = await this.#index();
     const period = this.#period();
-    const known = index === this.#copy?.index ? this.#copy : null;
+    const known = index === this.#snapshot?.index ? this.#snapshot : null;
     if (known?.period === period) return known;
     const options = { signal: this.#signal };
     const [nodes, services, tasks] = await Promise.all([
@@ -74,12 +74,12 @@ export class ClusterCache {
       known?.lists.tasks ?? this.#api.call('task.list', { service: null, node: null, stack: null }, options),
     ]);
     const endMs = this.#clock.monotonicMs();
-    this.#copy = {
+    this.#snapshot = {
       index,
       period,
       lists: { nodes, services, tasks },
       restUntilMs: endMs + REST * (endMs - begunMs),
     };
-    return this.#copy;
+    return this.#snapshot;
   }
 }

@@ -46,13 +46,13 @@ export function findingsOf(
 
 /** Merges findings that read the same, and puts the worst first. */
 export function grouped(findings: readonly Finding[]): Finding[] {
-  return together(findings).toSorted(
-    (a, b) => compareSeverities(a.severity, b.severity) || reach(b) - reach(a) || byName(a, b),
+  return merged(findings).toSorted(
+    (a, b) => compareSeverities(a.severity, b.severity) || subjectCount(b) - subjectCount(a) || byName(a, b),
   );
 }
 
 /** The number of subjects; a cluster-wide finding counts as infinite. */
-function reach({ subjects }: Finding): number {
+function subjectCount({ subjects }: Finding): number {
   return subjects.length === 0 ? Infinity : subjects.length;
 }
 
@@ -60,7 +60,7 @@ function byName(a: Finding, b: Finding): number {
   return naturalCompare(a.subjects[0]?.name ?? '', b.subjects[0]?.name ?? '');
 }
 
-function together(findings: readonly Finding[]): Finding[] {
+function merged(findings: readonly Finding[]): Finding[] {
   const groups = Map.groupBy(findings, ({ severity, subjects, what, why, help }) =>
     JSON.stringify([severity, subjects[0]?.kind, what, why, help]),
   );

@@ -36,8 +36,8 @@ export function checkRequest({ method, path, headers }: GuardedRequest, token: s
   if (origin !== undefined && origin !== `http://${host}`) {
     return { status: 403, message: 'The dashboard answers its own pages only.' };
   }
-  const wanted = path.startsWith(ACTION_PREFIX) ? 'POST' : 'GET';
-  if (method !== wanted) return { status: 405, message: `Only ${wanted} is possible here.` };
+  const expected = path.startsWith(ACTION_PREFIX) ? 'POST' : 'GET';
+  if (method !== expected) return { status: 405, message: `Only ${expected} is possible here.` };
   if (!path.startsWith(DATA_PREFIX) || isToken(headers['authorization'], token)) return null;
   return {
     status: 401,
@@ -46,6 +46,6 @@ export function checkRequest({ method, path, headers }: GuardedRequest, token: s
 }
 
 function isToken(authorization: string | string[] | undefined, token: string): boolean {
-  const [given, wanted] = [Buffer.from(String(authorization)), Buffer.from(`Bearer ${token}`)];
-  return given.length === wanted.length && timingSafeEqual(given, wanted);
+  const [given, expected] = [Buffer.from(String(authorization)), Buffer.from(`Bearer ${token}`)];
+  return given.length === expected.length && timingSafeEqual(given, expected);
 }

@@ -11,14 +11,14 @@ import type { NodePage, Overview, Page, ServicePage } from '../views.ts';
 export class PageData {
   readonly #api: ApiClient;
   readonly #clock: Clock;
-  readonly #watch: ClusterCache;
+  readonly #cache: ClusterCache;
   readonly #reasons: Reasons;
 
   /** `signal` aborts when the dashboard stops. */
   constructor(api: ApiClient, clock: Clock, signal: AbortSignal) {
     this.#api = api;
     this.#clock = clock;
-    this.#watch = new ClusterCache(api, clock, signal);
+    this.#cache = new ClusterCache(api, clock, signal);
     this.#reasons = new Reasons(api, clock, signal);
   }
 
@@ -28,11 +28,11 @@ export class PageData {
     seen: string | null,
     signal: AbortSignal,
   ): Promise<Page<Overview | ServicePage | NodePage> | null> {
-    const moment = await this.#watch.moment();
-    if (moment === seen) return null;
+    const version = await this.#cache.version();
+    if (version === seen) return null;
     const [, kind = '', id = ''] = /^\/api\/(overview|service|node)(?:\/([0-9a-z]+))?$/.exec(path) ?? [];
     if (kind === 'overview') {
-      const { seen: now, lists } = await this.#watch.lists();
+      const { seen: now, lists } = await this.#cache.lists();
       if (now === seen) return null;
       const services = await withAutoscaling(this.#api, lists.services, signal);
       const page = overviewOf({ ...lists, services }, this.#clock.nowMs());
@@ -40,7 +40,7 @@ export class PageData {
     }
     if (id === '') throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);
     const page = await (kind === 'service' ? this.#service(id, signal) : this.#node(id, signal));
-    return { seen: moment, page };
+    return { seen: version, page };
   }
 
   async #service(ref: string, signal: AbortSignal): Promise<ServicePage> {

@@ -41,7 +41,7 @@ const PAST_TASKS = 20;
 
 export function overviewOf(lists: ClusterLists, nowMs: number): Overview {
   const healths = assessServices(lists, nowMs);
-  const live = lists.tasks.filter(isWanted);
+  const live = lists.tasks.filter(isActive);
   const onNode = Map.groupBy(live, (task) => task.nodeId);
   const services = Array.from(healths, ([service, health]) => serviceRow(service, health, nowMs));
   const running = live.filter((task) => task.status.state === 'running').length;
@@ -76,7 +76,7 @@ function isLive({ status, desiredState }: Task): boolean {
 }
 
 /** Whether a task is live and not being stopped. */
-function isWanted(task: Task): boolean {
+function isActive(task: Task): boolean {
   return isLive(task) && task.desiredState !== 'shutdown';
 }
 
@@ -90,7 +90,11 @@ function stackRows(services: readonly ServiceRow[]): StackRow[] {
   })).toSorted(bySeverityAndName);
 }
 
-function serviceRow(service: ScaledView, { severity, state, reason }: ServiceHealth, nowMs: number): ServiceRow {
+function serviceRow(
+  service: ScaledView,
+  { severity, state, reason }: ServiceHealth,
+  nowMs: number,
+): ServiceRow {
   const { spec, endpoint, meta, scheduleStatus } = service;
   // Each scheduled run updates the service object without changing its spec.
   const changedAt =
@@ -153,7 +157,7 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
       severity: severityOf(task),
       state: isTerminalState(status.state)
         ? `${status.state} ${age} ago`
-        : `${status.state} for ${age}${isWanted(task) ? '' : ', to be stopped'}`,
+        : `${status.state} for ${age}${isActive(task) ? '' : ', to be stopped'}`,
       reason: status.error || waitingFor(task) || (findCondition(task, 'Unhealthy')?.message ?? ''),
     };
   };
@@ -162,7 +166,7 @@ function taskRows(nodes: readonly NodeView[], nowMs: number): (task: Task) => Ta
 function severityOf(task: Task): Severity {
   const { state } = task.status;
   const conditions = conditionsOf(task);
-  if (isLive(task) && !isWanted(task)) return 'notice';
+  if (isLive(task) && !isActive(task)) return 'notice';
   if (conditions.some(({ type, reason }) => type === 'Failed' || reason === 'NodeLost')) return 'broken';
   if (conditions.some(({ type, reason }) => type === 'Unhealthy' || reason === 'Unschedulable'))
     return 'troubled';
@@ -233,7 +237,7 @@ export function nodePageOf(
 ): NodePage {
   const live = tasks.filter(isLive);
   return {
-    row: nodeRow(node, live.filter(isWanted), nowMs),
+    row: nodeRow(node, live.filter(isActive), nowMs),
     findings: findingsOf([node], new Map()).filter((finding) => finding.subjects.length > 0),
     tasks: live.map(taskRows(nodes, nowMs)).toSorted((a, b) => naturalCompare(a.name, b.name)),
     facts: factsOf(nodeLines(node), ['Hostname']),

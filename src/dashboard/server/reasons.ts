@@ -14,11 +14,11 @@ const EXPLAINED = 25;
 /** Log lines read from a failed task. */
 const LAST_LINES = 5;
 /** Limit on the characters shown of a line. */
-const WORDS_MAX = 300;
-const PATIENCE_MS = 2_000;
-const LIFE_MS = 10_000;
+const LINE_LENGTH_MAX = 300;
+const QUERY_TIMEOUT_MS = 2_000;
+const CACHE_TTL_MS = 10_000;
 
-interface Answer {
+interface CachedResult {
   readonly untilMs: number;
   readonly text: Promise<string>;
 }
@@ -29,7 +29,7 @@ export class Reasons {
   /** The dashboard's own signal, not a request's: all viewers share the results. */
   readonly #signal: AbortSignal;
   /** Cached results, by query and service. */
-  #known: ReadonlyMap<string, Answer> = new Map();
+  #known: ReadonlyMap<string, CachedResult> = new Map();
 
   constructor(api: ApiClient, clock: Clock, signal: AbortSignal) {
     this.#api = api;
@@ -39,26 +39,26 @@ export class Reasons {
 
   /** Returns the page with enriched findings. */
   async add(page: Overview): Promise<Overview> {
-    const placeless = new Set(
+    const unschedulable = new Set(
       page.services.filter((service) => service.isUnschedulable).map((service) => service.id),
     );
-    const known = new Map<string, Answer>();
-    const ask = async (question: Question, service: string, ref: string): Promise<string> => {
-      const key = `${question.name} ${service}`;
-      const answer = this.#ask(key, question, ref);
-      known.set(key, answer);
-      return await answer.text;
+    const known = new Map<string, CachedResult>();
+    const run = async (query: Query, service: string, ref: string): Promise<string> => {
+      const key = `${query.name} ${service}`;
+      const result = this.#cached(key, query, ref);
+      known.set(key, result);
+      return await result.text;
     };
     let [places, words] = [0, 0];
     const findings = page.findings.flatMap(bySubject).map(async (finding): Promise<Finding> => {
       const service = finding.subjects[0]?.id ?? '';
-      if (placeless.has(service)) {
-        const help = places++ < EXPLAINED ? await ask(placementOf, service, service) : '';
+      if (unschedulable.has(service)) {
+        const help = places++ < EXPLAINED ? await run(placementOf, service, service) : '';
         return { ...finding, help: help || finding.help || 'the page of each service has its reason' };
       }
       const task = finding.failedTasks?.[service];
       if (task === undefined || words++ >= EXPLAINED) return finding;
-      const last = await ask(lastWordsOf, service, task);
+      const last = await run(lastOutputOf, service, task);
       return last === '' ? finding : { ...finding, why: `${finding.why}; it printed last: ${last}` };
     });
     // All queries have been started synchronously by now, so `known` is complete.
@@ -66,13 +66,13 @@ export class Reasons {
     return { ...page, findings: grouped(await Promise.all(findings)) };
   }
 
-  #ask(key: string, question: Question, ref: string): Answer {
+  #cached(key: string, query: Query, ref: string): CachedResult {
     const nowMs = this.#clock.monotonicMs();
     const known = this.#known.get(key);
     if (known !== undefined && known.untilMs > nowMs) return known;
-    const signal = AbortSignal.any([this.#signal, AbortSignal.timeout(PATIENCE_MS)]);
+    const signal = AbortSignal.any([this.#signal, AbortSignal.timeout(QUERY_TIMEOUT_MS)]);
     // A removed task or an unreachable node simply adds nothing.
-    return { untilMs: nowMs + LIFE_MS, text: question(this.#api, ref, signal).catch(() => '') };
+    return { untilMs: nowMs + CACHE_TTL_MS, text: query(this.#api, ref, signal).catch(() => '') };
   }
 }
 
@@ -90,17 +90,20 @@ function bySubject(finding: Finding): Finding[] {
   });
 }
 
-type Question = (api: ApiClient, id: string, signal: AbortSignal) => Promise<string>;
+type Query = (api: ApiClient, id: string, signal: AbortSignal) => Promise<string>;
 
-const placementOf: Question = async (api, ref, signal) =>
+const placementOf: Query = async (api, ref, signal) =>
   placementHelp((await api.call('service.explain', { ref }, { signal })).nodes);
 
 /** A task's last line on stderr, or else its last line. */
-const lastWordsOf: Question = async (api, ref, signal) => {
+const lastOutputOf: Query = async (api, ref, signal) => {
   const selection = { ref, follow: false, tail: LAST_LINES, sinceMs: null };
   const lines: LogPiece['lines'][number][] = [];
   for await (const batch of api.serviceLogs(selection, { signal }))
     if (batch.kind === 'lines') lines.push(...pieceOf(batch).lines);
-  const told = lines.filter(({ text }) => text.trim() !== '');
-  return (told.findLast((line) => line.isError) ?? told.at(-1))?.text.trim().slice(0, WORDS_MAX) ?? '';
+  const nonEmpty = lines.filter(({ text }) => text.trim() !== '');
+  return (
+    (nonEmpty.findLast((line) => line.isError) ?? nonEmpty.at(-1))?.text.trim().slice(0, LINE_LENGTH_MAX) ??
+    ''
+  );
 };

@@ -59,10 +59,10 @@ export interface Dashboard {
 
 /** Starts the server. Throws PORT_IN_USE if it cannot listen. */
 export async function serveDashboard(options: DashboardOptions): Promise<Dashboard> {
-  const answers = new PageData(options.api, options.clock, options.signal);
+  const pages = new PageData(options.api, options.clock, options.signal);
   const token = randomBytes(24).toString('hex');
   const server = createServer(
-    (request, response) => void respond(request, response, answers, { ...options, token }),
+    (request, response) => void respond(request, response, pages, { ...options, token }),
   );
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
@@ -88,7 +88,7 @@ type Options = DashboardOptions & { readonly token: string };
 async function respond(
   request: IncomingMessage,
   response: ServerResponse,
-  answers: PageData,
+  pages: PageData,
   options: Options,
 ): Promise<void> {
   const gone = new AbortController();
@@ -101,9 +101,9 @@ async function respond(
   try {
     const { method = '', headers, url = '' } = request;
     const [path = ''] = url.split('?');
-    const refusal = checkRequest({ method, path, headers }, options.token);
-    if (refusal !== null) {
-      sendJson(refusal.status, { message: refusal.message });
+    const rejection = checkRequest({ method, path, headers }, options.token);
+    if (rejection !== null) {
+      sendJson(rejection.status, { message: rejection.message });
       return;
     }
     if (!path.startsWith(DATA_PREFIX)) {
@@ -119,11 +119,11 @@ async function respond(
       await pipeline(Readable.from(logLines(options.api, service, signal)), response);
       return;
     }
-    const answer = path.startsWith(ACTION_PREFIX)
-      ? await grant(path, await readBody(request), options.api, signal)
-      : await answers.page(path, new URLSearchParams(url.slice(path.length)).get('seen'), signal);
-    if (answer === null) response.writeHead(204, HEADERS).end();
-    else sendJson(200, answer);
+    const result = path.startsWith(ACTION_PREFIX)
+      ? await handleAction(path, await readBody(request), options.api, signal)
+      : await pages.page(path, new URLSearchParams(url.slice(path.length)).get('seen'), signal);
+    if (result === null) response.writeHead(204, HEADERS).end();
+    else sendJson(200, result);
   } catch (error) {
     // A response that has begun cannot be turned into an error.
     if (response.headersSent) response.destroy();
@@ -135,7 +135,12 @@ async function respond(
 }
 
 /** Previews or applies an action. */
-async function grant(path: string, body: string, api: ApiClient, signal: AbortSignal): Promise<Plan | null> {
+async function handleAction(
+  path: string,
+  body: string,
+  api: ApiClient,
+  signal: AbortSignal,
+): Promise<Plan | null> {
   const action = readAction(body);
   if (path === `${ACTION_PREFIX}plan`) return await planAction(api, action, signal);
   if (path !== `${ACTION_PREFIX}apply`) throw new SwarmdError('NOT_FOUND', `the dashboard has no ${path}`);

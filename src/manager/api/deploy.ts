@@ -17,7 +17,7 @@ export async function deployServices(
   { services, remove }: ApiParams<'service.deploy'>,
   signal: AbortSignal,
 ): Promise<null> {
-  const wishes = services.map(parseWish);
+  const requested = services.map(parseDeployedService);
   const leaving = remove.map((ref) => findService(context.view, ref).id);
   const build = (): Action[] =>
     context.view.tentatively(context.nowMs(), (apply) => {
@@ -26,7 +26,7 @@ export async function deployServices(
         if (refusal !== null) throw rejectionError(refusal);
       };
       for (const id of leaving) step(removal(context.view, id));
-      for (const wish of wishes) step(change(context, wish));
+      for (const service of requested) step(change(context, service));
     });
   await commitLatest(context, build, signal);
   return null;
@@ -51,7 +51,7 @@ function change(context: NodeApiContext, { spec, specVersion, registryAuth }: De
   return [action, ...credentialActions(view, object, registryAuth ?? null)];
 }
 
-function parseWish(value: unknown, index: number): DeployedService {
+function parseDeployedService(value: unknown, index: number): DeployedService {
   const problem = deployedServiceSchema.safeParse(value).error?.issues[0]?.message;
   if (problem !== undefined) throw new SwarmdError('INVALID_ARGUMENT', `services[${index}] ${problem}`);
   return value as DeployedService;

@@ -27,7 +27,7 @@ export function explainTaskOf(
 
 /** Forecasts creating a service, or updating the one that `service` names. */
 export function forecastService(context: NodeApiContext, params: ApiParams<'service.forecast'>): Forecast {
-  return answer(forecastChange(context.view, [serviceChange(context, params)], timeOf(context)));
+  return unwrapForecast(forecastChange(context.view, [serviceChange(context, params)], timeOf(context)));
 }
 
 function serviceChange(context: NodeApiContext, params: ApiParams<'service.forecast'>): Action {
@@ -46,7 +46,7 @@ export function forecastNodesOf(context: NodeApiContext, params: ApiParams<'node
   if (lose.length + drain.length === 0) {
     throw new SwarmdError('INVALID_ARGUMENT', 'no node is named; give nodes to lose or to drain');
   }
-  return answer(forecastNodes(context.view, { lose, drain }, timeOf(context)));
+  return unwrapForecast(forecastNodes(context.view, { lose, drain }, timeOf(context)));
 }
 
 function nodesOf(context: NodeApiContext, name: string, refs: readonly unknown[]): ClusterNode[] {
@@ -61,7 +61,7 @@ function timeOf({ random, nowMs }: NodeApiContext): Parameters<typeof forecastNo
   return { random, nowMs: nowMs() };
 }
 
-function answer(outcome: ForecastOutcome): Forecast {
+function unwrapForecast(outcome: ForecastOutcome): Forecast {
   if (outcome.kind === 'refused') throw rejectionError(outcome.refusal);
   return outcome.forecast;
 }

@@ -40,33 +40,33 @@ export function idempotencyKey(once: unknown): IdempotencyKey | null {
 
 /**
  * Runs a call, unless a call with the same key was already applied.
- * @param answer builds the result of a repeated call from the id of the changed object.
+ * @param resultFor builds the result of a repeated call from the id of the changed object.
  */
 export async function atMostOnce(
   view: StateView,
   { key }: IdempotencyKey,
   kind: string,
   run: () => Promise<unknown>,
-  answer: (id: string) => unknown,
+  resultFor: (id: string) => unknown,
 ): Promise<unknown> {
   const earlier = view.outcome(key);
-  if (earlier !== undefined) return answerOf(earlier, kind, answer);
+  if (earlier !== undefined) return replay(earlier, kind, resultFor);
   try {
     return await run();
   } catch (error) {
     // The first call may have been applied while this one was being validated.
     const outcome = error instanceof AppliedBefore ? error.outcome : view.outcome(key);
     if (outcome === undefined) throw error;
-    return answerOf(outcome, kind, answer);
+    return replay(outcome, kind, resultFor);
   }
 }
 
-function answerOf(outcome: Outcome, kind: string, answer: (id: string) => unknown): unknown {
+function replay(outcome: Outcome, kind: string, resultFor: (id: string) => unknown): unknown {
   if (outcome.table !== kind) {
     throw new SwarmdError(
       'INVALID_ARGUMENT',
       `the key of this call was used for a change of a ${outcome.table}; every change needs a key of its own`,
     );
   }
-  return answer(outcome.objectId);
+  return resultFor(outcome.objectId);
 }

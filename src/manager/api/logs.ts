@@ -127,7 +127,7 @@ class NodeLogs {
   /** Tasks not yet read to their end, with the position reached. */
   readonly #open = new Map<TaskId, OpenTask>();
   #stream: RpcStream | null = null;
-  #isTold = false;
+  #hasReportedFailure = false;
 
   constructor(
     nodeId: NodeId,
@@ -147,7 +147,7 @@ class NodeLogs {
 
   add(task: Task, isNew: boolean): void {
     this.#open.set(task.id, { task, isNew, position: this.#params.after?.[task.id] });
-    if (this.#stream !== null) this.#wish(this.#stream, [task.id]);
+    if (this.#stream !== null) this.#subscribe(this.#stream, [task.id]);
   }
 
   async #run(): Promise<void> {
@@ -156,9 +156,9 @@ class NodeLogs {
       const connection = connectionOf(this.#nodeId);
       const failure = connection === null ? 'it is not connected' : await this.#read(connection);
       if (failure === null || this.#signal.aborted) return;
-      if (!this.#isTold && this.#open.size > 0)
+      if (!this.#hasReportedFailure && this.#open.size > 0)
         await this.#notice('', `node ${this.#hostname()} cannot be read: ${failure}`);
-      this.#isTold = true;
+      this.#hasReportedFailure = true;
       // A node that was removed does not come back.
       if (!this.#params.follow || view.get('node', this.#nodeId) === undefined) return;
       await sleep(clock, NODE_RETRY_MS, this.#signal).catch(() => {});
@@ -174,14 +174,14 @@ class NodeLogs {
     return this.#batches.offer({ kind: 'notice', taskId, nodeId: this.#nodeId, hostname, message });
   }
 
-  #wish(stream: RpcStream, taskIds: readonly TaskId[]): void {
-    const wishes = taskIds.map((taskId): LogWish => {
+  #subscribe(stream: RpcStream, taskIds: readonly TaskId[]): void {
+    const requests = taskIds.map((taskId): LogWish => {
       const { position: after, isNew } = this.#open.get(taskId) ?? {};
       if (after !== undefined) return { taskId, after };
       return isNew === true && this.#params.tail !== null ? { taskId, isNew } : { taskId };
     });
     // If the stream breaks, its reader gets the error.
-    stream.write(wishes, this.#signal).catch(() => {});
+    stream.write(requests, this.#signal).catch(() => {});
   }
 
   /** Reads over one connection. Returns null when everything is read, or the reason why reading broke off. */
@@ -189,7 +189,7 @@ class NodeLogs {
     const { ref: _ref, after: _after, ...selection } = this.#params;
     const { follow } = selection;
     const stream = connection.openStream('worker.logs', selection, { signal: this.#signal });
-    this.#wish(stream, [...this.#open.keys()]);
+    this.#subscribe(stream, [...this.#open.keys()]);
     if (follow) this.#stream = stream;
     else stream.end();
     try {
@@ -205,7 +205,7 @@ class NodeLogs {
   async #take(message: WorkerLogs): Promise<void> {
     const open = this.#open.get(message.taskId);
     if (open === undefined) return;
-    this.#isTold = false;
+    this.#hasReportedFailure = false;
     if (message.kind === 'end') {
       this.#open.delete(message.taskId);
       if (message.error !== '') await this.#notice(message.taskId, message.error);

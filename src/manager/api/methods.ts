@@ -10,7 +10,17 @@ import { deployServices } from './deploy.ts';
 import { examineCluster } from './doctor.ts';
 import { explainServiceOf, explainTaskOf, forecastNodesOf, forecastService } from './forecasts.ts';
 import { findConfig, findNetwork, findSecret } from './lookup.ts';
-import { apiCertificate, inspectCluster, inspectNode, joinTokens, listNodes, removeNode, unlockKey, updateCluster, updateNode } from './nodes.ts';
+import {
+  apiCertificate,
+  inspectCluster,
+  inspectNode,
+  joinTokens,
+  listNodes,
+  removeNode,
+  unlockKey,
+  updateCluster,
+  updateNode,
+} from './nodes.ts';
 import type { NodeApiContext } from './context.ts';
 import { createNetwork, ofStack, removeNetwork } from './objects.ts';
 import { configMethods, secretMethods, withoutData } from './payloads.ts';
@@ -130,7 +140,8 @@ export async function runMethod(
   const claims = claimsOf(name, parsed);
   if (claims === null) return await run();
   return await context.inTurn(claims, async () => {
-    if (signal.aborted) throw new SwarmdError('CANCELLED', 'the call was cancelled before the change was made');
+    if (signal.aborted)
+      throw new SwarmdError('CANCELLED', 'the call was cancelled before the change was made');
     return await run();
   });
 }
@@ -151,9 +162,9 @@ function keyedRun(
   const inspect = methods[`${kind}.inspect` as LeaderMethod] as AnyMethod;
   const run = async (): Promise<unknown> => await method({ ...context, call }, params, signal);
   // If the object has been removed since, the repeated call fails with NOT_FOUND.
-  const answersNothing = verb === 'remove' || verb === 'deploy';
-  const answer = (id: string): unknown => (answersNothing ? null : inspect(context, { ref: id }, signal));
-  return () => atMostOnce(context.view, call, kind, run, answer);
+  const returnsNull = verb === 'remove' || verb === 'deploy';
+  const resultFor = (id: string): unknown => (returnsNull ? null : inspect(context, { ref: id }, signal));
+  return () => atMostOnce(context.view, call, kind, run, resultFor);
 }
 
 /**

@@ -1,13 +1,7 @@
 /** API methods of nodes and of the cluster. They run on the leader. */
 import { isDeepStrictEqual } from 'node:util';
 import { SwarmdError } from '../../base/errors.ts';
-import type {
-  ApiParams,
-  ApiResult,
-  ClusterView,
-  NodeView,
-  RemovedNode,
-} from '../../model/api.ts';
+import type { ApiParams, ApiResult, ClusterView, NodeView, RemovedNode } from '../../model/api.ts';
 import type { NodeId } from '../../model/ids.ts';
 import { type Cluster, type ClusterNode, isNodeUp } from '../../model/objects.ts';
 import { parseClusterSpec, parseNodeSpec } from '../../model/validation/objects.ts';
@@ -26,7 +20,7 @@ import { findNode } from './lookup.ts';
 import { nodeView } from './node-view.ts';
 import { demoteNode, promoteNode, requireQuorumWithout } from './roles.ts';
 import { required } from './services.ts';
-import { givenUpData } from './volume-views.ts';
+import { abandonedData } from './volume-views.ts';
 
 export function listNodes(context: NodeApiContext): NodeView[] {
   const status = context.raftStatus();
@@ -70,7 +64,7 @@ export async function removeNode(
   }
   const raftId = node.manager?.raftId ?? 0;
   if (node.manager !== undefined) requireRemovable(context, node, params.force);
-  const givenUp = givenUpData(view, node, removeNodeVolumes(view, node).givenUp);
+  const givenUp = abandonedData(view, node, removeNodeVolumes(view, node).abandoned);
   await context.leaving.during(raftId, async () => {
     if (node.manager !== undefined) await context.removeMember(raftId, signal);
     // Not cancellable: the member would be added back although its node is gone.

@@ -81,11 +81,11 @@ export async function updateService(
 export function updatedService(
   context: Pick<ApiContext, 'view' | 'nowMs'>,
   current: Service,
-  asked: ServiceSpec,
+  requested: ServiceSpec,
   keepsReplicas = false,
 ): Service {
   const { view } = context;
-  const parsed = required(parseServiceSpec(asked));
+  const parsed = required(parseServiceSpec(requested));
   const spec = resolveReferences(view, keepsReplicas ? keepScaledReplicas(parsed, current.spec) : parsed);
   if (spec.name !== current.spec.name) {
     throw new SwarmdError(
@@ -133,7 +133,7 @@ export async function runService(
         `service ${name} is of mode ${mode.kind}: it runs all the time; only a job has runs`,
       );
     }
-    if (!endsLast && schedule?.whenRunning !== 'replace' && goesOn(view, service)) {
+    if (!endsLast && schedule?.whenRunning !== 'replace' && isRunInProgress(view, service)) {
       throw new SwarmdError(
         'FAILED_PRECONDITION',
         `the last run of service ${name} is still in progress; wait for it, or replace it: swarmd service run --replace ${name}`,
@@ -146,7 +146,7 @@ export async function runService(
   return inspectService(context, id);
 }
 
-function goesOn(view: StateView, service: Service): boolean {
+function isRunInProgress(view: StateView, service: Service): boolean {
   if (service.scheduleStatus !== undefined) return isRunning(service.scheduleStatus);
   return [...view.tasksOfService(service.id)].some(
     (task) =>

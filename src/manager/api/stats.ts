@@ -22,9 +22,9 @@ export async function taskStats(
   const tasks: TaskStatsView['tasks'][number][] = [];
   const missing: TaskStatsView['missing'][number][] = [];
   await Promise.all(
-    [...byNode].map(async ([nodeId, wanted]) => {
+    [...byNode].map(async ([nodeId, nodeTasks]) => {
       try {
-        const byId = new Map(wanted.map((task) => [task.id, task]));
+        const byId = new Map(nodeTasks.map((task) => [task.id, task]));
         for (const { taskId, ...use } of await requestStats(context, nodeId, [...byId.keys()], signal)) {
           const task = byId.get(taskId);
           if (task !== undefined) tasks.push({ ...originOf(view, task), ...use });

@@ -18,7 +18,7 @@ export function originOf(view: StateView, task: Task): TaskOrigin {
 
 /** Finds a task by id, id prefix or name (`web.1`: the slot's running task), or the only running task of a service. */
 export function findReachableTask(view: StateView, ref: string): Task {
-  const service = serviceCalled(view, ref);
+  const service = serviceNamed(view, ref);
   if (service === null) {
     const task = findTask(view, ref);
     if (task.status.state === 'running' || task.id.startsWith(ref)) return task;
@@ -59,7 +59,7 @@ export function runningTasks(view: StateView, serviceId: string | null): Task[] 
   );
 }
 
-function serviceCalled(view: StateView, ref: string): Service | null {
+function serviceNamed(view: StateView, ref: string): Service | null {
   try {
     return findService(view, ref);
   } catch (error) {

@@ -21,7 +21,7 @@ export function withVolumeWarnings(view: StateView, task: Task): Task {
 /**
  * The volumes abandoned with a node: those it has records for, and those of tasks without records, such as global ones.
  */
-export function givenUpData(
+export function abandonedData(
   view: StateView,
   node: ClusterNode,
   records: readonly VolumeLocation[],

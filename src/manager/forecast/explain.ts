@@ -30,7 +30,7 @@ import type { StateView } from '../state/view.ts';
 
 /** Explains a service's live tasks (for a job, those of its last run) and evaluates every node for one more task. */
 export function explainService(view: StateView, service: Service, nowMs: number): ServiceExplanation {
-  const nodes = explainNodes(view, probe(service), null, nowMs);
+  const nodes = explainNodes(view, hypotheticalTask(service), null, nowMs);
   const tasks = isJob(service.spec)
     ? tasksOfRun(view, service)
     : slotsOf(view, service).flatMap((slot) =>
@@ -52,12 +52,12 @@ export function explainService(view: StateView, service: Service, nowMs: number)
 function tasksOfRun(view: StateView, service: Service): Task[] {
   return [...view.tasksOfService(service.id)]
     .filter((task) => (task.jobIteration ?? 0) === (service.jobIteration ?? 0))
-    .filter((task) => isAsked(task) || task.finished === true)
+    .filter((task) => isDesired(task) || task.finished === true)
     .toSorted((a, b) => a.slot - b.slot || byCreation(a, b));
 }
 
 /** Whether the task's desired state is `complete` or earlier. */
-function isAsked({ desiredState }: Task): boolean {
+function isDesired({ desiredState }: Task): boolean {
   return taskStateRank[desiredState] <= taskStateRank.complete;
 }
 
@@ -68,7 +68,7 @@ export function explainTask(view: StateView, task: Task, nowMs: number): TaskPla
 }
 
 /** A hypothetical pending task of the service's current version. It is never stored. */
-function probe(service: Service): Task {
+function hypotheticalTask(service: Service): Task {
   const { spec } = service;
   return {
     id: '' as TaskId,
@@ -92,11 +92,11 @@ function explainNodes(view: StateView, task: Task, without: Task | null, nowMs: 
   return usage.attempt(() => {
     const place = without === null ? undefined : usage.get(without.nodeId);
     if (without !== null && place !== undefined && holdsPlace(without)) usage.displace(place, without);
-    return judgeNodes(view, usage, task, replacedTasks(view, task.serviceId, without?.id), nowMs);
+    return evaluateNodes(view, usage, task, replacedTasks(view, task.serviceId, without?.id), nowMs);
   });
 }
 
-function judgeNodes(
+function evaluateNodes(
   view: StateView,
   usage: ClusterUsage,
   task: Task,
@@ -135,7 +135,7 @@ function judgeNodes(
         nodeId: info.node.id,
         hostname: info.node.description.hostname,
         refusals: pipeline
-          .refusals(info)
+          .failedFilters(info)
           .map((filter) => ({ filter: filter.name, ...detailOf(filter, task, info) })),
         rank: ranks.get(info) ?? null,
         serviceTasks: tasksOf(info, task.serviceId),
@@ -292,24 +292,24 @@ function explainState(view: StateView, task: Task, nodes: readonly NodeExplanati
 type Reason = Pick<TaskExplanation, 'reason' | 'help'>;
 
 function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]): Reason {
-  const said = task.status.error === '' ? task.status.message : task.status.error;
+  const statusText = task.status.error === '' ? task.status.message : task.status.error;
   const { state } = task.status;
   const service = view.get('service', task.serviceId);
   const again = service !== undefined && isJob(service.spec) ? 'run' : 'update --force';
-  if (!isAsked(task) && state !== 'failed' && state !== 'rejected' && state !== 'complete') {
+  if (!isDesired(task) && state !== 'failed' && state !== 'rejected' && state !== 'complete') {
     return { reason: `asked to stop (${task.desiredState})`, help: [] };
   }
   switch (state) {
     case 'new':
-      return { reason: task.status.error === '' ? 'waits for addresses and ports' : said, help: [] };
+      return { reason: task.status.error === '' ? 'waits for addresses and ports' : statusText, help: [] };
     case 'pending':
-      return waiting(task, said, nodes);
+      return waiting(task, statusText, nodes);
     case 'assigned':
     case 'accepted':
     case 'preparing':
     case 'ready':
     case 'starting':
-      return { reason: delayOf(view, task) ?? `its node is starting it: ${said}`, help: [] };
+      return { reason: delayOf(view, task) ?? `its node is starting it: ${statusText}`, help: [] };
     case 'running':
       return placed(task, nodes);
     case 'complete':
@@ -317,7 +317,7 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
     case 'failed':
     case 'rejected':
       return {
-        reason: `${state}: ${said}`,
+        reason: `${state}: ${statusText}`,
         help: [
           task.finished === true
             ? `its restart policy allows no further attempt; correct the cause, then "swarmd service ${again} ${task.serviceAnnotations.name}"`
@@ -327,7 +327,7 @@ function reasonOf(view: StateView, task: Task, nodes: readonly NodeExplanation[]
     case 'shutdown':
     case 'remove':
     case 'orphaned':
-      return { reason: `ended: ${said}`, help: [] };
+      return { reason: `ended: ${statusText}`, help: [] };
     default:
       return assertNever(state);
   }
@@ -341,16 +341,17 @@ function delayOf(view: StateView, task: Task): string | null {
   return `waits for the restart delay, and for ${other} to stop`;
 }
 
-function waiting(task: Task, said: string, nodes: readonly NodeExplanation[]): Reason {
+function waiting(task: Task, statusText: string, nodes: readonly NodeExplanation[]): Reason {
   const reason = findCondition(task, 'Waiting')?.reason;
-  if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume') return { reason: said, help: [] };
-  const looked = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
-  if (looked.some((node) => node.refusals.length === 0))
+  if (reason === 'AwaitingPredecessor' || reason === 'AwaitingVolume')
+    return { reason: statusText, help: [] };
+  const considered = task.nodeId === '' ? nodes : nodes.filter((node) => node.nodeId === task.nodeId);
+  if (considered.some((node) => node.refusals.length === 0))
     return { reason: 'a node can take it; it will be scheduled shortly', help: [] };
-  if (looked.length === 0) return { reason: 'the cluster has no node for it', help: ['add a node'] };
+  if (considered.length === 0) return { reason: 'the cluster has no node for it', help: ['add a node'] };
   // The most useful advice is for nodes that fail only one filter.
   const lacksData = (node: NodeExplanation): number => Number(node.refusals[0]?.filter === 'volumes');
-  const first = looked.toSorted(
+  const first = considered.toSorted(
     (a, b) => a.refusals.length - b.refusals.length || lacksData(a) - lacksData(b),
   );
   const help = first.flatMap((node) =>
@@ -358,7 +359,7 @@ function waiting(task: Task, said: string, nodes: readonly NodeExplanation[]): R
       ? node.refusals.map((refusal) => `${node.hostname} ${refusal.reason}: ${refusal.help}`)
       : [],
   );
-  return { reason: said, help: help.slice(0, 3) };
+  return { reason: statusText, help: help.slice(0, 3) };
 }
 
 function placed(task: Task, nodes: readonly NodeExplanation[]): Reason {

@@ -37,7 +37,7 @@ export function forecastChange(
 ): ForecastOutcome {
   let outcome: ForecastOutcome | null = null;
   store.tentatively(context.nowMs, (apply) => {
-    const before = placesOf(store);
+    const before = placementsOf(store);
     const refusal = change.length === 0 ? null : apply(change);
     if (refusal !== null) {
       outcome = { kind: 'refused', refusal };
@@ -45,9 +45,9 @@ export function forecastChange(
     }
     const settled = settle(store, apply, {
       ...context,
-      isPlayed: (task) => task.desiredState !== 'complete',
+      isSimulated: (task) => task.desiredState !== 'complete',
     });
-    const after = placesOf(store);
+    const after = placementsOf(store);
     outcome = {
       kind: 'forecast',
       forecast: {
@@ -89,7 +89,7 @@ function quorumWithout(view: StateView, lost: ReadonlySet<NodeId>): Forecast['qu
   return { managers: managers.length, left, needed, lost: left < needed };
 }
 
-interface Place {
+interface Placement {
   readonly task: Task;
   readonly service: string;
   readonly name: string;
@@ -97,8 +97,8 @@ interface Place {
 }
 
 /** The newest active task of every slot, keyed by service and slot. */
-function placesOf(view: StateView): Map<string, Place> {
-  const places = new Map<string, Place>();
+function placementsOf(view: StateView): Map<string, Placement> {
+  const places = new Map<string, Placement>();
   for (const service of view.all('service')) {
     for (const slot of slotsOf(view, service)) {
       const task = slot.active.at(-1);
@@ -120,14 +120,14 @@ function hostnameOf(view: StateView, id: NodeId | ''): string {
   return id === '' ? '' : (view.get('node', id)?.description.hostname ?? id);
 }
 
-function isWaiting(place: Place): boolean {
+function isWaiting(place: Placement): boolean {
   return place.task.status.state === 'new' || place.task.status.state === 'pending';
 }
 
 function compare(
   view: StateView,
-  before: ReadonlyMap<string, Place>,
-  after: ReadonlyMap<string, Place>,
+  before: ReadonlyMap<string, Placement>,
+  after: ReadonlyMap<string, Placement>,
 ): ForecastMove[] {
   const moves: ForecastMove[] = [];
   for (const [key, place] of after) {
@@ -138,7 +138,7 @@ function compare(
   for (const [key, old] of before) {
     if (after.has(key)) continue;
     const { service, name, hostname } = old;
-    moves.push({ kind: 'remove', service, name, from: hostname, to: '', reason: whyGone(view, old) });
+    moves.push({ kind: 'remove', service, name, from: hostname, to: '', reason: removalReason(view, old) });
   }
   return moves.toSorted(
     (a, b) => compareText(a.service, b.service) || slotOf(a) - slotOf(b) || compareText(a.name, b.name),
@@ -153,7 +153,7 @@ function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-function moveOf(view: StateView, old: Place | undefined, place: Place): ForecastMove | null {
+function moveOf(view: StateView, old: Placement | undefined, place: Placement): ForecastMove | null {
   const { service, name, task } = place;
   const from = old?.hostname ?? '';
   if (isWaiting(place)) {
@@ -165,7 +165,7 @@ function moveOf(view: StateView, old: Place | undefined, place: Place): Forecast
   return { kind, service, name, from, to: place.hostname, reason: volumeWarnings(view, task).join('; ') };
 }
 
-function whyGone(view: StateView, old: Place): string {
+function removalReason(view: StateView, old: Placement): string {
   const task = view.get('task', old.task.id);
   return task?.finished === true ? 'its restart policy does not replace it' : '';
 }

@@ -13,11 +13,11 @@ import { earlier } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { forecastPlanners } from './planner-chain.ts';
 
-const TURNS_MAX = 2_000;
+const ITERATIONS_MAX = 2_000;
 /** Limit on tasks and nodes visited over all iterations, so that a forecast cannot stall the leader. */
 const VISITS_MAX = 300_000;
 /** Iterations that run however large the cluster is. */
-const TURNS_MIN = 6;
+const ITERATIONS_MIN = 6;
 /** How far a forecast advances time. */
 const HORIZON_MS = 60 * 60_000;
 
@@ -25,7 +25,7 @@ export interface SettleContext {
   readonly nowMs: number;
   readonly random: Random;
   /** Whether to simulate status reports for the task. */
-  isPlayed(task: Task): boolean;
+  isSimulated(task: Task): boolean;
 }
 
 /**
@@ -39,8 +39,8 @@ export function settle(
 ): boolean {
   let { nowMs } = context;
   let visits = 0;
-  for (let turn = 0; turn < TURNS_MAX; turn++) {
-    if (turn >= TURNS_MIN && visits > VISITS_MAX) return false;
+  for (let iteration = 0; iteration < ITERATIONS_MAX; iteration++) {
+    if (iteration >= ITERATIONS_MIN && visits > VISITS_MAX) return false;
     visits += view.count('task') + view.count('node');
     let wakeAt: number | null = null;
     let changed = false;
@@ -52,7 +52,7 @@ export function settle(
       changed = true;
     }
     const reports = [...view.all('task')].flatMap((task) =>
-      context.isPlayed(task) ? play(task, view, nowMs) : [],
+      context.isSimulated(task) ? simulateReport(task, view, nowMs) : [],
     );
     if (reports.length > 0) {
       if (apply(reports) !== null) return false;
@@ -66,7 +66,7 @@ export function settle(
 }
 
 /** The next status report that the task's worker would send, if any. */
-function play(task: Task, view: StateView, nowMs: number): Action[] {
+function simulateReport(task: Task, view: StateView, nowMs: number): Action[] {
   const { state } = task.status;
   if (task.nodeId === '' || isTerminalState(state)) return [];
   if (taskStateRank[state] < taskStateRank.assigned) return [];

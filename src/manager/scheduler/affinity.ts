@@ -37,7 +37,7 @@ export interface PreparedTerm {
   readonly placed: (info: NodeInfo) => boolean;
 }
 
-function isMeant(term: AffinityTerm, name: string, labels: Readonly<Record<string, string>>): boolean {
+function selects(term: AffinityTerm, name: string, labels: Readonly<Record<string, string>>): boolean {
   if (term.service !== undefined) return term.service === name;
   const [key = '', ...value] = (term.label ?? '').split('=');
   if (!Object.hasOwn(labels, key)) return false;
@@ -50,30 +50,30 @@ function isMeant(term: AffinityTerm, name: string, labels: Readonly<Record<strin
  */
 export function prepareTerms(
   task: Task,
-  around: SchedulingContext,
+  context: SchedulingContext,
   replaced?: ReadonlyMap<string, number>,
 ): readonly PreparedTerm[] {
   const own = task.spec.placement.affinities ?? [];
-  if (own.length === 0 && around.repellers.size === 0) return [];
+  if (own.length === 0 && context.repellers.size === 0) return [];
   const { name, labels } = task.serviceAnnotations;
   const prepared = own.map((term) => {
     const ids = new Set<ServiceId>();
-    for (const { id, spec } of around.services) if (isMeant(term, spec.name, spec.labels)) ids.add(id);
-    const isOwn = isMeant(term, name, labels);
+    for (const { id, spec } of context.services) if (selects(term, spec.name, spec.labels)) ids.add(id);
+    const isOwn = selects(term, name, labels);
     if (isOwn) ids.add(task.serviceId);
     return prepareTerm(
       term,
       ids,
       isOwn ? task.serviceId : null,
-      around,
+      context,
       term.required ? undefined : replaced,
     );
   });
-  for (const { id, spec } of around.repellers.values()) {
+  for (const { id, spec } of context.repellers.values()) {
     if (id === task.serviceId) continue;
     for (const term of spec.task.placement.affinities ?? []) {
-      if (term.kind !== 'anti-affinity' || !term.required || !isMeant(term, name, labels)) continue;
-      prepared.push(prepareTerm(term, new Set([id]), null, around));
+      if (term.kind !== 'anti-affinity' || !term.required || !selects(term, name, labels)) continue;
+      prepared.push(prepareTerm(term, new Set([id]), null, context));
     }
   }
   return prepared;
@@ -83,29 +83,29 @@ function prepareTerm(
   term: AffinityTerm,
   ids: ReadonlySet<ServiceId>,
   own: ServiceId | null,
-  around: SchedulingContext,
+  context: SchedulingContext,
   replaced?: ReadonlyMap<string, number>,
 ): PreparedTerm {
   const { topology } = term;
-  const placeOf = (info: NodeInfo): string =>
+  const domainOf = (info: NodeInfo): string =>
     topology === undefined ? info.node.id : spreadValue(topology, info.node);
   const hasTasks = (info: NodeInfo, id: ServiceId): boolean =>
     tasksOf(info, id) > (id === own ? (replaced?.get(info.node.id) ?? 0) : 0);
-  const taken = [...ids].flatMap((id) => [...around.nodesOf(id)].filter((info) => hasTasks(info, id)));
-  const places = new Set(taken.map(placeOf));
+  const taken = [...ids].flatMap((id) => [...context.nodesOf(id)].filter((info) => hasTasks(info, id)));
+  const domains = new Set(taken.map(domainOf));
   return {
     term,
     isOwn: own !== null,
     singledOut: topology === undefined ? taken : [],
     holds: (info) => {
-      if (term.kind === 'anti-affinity') return !places.has(placeOf(info));
+      if (term.kind === 'anti-affinity') return !domains.has(domainOf(info));
       // The first task of a service with an affinity to itself may go anywhere.
-      return places.has(placeOf(info)) || (own !== null && places.size === 0);
+      return domains.has(domainOf(info)) || (own !== null && domains.size === 0);
     },
     placed: (info) => {
-      if (own === null || places.has(placeOf(info))) return false;
-      places.add(placeOf(info));
-      return topology !== undefined || (term.kind === 'affinity' && places.size === 1);
+      if (own === null || domains.has(domainOf(info))) return false;
+      domains.add(domainOf(info));
+      return topology !== undefined || (term.kind === 'affinity' && domains.size === 1);
     },
   };
 }

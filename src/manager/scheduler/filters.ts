@@ -2,7 +2,7 @@
  * The filters that a node must pass to receive a task.
  *
  * Filters run in the order of {@link filters}; an explanation counts each node under the first one it fails. The
- * filters that Docker Swarm also has keep its order and its messages.
+ * filters that Docker Swarm also has keep its messages.
  */
 import { type Constraint, constraintsHold, parseConstraints } from '../../model/placement/constraint.ts';
 import { engineRequirements, unmetRequirement } from '../../model/placement/engine-requirements.ts';
@@ -221,7 +221,7 @@ export function constraintsOf(texts: readonly string[]): readonly Constraint[] {
 export interface Pipeline {
   accepts(info: NodeInfo): boolean;
   /** Given a node that is not singled out: whether all such nodes of its class are rejected. */
-  refusesClass(info: NodeInfo): boolean;
+  rejectsClass(info: NodeInfo): boolean;
   /** Counts the preferred constraints and affinities that a node does not meet. Null if the task has none. */
   readonly unmet: ((info: NodeInfo) => number) | null;
   /** The affinity terms. If there are any, placing one task can change where others may go. */
@@ -231,17 +231,17 @@ export interface Pipeline {
   /** Explains why no node accepts the task: `no suitable node (...)`, most frequent reason first. */
   explain(nodes: Iterable<NodeInfo>): string;
   /** The filters the node does not pass, in order. */
-  refusals(info: NodeInfo): readonly Filter[];
+  failedFilters(info: NodeInfo): readonly Filter[];
 }
 
 /** Prepares the filters for a task, or a group of tasks with the same spec. For `replaced` see {@link prepareTerms}. */
 export function preparePipeline(
   task: Task,
-  around: SchedulingContext,
+  context: SchedulingContext,
   replaced?: ReadonlyMap<string, number>,
   holders?: ReadonlySet<NodeInfo>,
 ): Pipeline {
-  const terms = prepareTerms(task, around, replaced);
+  const terms = prepareTerms(task, context, replaced);
   const own = terms.filter((term) => term.isOwn);
   const active: ActiveFilter[] = [];
   for (const filter of filters) {
@@ -254,12 +254,12 @@ export function preparePipeline(
       for (const check of checks) if (!check(info)) return false;
       return true;
     },
-    refusesClass: (info) =>
+    rejectsClass: (info) =>
       active.some(({ filter, check }) => classFilters.has(filter) && !check(info)) ||
       constraintsOf(task.spec.placement.constraints).some(
         (one) => !one.isOfIdentity && !one.holds(info.node),
       ),
-    unmet: prepareWishes(task, terms),
+    unmet: preparePreferences(task, terms),
     terms,
     placed: (info) => {
       let changed = false;
@@ -267,24 +267,24 @@ export function preparePipeline(
       return changed;
     },
     explain: (nodes) => explainNodes(active, nodes, task),
-    refusals: (info) => active.flatMap(({ filter, check }) => (check(info) ? [] : [filter])),
+    failedFilters: (info) => active.flatMap(({ filter, check }) => (check(info) ? [] : [filter])),
   };
 }
 
-function prepareWishes(task: Task, terms: readonly PreparedTerm[]): Pipeline['unmet'] {
+function preparePreferences(task: Task, terms: readonly PreparedTerm[]): Pipeline['unmet'] {
   const { preferredConstraints = [] } = task.spec.placement;
   if (terms.length + preferredConstraints.length === 0) return null;
   const preferred = terms.filter(({ term }) => !term.required);
-  const wishes = [
+  const preferences = [
     ...preferred.map((term) => term.holds),
     ...constraintsOf(preferredConstraints).map(
       (constraint) => (info: NodeInfo) => constraint.holds(info.node),
     ),
   ];
-  if (wishes.length === 0) return null;
+  if (preferences.length === 0) return null;
   return (info) => {
     let unmet = 0;
-    for (const wish of wishes) if (!wish(info)) unmet++;
+    for (const isMet of preferences) if (!isMet(info)) unmet++;
     return unmet;
   };
 }

@@ -26,7 +26,7 @@ export interface NodeInfo {
   /** The equivalence class: equal for nodes that differ only in name, address, size and tasks. */
   className: string;
   /** Dirty flag: the node changed and the sorted indexes have not been updated yet. */
-  isTouched: boolean;
+  isDirty: boolean;
   node: ClusterNode;
   /** Whether the node is ready and active, and so accepts new tasks. */
   takesTasks: boolean;
@@ -54,7 +54,7 @@ export function hostPortKeys(task: Pick<Task, 'endpointPorts'>): readonly string
     .map((port) => `${port.protocol}/${port.publishedPort}`);
 }
 
-function isOpen(node: ClusterNode): boolean {
+function isSchedulable(node: ClusterNode): boolean {
   return node.status.state === 'ready' && node.spec.availability === 'active';
 }
 
@@ -108,9 +108,9 @@ export function newNodeInfo(node: ClusterNode): NodeInfo {
   return {
     idPrefix: prefixOf(node.id),
     className: classNameOf(node),
-    isTouched: false,
+    isDirty: false,
     node,
-    takesTasks: isOpen(node),
+    takesTasks: isSchedulable(node),
     activeTasks: 0,
     activeByService: new Map(),
     available: offeredResources(node),
@@ -121,16 +121,16 @@ export function newNodeInfo(node: ClusterNode): NodeInfo {
 }
 
 /** Updates `info` to a new version of the node. `tasks` are those that hold resources on it. */
-export function renewNode(info: NodeInfo, node: ClusterNode, tasks: Iterable<Task>): void {
+export function updateNodeInfo(info: NodeInfo, node: ClusterNode, tasks: Iterable<Task>): void {
   info.node = node;
   info.className = classNameOf(node);
-  info.takesTasks = isOpen(node);
+  info.takesTasks = isSchedulable(node);
   info.available = offeredResources(node);
   for (const task of tasks) takeClaim(info.available, resourceClaim(task));
 }
 
 /** Whether the task counts as load: its desired state is not `shutdown` or `remove`. */
-export function isWanted(task: Task): boolean {
+export function countsAsLoad(task: Task): boolean {
   return task.desiredState !== 'shutdown' && task.desiredState !== 'remove';
 }
 
@@ -148,7 +148,7 @@ export function countTask(info: NodeInfo, task: Task, by: 1 | -1): void {
   takeClaim(info.available, resourceClaim(task), by);
   if (task.endpointPorts.length > 0) for (const key of hostPortKeys(task)) tally(info.hostPorts, key, by);
   if (task.genericNames !== undefined) countNames(info, task.genericNames, by);
-  if (!isWanted(task)) return;
+  if (!countsAsLoad(task)) return;
   info.activeTasks += by;
   tally(info.activeByService, task.serviceId, by);
 }
@@ -171,9 +171,9 @@ export function recentFailures(info: NodeInfo, version: string, nowMs: number): 
 /** Picks the first free names for the task's generic resources, if the node names them. */
 export function chooseNames(info: NodeInfo, task: Task): NonNullable<Task['genericNames']> | undefined {
   const names = info.node.description.resources.genericNames;
-  const wanted = task.spec.resources.reservations?.generic;
-  if (names === undefined || wanted === undefined) return undefined;
-  const chosen = Object.entries(wanted).flatMap(([kind, amount]) => {
+  const requested = task.spec.resources.reservations?.generic;
+  if (names === undefined || requested === undefined) return undefined;
+  const chosen = Object.entries(requested).flatMap(([kind, amount]) => {
     const free = (names[kind] ?? []).filter((name) => !info.namesTaken.has(`${kind}/${name}`));
     return free.length === 0 ? [] : [[kind, free.slice(0, amount)] as const];
   });

@@ -19,7 +19,7 @@ interface Entry {
   className: string;
   first: number;
   second: number;
-  isTouched: boolean;
+  isDirty: boolean;
   /** Null while the node is not in the index. */
   block: Block | null;
 }
@@ -36,7 +36,7 @@ function compare(a: Entry, b: Entry): number {
 }
 
 /** Binary search for the insertion index of `entry`. */
-function placeAmong(entries: readonly Entry[], entry: Entry): number {
+function insertionIndex(entries: readonly Entry[], entry: Entry): number {
   let low = 0;
   let high = entries.length;
   while (low < high) {
@@ -90,12 +90,12 @@ class BlockList implements OrderedNodes {
   }
 
   add(entry: Entry): void {
-    const at = placeAmong(this.#bounds, entry);
+    const at = insertionIndex(this.#bounds, entry);
     const block = this.#blocks[at] as Block;
     const { entries } = block;
     // Fast path: nodes that were used in order are reinserted in order.
     if (compare(entries.at(-1) as Entry, entry) < 0) entries.push(entry);
-    else entries.splice(placeAmong(entries, entry), 0, entry);
+    else entries.splice(insertionIndex(entries, entry), 0, entry);
     entry.block = block;
     block.room = null;
     if (entries.length <= BLOCK_NODES_MAX) return;
@@ -124,46 +124,46 @@ export class NodeOrder {
   /**
    * Dirty entries. Sorting them lazily saves work, because a plan's placements are rolled back and then applied again.
    */
-  #touched: Entry[] = [];
+  #dirty: Entry[] = [];
 
   constructor(nodes: Iterable<NodeInfo>, strategy: PlacementStrategy, classOf: (info: NodeInfo) => string) {
     this.#strategy = strategy;
     this.#classOf = classOf;
-    for (const info of nodes) this.touch(info);
+    for (const info of nodes) this.markDirty(info);
   }
 
   /** Marks a node as new or changed. */
-  touch(info: NodeInfo): void {
+  markDirty(info: NodeInfo): void {
     let entry = this.#entries.get(info);
     if (entry === undefined) {
-      entry = { info, className: '', first: 0, second: 0, isTouched: false, block: null };
+      entry = { info, className: '', first: 0, second: 0, isDirty: false, block: null };
       this.#entries.set(info, entry);
     }
-    if (!entry.isTouched) this.#touched.push(entry);
-    entry.isTouched = true;
+    if (!entry.isDirty) this.#dirty.push(entry);
+    entry.isDirty = true;
   }
 
   /** Removes a node that left the cluster. */
   forget(info: NodeInfo): void {
-    this.#catchUp();
+    this.#flush();
     this.#unlist(this.#entries.get(info) as Entry);
     this.#entries.delete(info);
   }
 
   /** The non-empty classes, by name. Invalidates iterators from earlier calls. */
   classes(): ReadonlyMap<string, OrderedNodes> {
-    this.#catchUp();
+    this.#flush();
     return this.#classes;
   }
 
-  #catchUp(): void {
-    for (const entry of this.#touched) this.#renew(entry);
-    this.#touched = [];
+  #flush(): void {
+    for (const entry of this.#dirty) this.#reinsert(entry);
+    this.#dirty = [];
   }
 
-  #renew(entry: Entry): void {
+  #reinsert(entry: Entry): void {
     const { info, block } = entry;
-    entry.isTouched = false;
+    entry.isDirty = false;
     if (!info.takesTasks) return this.#unlist(entry);
     const className = this.#classOf(info);
     const first = reservationScore(info, this.#strategy);

@@ -152,7 +152,7 @@ function insert<T>(heap: T[], item: T, order: Order<T>): void {
 }
 
 /** Builds the tree. Only accepted nodes become candidates, and branches without candidates are pruned. */
-function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: RankedGroup): Branch {
+function buildTree(nodes: readonly NodeInfo[], keys: readonly string[], group: RankedGroup): Branch {
   let tasks = 0;
   const [key, ...rest] = keys;
   if (key === undefined) {
@@ -166,7 +166,7 @@ function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: Ranked
   }
   const children: Branch[] = [];
   for (const part of Map.groupBy(nodes, (info) => spreadValue(key, info.node)).values()) {
-    const branch = grow(part, rest, group);
+    const branch = buildTree(part, rest, group);
     tasks += branch.tasks;
     if (branch.best !== null) children.push(branch);
   }
@@ -175,7 +175,7 @@ function grow(nodes: readonly NodeInfo[], keys: readonly string[], group: Ranked
 }
 
 /** Updates the path to the best node after a task was placed on it. `next` is added to that node's leaf. */
-function renew(branch: Branch, fits: boolean, next: NodeInfo | undefined, group: RankedGroup): void {
+function updatePath(branch: Branch, fits: boolean, next: NodeInfo | undefined, group: RankedGroup): void {
   branch.tasks++;
   const { children, candidates } = branch;
   if (children === null) {
@@ -188,7 +188,7 @@ function renew(branch: Branch, fits: boolean, next: NodeInfo | undefined, group:
     return;
   }
   const child = children[0] as Branch;
-  renew(child, fits, next, group);
+  updatePath(child, fits, next, group);
   if (child.best === null) removeTop(children, compareBranches);
   else siftDown(children, 0, compareBranches);
   branch.best = children[0]?.best ?? null;
@@ -197,13 +197,13 @@ function renew(branch: Branch, fits: boolean, next: NodeInfo | undefined, group:
 /** Ranks a shortlist that is extended on demand. `list` is called again after `othersChanged`. */
 export function rankSome(list: () => Shortlist, group: RankedGroup): Ranking {
   let shortlist = list();
-  let root = grow(shortlist.nodes, group.keys, group);
+  let root = buildTree(shortlist.nodes, group.keys, group);
   return {
     best: () => root.best?.info ?? null,
-    placed: (fits) => renew(root, fits, shortlist.successor((root.best as Candidate).info), group),
+    placed: (fits) => updatePath(root, fits, shortlist.successor((root.best as Candidate).info), group),
     othersChanged: () => {
       shortlist = list();
-      root = grow(shortlist.nodes, group.keys, group);
+      root = buildTree(shortlist.nodes, group.keys, group);
     },
   };
 }

@@ -10,7 +10,7 @@ import type { Task } from '../../model/objects.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { preparePipeline } from './filters.ts';
-import { isWanted } from './node-info.ts';
+import { countsAsLoad } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
 import { volumeBinding } from './volume-affinity.ts';
 
@@ -25,11 +25,11 @@ export function replacedTasks(
   if (service?.spec.mode.kind !== 'replicated') return counts;
   const isUpdating = service.updateStatus !== undefined && service.updateStatus.completedAt === undefined;
   if (!isUpdating && service.spec.update.order !== 'start-first') return counts;
-  const wanted = [...view.tasksOfService(serviceId)].filter(isWanted);
+  const active = [...view.tasksOfService(serviceId)].filter(countsAsLoad);
   const renewed = new Set(
-    wanted.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
+    active.filter(({ specVersion }) => specVersion === service.specVersion).map(({ slot }) => slot),
   );
-  for (const task of wanted) {
+  for (const task of active) {
     const isOld = task.specVersion !== service.specVersion && renewed.has(task.slot);
     const isDrained = view.get('node', task.nodeId)?.spec.availability === 'drain';
     if ((isOld || isDrained) && holdsPlace(task) && task.id !== without) tally(counts, task.nodeId, 1);

@@ -110,15 +110,15 @@ function notesOf(draft: Draft): readonly PlanNote[] {
 function planGroups(draft: Draft, pending: Iterable<Task>): void {
   const { preassigned, free } = groupTasks(draft.view, pending);
   for (const [key, tasks] of preassigned) placePreassigned(draft, key, tasks);
-  const refusedBefore = new Map(draft.usage.refusals);
-  draft.usage.refusals.clear();
+  const previous = new Map(draft.usage.unschedulable);
+  draft.usage.unschedulable.clear();
   for (const [key, tasks] of free) {
-    const refusal = refusedBefore.get(key);
+    const cached = previous.get(key);
     // If nothing happened that could free capacity, the cached result still holds.
-    const isSame = refusal?.at === draft.usage.changes && tasks.every((task) => task.status.error !== '');
-    if (refusal !== undefined && isSame && (refusal.refreshAt ?? Infinity) > draft.nowMs) {
-      draft.usage.refusals.set(key, refusal);
-      draft.wakeAt = earlier(draft.wakeAt, refusal.refreshAt);
+    const isSame = cached?.at === draft.usage.changes && tasks.every((task) => task.status.error !== '');
+    if (cached !== undefined && isSame && (cached.refreshAt ?? Infinity) > draft.nowMs) {
+      draft.usage.unschedulable.set(key, cached);
+      draft.wakeAt = earlier(draft.wakeAt, cached.refreshAt);
     } else placeGroup(draft, key, tasks);
   }
   for (const group of draft.unplaced) explainGroup(draft, group);
@@ -184,7 +184,7 @@ function placeGroup(draft: Draft, key: string, group: readonly Task[]): void {
   draft.replaced.set(first.serviceId, replaced);
   const binding = volumeBinding(draft.view, first, draft.context);
   const waiting = new Set(awaitingPlaces(draft, group, replaced, binding));
-  for (const task of waiting) tellAwaited(draft, task, AWAITS_PLACE_MESSAGE);
+  for (const task of waiting) setWaitingMessage(draft, task, AWAITS_PLACE_MESSAGE);
   const tasks = waiting.size === 0 ? group : group.filter((task) => !waiting.has(task));
   if (tasks.length === 0) return;
   const pipeline = preparePipeline(first, draft.usage, replaced, binding?.nodes);
@@ -233,7 +233,7 @@ function recordVolumes(draft: Draft, task: Task, info: NodeInfo): void {
 function awaitsVolume(draft: Draft, task: Task, info: NodeInfo): boolean {
   const awaited = task.desiredState === 'ready' ? task.delayedStart?.afterTask : undefined;
   const old = stoppingUser(draft.view, task, info, awaited);
-  if (old !== undefined) tellAwaited(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);
+  if (old !== undefined) setWaitingMessage(draft, task, `${AWAITS_VOLUME_MESSAGE}: task ${old.id}`);
   return old !== undefined;
 }
 
@@ -276,7 +276,7 @@ function awaitingPlaces(
   return blocked.filter(({ home }) => chosen.has(home)).map(({ task }) => task);
 }
 
-function tellAwaited(draft: Draft, { id, meta, status }: Task, message: string): void {
+function setWaitingMessage(draft: Draft, { id, meta, status }: Task, message: string): void {
   if (status.message === message) return;
   const patch = { status: { ...status, at: draft.nowMs, message, error: '' } };
   draft.actions.push({ kind: 'patch-task', id, expect: meta.version, patch });
@@ -335,7 +335,7 @@ function explainGroup(draft: Draft, { key, tasks, pipeline, node, binding }: Unp
   draft.wakeAt = earlier(draft.wakeAt, refreshAt);
   // Cache only if this plan assigned nothing: if the plan is lost, the capacity it took is free again.
   if (node === null && pipeline.terms.length === 0 && draft.assigned === 0)
-    draft.usage.refusals.set(key, { at: draft.usage.changes, refreshAt });
+    draft.usage.unschedulable.set(key, { at: draft.usage.changes, refreshAt });
 }
 
 /** Writes the reason to the task's status. If the write is rate-limited, returns when to retry. */

@@ -30,7 +30,7 @@ export function rankFor(
   for (const { pinnedTo } of constraintsOf(constraints)) {
     if (pinnedTo === null) continue;
     // The service's other nodes are included because they count towards the spread.
-    const named = pinnedTo.flatMap((name) => usage.nodesCalled(name));
+    const named = pinnedTo.flatMap((name) => usage.nodesNamed(name));
     return rankAll([...new Set([...named, ...usage.nodesOf(task.serviceId)])], group);
   }
   const prefersByName = constraintsOf(preferredConstraints).some(({ isOfIdentity }) => isOfIdentity);
@@ -69,7 +69,7 @@ function shortlist(
         behind.set(info, queue);
         return info;
       }
-      if (isByClass && pipeline.refusesClass(info)) break;
+      if (isByClass && pipeline.rejectsClass(info)) break;
     }
     return undefined;
   };

@@ -14,9 +14,9 @@ import type { Follower, StateView } from '../state/view.ts';
 import {
   compareIds,
   countTask,
-  isWanted,
+  countsAsLoad,
   newNodeInfo,
-  renewNode,
+  updateNodeInfo,
   versionKey,
   type NodeInfo,
 } from './node-info.ts';
@@ -30,13 +30,13 @@ export function holdsPlace(task: Task | null): task is Task {
 }
 
 /** Whether a change leaves the task's usage the same, as a status report does. */
-function takesSame(before: Task, after: Task): boolean {
+function hasSameUsage(before: Task, after: Task): boolean {
   return (
     before.nodeId === after.nodeId &&
     before.spec === after.spec &&
     before.genericResources === after.genericResources &&
     before.endpointPorts === after.endpointPorts &&
-    isWanted(before) === isWanted(after)
+    countsAsLoad(before) === countsAsLoad(after)
   );
 }
 
@@ -48,7 +48,7 @@ function namesOf({ node }: NodeInfo): readonly string[] {
   return [node.id.toLowerCase(), node.description.hostname.toLowerCase()];
 }
 
-function keepsOthersAway(service: Service | null): boolean {
+function hasRequiredAntiAffinity(service: Service | null): boolean {
   return (
     service?.spec.task.placement.affinities?.some((term) => term.kind === 'anti-affinity' && term.required) ??
     false
@@ -56,14 +56,14 @@ function keepsOthersAway(service: Service | null): boolean {
 }
 
 /** The cached result for a group of unschedulable tasks. */
-export interface Refusal {
+export interface UnschedulableResult {
   /** The value of `ClusterUsage.changes` for which the result holds. */
   readonly at: number;
   /** When the node counts in the tasks' statuses may be refreshed; null if they are current. */
   readonly refreshAt: number | null;
 }
 
-interface Trial {
+interface TentativeChange {
   readonly info: NodeInfo;
   readonly task: Task;
   readonly by: 1 | -1;
@@ -74,21 +74,21 @@ export class ClusterUsage implements Follower {
   /** Services with a required anti-affinity. */
   readonly repellers = new Map<ServiceId, Service>();
   /** Cached results for unschedulable groups, by {@link versionKey}. */
-  readonly refusals = new Map<string, Refusal>();
+  readonly unschedulable = new Map<string, UnschedulableResult>();
   readonly #view: StateView;
   readonly #byId = new Map<string, NodeInfo>();
   /** By id and by host name, in lower case. */
   readonly #byName = new Map<string, Set<NodeInfo>>();
   /** Dirty nodes, passed to the sorted indexes when one is next requested. */
-  #touched: NodeInfo[] = [];
+  #dirty: NodeInfo[] = [];
   /** Cache; null after a node was added or removed. */
   #nodes: NodeInfo[] | null = null;
   /** The sorted indexes created so far, by the arguments of {@link ClusterUsage.classes}. */
   readonly #orders: { strategy: PlacementStrategy; isByClass: boolean; order: NodeOrder }[] = [];
   /** The nodes on which the current attempts have placed tasks. */
-  readonly #triedNodes = new Map<ServiceId, NodeInfo[]>();
+  readonly #tentativeNodes = new Map<ServiceId, NodeInfo[]>();
   #changes = 0;
-  #tried: Trial[] | null = null;
+  #tentative: TentativeChange[] | null = null;
 
   constructor(view: StateView) {
     this.#view = view;
@@ -122,13 +122,13 @@ export class ClusterUsage implements Follower {
   }
 
   /** Nodes with this id or host name, given in lower case. */
-  nodesCalled(name: string): readonly NodeInfo[] {
+  nodesNamed(name: string): readonly NodeInfo[] {
     return [...(this.#byName.get(name) ?? [])];
   }
 
   /** Nodes that have or had tasks of the service, including tentative ones. */
   nodesOf(serviceId: ServiceId): Set<NodeInfo> {
-    const nodes = new Set(this.#triedNodes.get(serviceId));
+    const nodes = new Set(this.#tentativeNodes.get(serviceId));
     for (const { nodeId } of this.#view.tasksOfService(serviceId)) {
       const info = nodeId === '' ? undefined : this.#byId.get(nodeId);
       if (info !== undefined) nodes.add(info);
@@ -138,7 +138,7 @@ export class ClusterUsage implements Follower {
 
   /** The nodes sorted for a strategy, by class or as a single class. The index is maintained from its first use on. */
   classes(strategy: PlacementStrategy, isByClass: boolean): ReadonlyMap<string, OrderedNodes> {
-    this.#tellOrders();
+    this.#flushDirty();
     const kept = this.#orders.find((one) => one.strategy === strategy && one.isByClass === isByClass);
     if (kept !== undefined) return kept.order.classes();
     const order = new NodeOrder(this.nodes, strategy, (info) => (isByClass ? info.className : ''));
@@ -148,23 +148,23 @@ export class ClusterUsage implements Follower {
 
   /** Runs `run`, which may call `place` and `displace`, then rolls those back. */
   attempt<T>(run: () => T): T {
-    const before = this.#tried;
-    const tried: Trial[] = [];
-    this.#tried = tried;
+    const before = this.#tentative;
+    const tried: TentativeChange[] = [];
+    this.#tentative = tried;
     try {
       return run();
     } finally {
       for (const one of tried.reverse()) this.#count(one.info, one.task, one.by === 1 ? -1 : 1);
-      this.#tried = before;
-      if (before === null) this.#triedNodes.clear();
+      this.#tentative = before;
+      if (before === null) this.#tentativeNodes.clear();
     }
   }
 
   /** Adds a task to a node until the enclosing `attempt` ends. */
   place(info: NodeInfo, task: Task): void {
     this.#try(info, task, 1);
-    const nodes = this.#triedNodes.get(task.serviceId);
-    if (nodes === undefined) this.#triedNodes.set(task.serviceId, [info]);
+    const nodes = this.#tentativeNodes.get(task.serviceId);
+    if (nodes === undefined) this.#tentativeNodes.set(task.serviceId, [info]);
     else nodes.push(info);
   }
 
@@ -174,7 +174,7 @@ export class ClusterUsage implements Follower {
   }
 
   #try(info: NodeInfo, task: Task, by: 1 | -1): void {
-    assertDefined(this.#tried, 'tentative placement outside an attempt').push({ info, task, by });
+    assertDefined(this.#tentative, 'tentative placement outside an attempt').push({ info, task, by });
     this.#count(info, task, by);
   }
 
@@ -191,7 +191,7 @@ export class ClusterUsage implements Follower {
         break;
       case 'volume':
         // A task whose data moved or was abandoned may now be schedulable.
-        if (change.before !== null) this.refusals.clear();
+        if (change.before !== null) this.unschedulable.clear();
         break;
       default:
     }
@@ -200,7 +200,7 @@ export class ClusterUsage implements Follower {
   #taskChanged(before: Task | null, after: Task | null): void {
     const held = holdsPlace(before);
     const holds = holdsPlace(after);
-    if (!(held && holds && takesSame(before, after))) {
+    if (!(held && holds && hasSameUsage(before, after))) {
       if (held) this.#leave(before);
       const info = holds ? this.#byId.get(after.nodeId) : undefined;
       if (info !== undefined) this.#count(info, after as Task, 1);
@@ -236,7 +236,7 @@ export class ClusterUsage implements Follower {
     this.#changes++;
     if (after === null) {
       const gone = assertDefined(this.#byId.get(before?.id ?? ''), 'a removed node was known');
-      this.#tellOrders();
+      this.#flushDirty();
       for (const { order } of this.#orders) order.forget(gone);
       this.#unname(gone);
       this.#byId.delete(gone.node.id);
@@ -254,9 +254,9 @@ export class ClusterUsage implements Follower {
       return;
     }
     this.#unname(known);
-    renewNode(known, after, this.#holders(after));
+    updateNodeInfo(known, after, this.#holders(after));
     this.#name(known);
-    this.#touch(known);
+    this.#markDirty(known);
   }
 
   #add(node: ClusterNode): NodeInfo {
@@ -264,7 +264,7 @@ export class ClusterUsage implements Follower {
     this.#byId.set(node.id, info);
     this.#nodes = null;
     this.#name(info);
-    this.#touch(info);
+    this.#markDirty(info);
     return info;
   }
 
@@ -285,30 +285,30 @@ export class ClusterUsage implements Follower {
   }
 
   #serviceChanged(before: Service | null, after: Service | null): void {
-    if (keepsOthersAway(before)) {
+    if (hasRequiredAntiAffinity(before)) {
       this.repellers.delete((before as Service).id);
       // Tasks that it excluded may now be schedulable.
-      this.refusals.clear();
+      this.unschedulable.clear();
     }
-    if (after !== null && keepsOthersAway(after)) this.repellers.set(after.id, after);
+    if (after !== null && hasRequiredAntiAffinity(after)) this.repellers.set(after.id, after);
   }
 
   #count(info: NodeInfo, task: Task, by: 1 | -1): void {
     countTask(info, task, by);
-    this.#touch(info);
+    this.#markDirty(info);
   }
 
-  #touch(info: NodeInfo): void {
-    if (!info.isTouched) this.#touched.push(info);
-    info.isTouched = true;
+  #markDirty(info: NodeInfo): void {
+    if (!info.isDirty) this.#dirty.push(info);
+    info.isDirty = true;
   }
 
-  #tellOrders(): void {
-    for (const info of this.#touched) {
-      info.isTouched = false;
-      for (const { order } of this.#orders) order.touch(info);
+  #flushDirty(): void {
+    for (const info of this.#dirty) {
+      info.isDirty = false;
+      for (const { order } of this.#orders) order.markDirty(info);
     }
-    this.#touched = [];
+    this.#dirty = [];
   }
 }
 

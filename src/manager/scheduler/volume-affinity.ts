@@ -18,7 +18,7 @@ import { isTerminalState } from '../../model/task-state.ts';
 import type { PlanContext } from '../state/planner.ts';
 import type { StateView } from '../state/view.ts';
 import { constraintsOf, preparePipeline } from './filters.ts';
-import { isWanted, type NodeInfo, tasksOf } from './node-info.ts';
+import { countsAsLoad, type NodeInfo, tasksOf } from './node-info.ts';
 import { clusterUsage, holdsPlace } from './usage.ts';
 import { currentHolder, volumeIndex } from './volume-index.ts';
 
@@ -164,7 +164,7 @@ function bindToOtherServices(search: Search, mayWait: boolean): VolumeBinding | 
 /** The node on which a record's task is about to start without its data. */
 function destinationOf(view: StateView, { displaced }: VolumeLocation): NodeInfo | undefined {
   const task = view.get('task', displaced?.taskId ?? '') ?? null;
-  return holdsPlace(task) && isWanted(task) ? view.derived(clusterUsage).get(task.nodeId) : undefined;
+  return holdsPlace(task) && countsAsLoad(task) ? view.derived(clusterUsage).get(task.nodeId) : undefined;
 }
 
 /**
@@ -227,7 +227,7 @@ function deadline({ meta }: Task, { nowMs, steadySinceMs = -Infinity }: Time): n
 export function stoppingUser(view: StateView, task: Task, info: NodeInfo, except = ''): Task | undefined {
   if (localVolumes(task).length === 0) return undefined;
   for (const old of view.tasksOfNode(info.node.id)) {
-    if (old.slot !== task.slot || old.id === except || isWanted(old) || !holdsPlace(old)) continue;
+    if (old.slot !== task.slot || old.id === except || countsAsLoad(old) || !holdsPlace(old)) continue;
     // By name: a service may be created again while its former tasks are stopping.
     if (old.serviceAnnotations.name === task.serviceAnnotations.name && sharesLocalVolume(task, old))
       return old;

@@ -157,7 +157,7 @@ function recordStart(view: StateView, volume: LocalVolume, task: Task): Action |
 export interface VolumeRemoval {
   readonly actions: readonly Action[];
   /** Records of the data that the cluster abandons. */
-  readonly givenUp: readonly VolumeLocation[];
+  readonly abandoned: readonly VolumeLocation[];
 }
 
 /** Transfers the node's records to its machine if that has rejoined, and abandons the rest. */
@@ -181,5 +181,5 @@ export function removeNodeVolumes(view: StateView, node: ClusterNode): VolumeRem
       write(view.get('volume', id), { ...rest, id, name, removedFrom: node.description.hostname }),
     );
   }
-  return { actions, givenUp };
+  return { actions, abandoned: givenUp };
 }

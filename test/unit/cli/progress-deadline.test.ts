@@ -150,30 +150,30 @@ describe('patience', () => {
     const service = await web();
     for (let i = 0; i < SLOT_FAILURES_MAX; i++) fail(cli, service);
     const patience = new ProgressDeadline(cli.api.tasks);
-    assert.equal(patience.lostBecause(service, cli.api.tasks, 0, 0), null);
+    assert.equal(patience.check(service, cli.api.tasks, 0, 0), null);
     const updating: ServiceView = {
       ...service,
       updateStatus: { state: 'updating', startedAt: 0, message: '' },
     };
     for (let i = 0; i < SLOT_FAILURES_MAX; i++) fail(cli, service);
-    assert.equal(patience.lostBecause(updating, cli.api.tasks, 0, 0), null);
-    assert.equal(patience.lostBecause(service, cli.api.tasks, 0, 0), null);
+    assert.equal(patience.check(updating, cli.api.tasks, 0, 0), null);
+    assert.equal(patience.check(service, cli.api.tasks, 0, 0), null);
     fail(cli, service);
-    assert.match(patience.lostBecause(service, cli.api.tasks, 0, 0)?.message ?? '', /in a row/);
+    assert.match(patience.check(service, cli.api.tasks, 0, 0)?.message ?? '', /in a row/);
   });
 
   it('begins anew when another task came up, and is longer for one that was started', async () => {
     const service = await web();
     const task = cli.api.addTask(service, { status: status('pending', 'no suitable node') });
     const patience = new ProgressDeadline([task]);
-    assert.equal(patience.lostBecause(service, [task], 0, 0), null);
-    assert.equal(patience.lostBecause(service, [task], 1, UNSCHEDULABLE_MS), null);
-    assert.equal(patience.lostBecause(service, [task], 1, 2 * UNSCHEDULABLE_MS)?.message, 'no suitable node');
+    assert.equal(patience.check(service, [task], 0, 0), null);
+    assert.equal(patience.check(service, [task], 1, UNSCHEDULABLE_MS), null);
+    assert.equal(patience.check(service, [task], 1, 2 * UNSCHEDULABLE_MS)?.message, 'no suitable node');
     const started = { ...task, status: status('starting', 'not ready') };
     const longer = new ProgressDeadline([started]);
-    longer.lostBecause(service, [started], 0, 0);
-    assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS - 1), null);
-    assert.equal(longer.lostBecause(service, [started], 0, NOT_READY_MS)?.message, 'not ready');
+    longer.check(service, [started], 0, 0);
+    assert.equal(longer.check(service, [started], 0, NOT_READY_MS - 1), null);
+    assert.equal(longer.check(service, [started], 0, NOT_READY_MS)?.message, 'not ready');
   });
 
   it('lasts while tasks of the job are at work', async () => {
@@ -184,7 +184,7 @@ describe('patience', () => {
     });
     const atWork = cli.api.addTask(service, { jobIteration: 0 });
     const patience = new ProgressDeadline([]);
-    patience.lostBecause(service, [waiting, atWork], 0, 0);
-    assert.equal(patience.lostBecause(service, [waiting, atWork], 0, 10 * UNSCHEDULABLE_MS), null);
+    patience.check(service, [waiting, atWork], 0, 0);
+    assert.equal(patience.check(service, [waiting, atWork], 0, 10 * UNSCHEDULABLE_MS), null);
   });
 });

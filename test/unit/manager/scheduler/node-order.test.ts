@@ -17,7 +17,7 @@ test('nodes come by load, of equals the lowest id first; closed ones never', () 
         for (const [index, info] of nodes.entries()) {
           info.takesTasks = round[index] !== null;
           info.activeTasks = round[index] ?? 0;
-          order.touch(info);
+          order.markDirty(info);
         }
         const expected = nodes
           .filter(({ takesTasks }) => takesTasks)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { eventsOf } from '../../../../src/manager/api/events.ts';
-import { givenUpData } from '../../../../src/manager/api/volume-views.ts';
+import { abandonedData } from '../../../../src/manager/api/volume-views.ts';
 import { explainService } from '../../../../src/manager/forecast/explain.ts';
 import { forecastNodes } from '../../../../src/manager/forecast/forecast.ts';
 import { planRebalancing } from '../../../../src/manager/orchestrator/rebalance.ts';
@@ -72,8 +72,8 @@ function place(cluster: FakeCluster, change: Partial<Placement>): void {
 
 /** Returns what `node rm` names. */
 function removeNode(cluster: FakeCluster, id: string): unknown {
-  const { actions, givenUp } = removeNodeVolumes(cluster.store, cluster.node(id));
-  const result = givenUpData(cluster.store, cluster.node(id), givenUp);
+  const { actions, abandoned: givenUp } = removeNodeVolumes(cluster.store, cluster.node(id));
+  const result = abandonedData(cluster.store, cluster.node(id), givenUp);
   cluster.apply([{ kind: 'delete', table: 'node', id, expect: null }, ...actions]);
   return result;
 }
