@@ -44,7 +44,8 @@ export function overviewPage({ page, stack, choice, choose }: OverviewProps): JS
 
 /** The headline that summarizes the findings. */
 export function verdict(findings: Overview['findings']): string {
-  const count = (severity: string): number => findings.filter((finding) => finding.severity === severity).length;
+  const count = (severity: string): number =>
+    findings.filter((finding) => finding.severity === severity).length;
   const [broken, troubled] = [count('broken'), count('troubled')];
   if (broken + troubled === 0) return 'Everything is all right';
   const things = (number: number, one: string, many: string): string[] =>

@@ -34,9 +34,7 @@ export function chooseSubnet6(
       );
     }
     const other = used.find((one) => prefixesOverlap(one.prefix, prefix));
-    return other === undefined
-      ? ok(requested)
-      : refuse(subnetOverlapText(requested, 'that', other.name));
+    return other === undefined ? ok(requested) : refuse(subnetOverlapText(requested, 'that', other.name));
   }
   const site = BigInt(`0xfd${createHash('sha256').update(clusterId).digest('hex').slice(0, 10)}`) << 80n;
   for (let index = 0; index < AUTOMATIC_SUBNETS; index++) {

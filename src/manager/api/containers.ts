@@ -38,7 +38,10 @@ function connection(
     );
   }
   if (!/^[0-9a-f]{1,64}$/.test(container)) {
-    throw new SwarmdError('INVALID_ARGUMENT', `invalid container id '${container}': must be 1 to 64 hexadecimal digits`);
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `invalid container id '${container}': must be 1 to 64 hexadecimal digits`,
+    );
   }
   if (node.description.networkRung !== 'overlay' || !node.description.runtimes.includes('docker')) {
     throw new SwarmdError(
@@ -49,7 +52,10 @@ function connection(
   const subnet = parseIpPrefix(network.subnet);
   const wanted = address === null ? null : parseIpAddress(address);
   if (address !== null && (wanted === null || subnet === null || !prefixContains(subnet, wanted))) {
-    throw new SwarmdError('INVALID_ARGUMENT', `invalid address '${address}': must be in the subnet ${network.subnet}`);
+    throw new SwarmdError(
+      'INVALID_ARGUMENT',
+      `invalid address '${address}': must be in the subnet ${network.subnet}`,
+    );
   }
   const { containers = [] } = node;
   if (containers.some((one) => one.networkId === network.id && one.container === container)) {

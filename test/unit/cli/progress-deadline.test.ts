@@ -15,7 +15,7 @@ function status(state: TaskState, error = '', message = ''): Task['status'] {
   return { state, at: 0, message, error };
 }
 
-/** Runs `service create` (or another command on `web`) while `settle` says what becomes of the tasks. */
+/** Runs `service create` (or another command on `web`) while `settle` decides what becomes of the tasks. */
 async function waitWhile(
   settle: (cli: TestCli, service: ServiceView) => void,
   ...args: readonly string[]
@@ -43,7 +43,7 @@ describe('waiting for a service that does not come up', () => {
     assert.match(stderr, /stays as it is\. To check: swarmd service ps web\n$/);
   });
 
-  it('tells where the output is when the tasks ended by themselves', async () => {
+  it('reports where the output is when the tasks ended by themselves', async () => {
     const exit = { ...status('failed', 'exit 3'), container: { containerId: 'c', pid: 0, exitCode: 3 } };
     const { stderr } = await waitWhile((cli, service) =>
       fail(cli, service, { finished: true, status: exit }),
@@ -51,7 +51,7 @@ describe('waiting for a service that does not come up', () => {
     assert.match(stderr, /\nWhat its tasks printed: swarmd service logs web\n$/);
   });
 
-  it('says of a job that it does not succeed', async () => {
+  it('reports that a job does not succeed', async () => {
     const { exitCode, stderr } = await waitWhile(
       (cli, service) => fail(cli, service, { finished: true }),
       ...['--mode', 'replicated-job'],
@@ -90,7 +90,7 @@ describe('waiting for a service that does not come up', () => {
     assert.match(stderr, /shop_web does not come up: 5 tasks in a row ended/);
   });
 
-  it('tells no old rollback of a service that is as the stack wants it', async () => {
+  it('reports no old rollback of a service that is as the stack wants it', async () => {
     const cli = new TestCli();
     cli.stdin = 'services: {web: {image: busybox}}';
     const deploy = ['stack', 'deploy', '--detach=false', '--strict', '-c', '-', 'shop'] as const;
@@ -107,7 +107,7 @@ describe('waiting for a service that does not come up', () => {
     assert.match(stderr, /task \w{12} failed and is not started again: exit 3/);
   });
 
-  it('ends when there is no place, or a task does not get ready', async () => {
+  it('ends when no node is suitable, or a task does not get ready', async () => {
     const noPlace = status('pending', 'no suitable node (x)');
     const first = await waitWhile((cli, service) => void cli.api.addTask(service, { status: noPlace }));
     assert.equal(first.exitCode, 1);
@@ -135,7 +135,7 @@ describe('waiting for a service that does not come up', () => {
   });
 });
 
-describe('patience', () => {
+describe('the progress deadline', () => {
   const cli = new TestCli();
   cli.api.settle = () => {};
 
@@ -146,7 +146,7 @@ describe('patience', () => {
     return cli.api.service('web');
   }
 
-  it('does not count what failed before, nor what an update still judges', async () => {
+  it('does not count what failed before, nor what an update still handles', async () => {
     const service = await web();
     for (let i = 0; i < SLOT_FAILURES_MAX; i++) fail(cli, service);
     const patience = new ProgressDeadline(cli.api.tasks);
@@ -162,7 +162,7 @@ describe('patience', () => {
     assert.match(patience.check(service, cli.api.tasks, 0, 0)?.message ?? '', /in a row/);
   });
 
-  it('begins anew when another task came up, and is longer for one that was started', async () => {
+  it('restarts when another task came up, and is longer for one that was started', async () => {
     const service = await web();
     const task = cli.api.addTask(service, { status: status('pending', 'no suitable node') });
     const patience = new ProgressDeadline([task]);

@@ -27,7 +27,7 @@ function viewOf(of: ServiceView, tasks: readonly Task[], nodes: FakeApi['nodes']
 const three: ServiceMode = { kind: 'replicated', replicas: 3 };
 
 describe('the progress of a replicated service', () => {
-  it('says why a task that is tried again does not get on', () => {
+  it('reports why a task that is tried again makes no progress', () => {
     const api = new FakeApi();
     const web = service(api, three);
     const task = api.addTask(web, {
@@ -38,7 +38,7 @@ describe('the progress of a replicated service', () => {
     assert.deepEqual(view.errors, [`task ${task.id.slice(0, 12)} preparing: the registry is away`]);
   });
 
-  it('says which node cannot answer on a port, and why', () => {
+  it('reports which node cannot answer on a port, and why', () => {
     const api = new FakeApi();
     const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' } as const;
     const web = service(api, three, { endpoint: { ports: [port], virtualIps: [] } });
@@ -129,7 +129,7 @@ describe('the progress of a replicated service', () => {
     }
   });
 
-  it('tells that a task ended by itself, which an update takes for a failure', () => {
+  it('reports that a task ended by itself, which an update takes for a failure', () => {
     const api = new FakeApi();
     const web = service(api, { kind: 'replicated', replicas: 1 });
     const old = api.addTask(web, { desiredState: 'shutdown', status: status('complete') });
@@ -146,7 +146,7 @@ describe('the progress of a replicated service', () => {
     );
   });
 
-  it('tells the errors of the current spec', () => {
+  it('reports the errors of the current spec', () => {
     const api = new FakeApi();
     const web = service(api, { kind: 'replicated', replicas: 1 });
     const task = api.addTask(web, {
@@ -251,7 +251,7 @@ describe('waiting', () => {
     assert.equal((await update('rollback_paused')).exitCode, 1);
   });
 
-  it('says why an update was taken back, also when the way back took no time', async () => {
+  it('reports why an update was rolled back, even when the rollback took no time', async () => {
     const cli = new TestCli();
     cli.stdin = 'services: { web: { image: "nginx:1" } }';
     await cli.run('stack', 'deploy', '-c', '-', 'shop');
@@ -274,7 +274,7 @@ describe('waiting', () => {
     );
   });
 
-  it('exits with 0 at Ctrl-C and says how to look', async () => {
+  it('exits with 0 at Ctrl-C and prints how to check', async () => {
     const cli = new TestCli();
     cli.api.settle = () => setImmediate(() => cli.interrupt.abort(new Error('interrupted')));
     const { exitCode, stderr } = await cli.run('service', 'create', '--name', 'web', 'nginx');
@@ -294,7 +294,7 @@ describe('waiting', () => {
     };
   }
 
-  it('goes on after a rollback that was asked for until the tasks run', async () => {
+  it('keeps waiting after a requested rollback until the tasks run', async () => {
     const cli = new TestCli();
     await cli.run('service', 'create', '-d', '--name', 'web', 'nginx:1');
     await cli.run('service', 'update', '-d', '--image', 'nginx:2', 'web');

@@ -121,7 +121,7 @@ describe('templates', () => {
 });
 
 describe('output', () => {
-  it('says durations, sizes and images in short', () => {
+  it('formats durations, sizes and images', () => {
     assert.deepEqual([500, 1000, 59_000, 60_000, 600_000, 3_600_000, 90_000_000].map(humanDuration), [
       'less than a second',
       '1 second',

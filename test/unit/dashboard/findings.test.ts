@@ -1,4 +1,4 @@
-/** What the dashboard says is wrong, from the lists of the API alone. */
+/** What the dashboard reports is wrong, from the lists of the API alone. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ScaledView } from '../../../src/cli/output/autoscale.ts';
@@ -66,7 +66,7 @@ describe('what is wrong with a service', () => {
     assert.equal(judge(service('web', 0, 0)), 'fine, scaled to 0');
   });
 
-  it('is told with the reason of the planner where tasks have no place', () => {
+  it('is reported with the reason of the planner where tasks are unschedulable', () => {
     const pending = task('web', 'pending', 5_000, 'no suitable node (1 node is down)');
     assert.equal(
       judge(service('web', 0, 1), pending),
@@ -78,7 +78,7 @@ describe('what is wrong with a service', () => {
     );
   });
 
-  it('is told with the last error where tasks fail again and again, whatever runs at this moment', () => {
+  it('is reported with the last error where tasks fail again and again, whatever runs at this moment', () => {
     const failures = [task('web', 'failed', 90_000, 'exit 1'), task('web', 'failed', 5_000, 'exit 2')];
     const wanted = 'broken, keeps failing: keeps failing | exit 2';
     assert.equal(judge(service('web', 0, 1), ...failures, task('web', 'ready', 1_000)), wanted);
@@ -113,7 +113,7 @@ describe('what is wrong with a service', () => {
     assert.equal(judge(service('web', 1, 1), ...failures(FAILURE_WINDOW_MS), running), 'fine, running');
   });
 
-  it('is no failure of a version that was replaced', () => {
+  it('ignores failures of a version that was replaced', () => {
     const old = [1, 2, 3].map((age) => task('web', 'failed', age, 'exit 1', { specVersion: 0 }));
     assert.equal(judge(service('web', 1, 1), ...old, task('web', 'running', 500)), 'fine, running');
   });
@@ -187,7 +187,7 @@ describe('what is wrong with a cluster', () => {
     assert.deepEqual(overviewOf(lists, NOW).findings, []);
   });
 
-  it('is told worst first, and once for all who share it', () => {
+  it('is reported worst first, and once for all who share it', () => {
     const lost = ['x', 'y', 'z'].map((name) => task(name, 'pending', 1, 'no suitable node'));
     const services = [service('y', 0, 1), service('x', 0, 1), service('z', 0, 2), service('ok', 1, 1)];
     const down = { state: 'down', message: 'no heartbeat', address: '' } as const;
@@ -230,7 +230,7 @@ describe('what is wrong with a cluster', () => {
   });
 });
 
-it('the help for a task without a place is what decides against most nodes', () => {
+it('the help for an unschedulable task is what decides against most nodes', () => {
   const node = (hostname: string, reason: string): NodeExplanation => ({
     nodeId: hostname,
     hostname,

@@ -130,7 +130,7 @@ describe('swarmd dashboard', () => {
     assert.equal((await ask('/api/overview', { host: 'localhost:9000' })).status, 200, 'forwarded by ssh');
   });
 
-  it('says what a task printed last before it failed, and what would give one a place', async () => {
+  it('reports what a task printed last before it failed, and what would make one schedulable', async () => {
     const sick = cli.api.addService(aServiceSpec('sick'));
     const lost = cli.api.addService(aServiceSpec('lost'));
     const status = { at: cli.api.nowMs, message: '', error: 'exit 1' };
@@ -163,7 +163,7 @@ describe('swarmd dashboard', () => {
   const action = async (step: 'plan' | 'apply', what: unknown): Promise<Answer> =>
     await ask(`/api/action/${step}`, {}, 'POST', typeof what === 'string' ? what : JSON.stringify(what));
 
-  it('tells what a action would do, and makes it as it was told', async () => {
+  it('reports the effects of an action, and applies it as previewed', async () => {
     const { id } = cli.api.service('web');
     const move = { kind: 'create', from: '', to: 'alpha', reason: '' } as const;
     cli.api.forecast = {
@@ -198,7 +198,7 @@ describe('swarmd dashboard', () => {
     }
   });
 
-  it('refuses wishes that are none, and those of others', async () => {
+  it('rejects invalid and unauthorized actions', async () => {
     const { id } = cli.api.service('web');
     const wrong = [
       '',
@@ -210,7 +210,10 @@ describe('swarmd dashboard', () => {
     ];
     for (const body of wrong) assert.equal((await action('apply', body)).status, 400, JSON.stringify(body));
     const restart = JSON.stringify({ kind: 'restart', id });
-    assert.equal((await ask('/api/action/apply', { authorization: 'Bearer x' }, 'POST', restart)).status, 401);
+    assert.equal(
+      (await ask('/api/action/apply', { authorization: 'Bearer x' }, 'POST', restart)).status,
+      401,
+    );
     assert.equal(
       (await ask('/api/action/apply', { origin: 'http://evil.example' }, 'POST', restart)).status,
       403,
@@ -255,7 +258,7 @@ describe('swarmd dashboard', () => {
     }
   });
 
-  it('tells what the daemon refuses', async () => {
+  it('reports what the daemon refuses', async () => {
     assert.equal((await ask('/api/service/none')).status, 404);
     cli.api.failures.set('service.inspect', new SwarmdError('NO_LEADER', 'no manager leads now'));
     const { status, body } = await ask(`/api/service/${cli.api.service('web').id}`);

@@ -138,7 +138,11 @@ function parseScale(
 ): { readonly ref: string; readonly replicas: number } {
   const match = /^(.+)=([0-9]{1,9})$/.exec(text);
   if (match === null)
-    throw new UsageError(`invalid argument "${text}": must be SERVICE=REPLICAS, such as web=3`, fullName(command), 1);
+    throw new UsageError(
+      `invalid argument "${text}": must be SERVICE=REPLICAS, such as web=3`,
+      fullName(command),
+      1,
+    );
   return { ref: match[1] ?? '', replicas: Number(match[2]) };
 }
 

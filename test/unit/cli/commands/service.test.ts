@@ -28,7 +28,7 @@ function specOf(cli: TestCli, name = 'web'): ServiceSpec {
 }
 
 describe('service create', () => {
-  it('prints the id, waits and tells how it went', async () => {
+  it('prints the id, waits and reports how it went', async () => {
     const cli = new TestCli();
     const { exitCode, stdout } = await cli.run(
       'service',
@@ -48,7 +48,7 @@ describe('service create', () => {
     assert.deepEqual(service.spec.task.container.args, ['sleep', '--flag']);
   });
 
-  it('says nothing but the id when detached', async () => {
+  it('prints only the id when detached', async () => {
     const cli = new TestCli();
     cli.api.settle = () => {};
     const { stdout } = await cli.run('service', 'create', '--detach', '--name', 'web', 'nginx');
@@ -137,7 +137,7 @@ describe('service create', () => {
     assert.equal(await rebalance('off'), undefined);
   });
 
-  it('says where tasks would rather be, and update takes it back', async () => {
+  it('reports where tasks would rather be, and update takes it back', async () => {
     const cli = await withWeb();
     const update = async (...flags: string[]) => {
       const { exitCode } = await cli.run('service', 'update', '-d', ...flags, 'web');
@@ -303,7 +303,7 @@ describe('service ls, ps and inspect', () => {
     );
   });
 
-  it('refuse to look for what nothing can be', async () => {
+  it('reject impossible filters', async () => {
     const cli = await withWeb();
     assert.match(
       (await cli.run('service', 'ls', '-f', 'mode=globl')).stderr,
@@ -399,7 +399,7 @@ describe('service update, rollback, scale and rm', () => {
     assert.match(stderr, /one task on each node and cannot be scaled/);
   });
 
-  it('remove what is there and tell what is not', async () => {
+  it('remove what is there and report what is not', async () => {
     const cli = await withWeb();
     const { exitCode, stdout, stderr } = await cli.run('service', 'rm', 'web', 'ghost');
     assert.deepEqual([exitCode, stdout], [1, 'web\n']);
@@ -502,7 +502,7 @@ it("the nodes' own networks are there when a service first asks for them", async
   );
 });
 
-it('a service that finds its number of tasks shows bounds, figures, its last change, and what holds it up', async () => {
+it('an autoscaled service shows its limits, usage, last change and what blocks the next', async () => {
   const cli = await withWeb();
   await cli.run(
     'service',
@@ -543,7 +543,7 @@ it('a service that finds its number of tasks shows bounds, figures, its last cha
 describe('a job with a schedule', () => {
   const HOUR_MS = 3_600_000;
 
-  it('shows its last and next run, and why one was left out', async () => {
+  it('shows its last and next run, and why one was skipped', async () => {
     const cli = new TestCli();
     const flags = ['--mode', 'replicated-job', '--name', 'night', '--schedule', '0 3 * * *'];
     assert.equal(
@@ -570,7 +570,10 @@ describe('a job with a schedule', () => {
     const explained = (await cli.run('service', 'explain', 'night')).stdout;
     assert.match(explained, /Schedule: 0 3 \* \* \* in Asia\/Tokyo\n/);
     assert.match(explained, /due at .* Asia\/Tokyo; it began 2 hours late, because there was no leader\n/);
-    assert.match(explained, /Skipped: the run due at .* Asia\/Tokyo, because the previous run was still in progress\n/);
+    assert.match(
+      explained,
+      /Skipped: the run due at .* Asia\/Tokyo, because the previous run was still in progress\n/,
+    );
     assert.match(explained, /help: --when-running replace/);
     const pretty = (await cli.run('service', 'inspect', '--pretty', 'night')).stdout;
     assert.match(pretty, /Next run: +in 2 hours, at .* Asia\/Tokyo\n/);

@@ -74,7 +74,7 @@ const makers = {
 
 for (const kind of ['service', 'network', 'secret', 'config'] as const) {
   describe(`API: ${kind}`, () => {
-    it('is made, listed, found by id, prefix and name, and removed', async () => {
+    it('is created, listed, found by id, prefix and name, and removed', async () => {
       const api = setUp();
       const made = await makers[kind](api, 'one');
       await makers[kind](api, 'two');
@@ -259,7 +259,7 @@ describe('API: service updates', () => {
     });
   });
 
-  it('tells how services stand that scale themselves', async () => {
+  it('reports the measurements of autoscaled services', async () => {
     const api = setUp();
     const view = { needed: 3, measured: 1, held: 'x' };
     const context = { ...api.context, autoscaling: () => new Map([['web' as ServiceId, view]]) };
@@ -279,7 +279,7 @@ describe('API: service updates', () => {
     assert.equal(first.scheduleStatus?.nextAt, made.scheduleStatus?.nextAt);
     await assert.rejects(api.call('service.run', { ref: 'night', replace: false }), {
       code: 'FAILED_PRECONDITION',
-      message: /the last run of service night goes on; .* swarmd service run --replace night/,
+      message: /the last run of service night is still in progress; .* swarmd service run --replace night/,
     });
     assert.equal((await api.call('service.run', { ref: 'night', replace: true })).jobIteration, 2);
     await makers.service(api, 'web');
@@ -517,7 +517,7 @@ describe('API: service updates', () => {
     [{ kind: 'unavailable', reason: 'busy' }, 'RESOURCE_EXHAUSTED'],
     [{ kind: 'unknown', reason: 'lost' }, 'OUTCOME_UNKNOWN'],
   ] as const) {
-    it(`says ${code} when the log says ${answer.kind}`, async () => {
+    it(`reports ${code} when the log says ${answer.kind}`, async () => {
       const api = setUp();
       api.log.answers.push(answer);
       await assert.rejects(makers.service(api, 'web'), { code });
@@ -785,7 +785,7 @@ describe('API: nodes', () => {
         message,
       });
     };
-    await refused({ subnetSize: 26 }, /the address pool is chosen when a cluster is made/);
+    await refused({ subnetSize: 26 }, /the address pool is chosen when a cluster is created/);
     await refused({ defaultAddressPool: ['10.0.0.0/28'] }, /smaller than one/);
     await refused({ defaultAddressPool: ['fd00::/8'] }, /no IPv4 subnet/);
     await refused({ certificateLifeMs: 1 }, /certificateLifeMs/);
@@ -931,7 +931,7 @@ describe('credentials for registries', () => {
     for (const answer of seen) assert.ok(!JSON.stringify(answer).includes(auth('two')));
   });
 
-  it('are refused when they are none; an empty object says that there are none', async () => {
+  it('are rejected when malformed; an empty object means none', async () => {
     const api = setUp();
     await assert.rejects(api.call('service.create', { spec: imageOf('a'), registryAuth: '%' }), {
       code: 'INVALID_ARGUMENT',

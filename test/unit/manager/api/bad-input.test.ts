@@ -43,7 +43,7 @@ function settle(store: Store): void {
   assert.fail('the planners did not come to rest');
 }
 
-test('10,000 services at once are all placed, and those no node can run say why', () => {
+test('10,000 services at once are all placed, and those no node can run report why', () => {
   const nowhere = makeTaskSpec({ placement: { constraints: ['node.labels.zone==moon'] } });
   const store = makeStore({ nodes: Array.from({ length: 50 }, (_, index) => makeNode(`n${index}`)) });
   const create = Array.from({ length: 10_000 }, (_, index): Action => {
@@ -92,7 +92,7 @@ function read<T>(parse: () => T): T | null {
   }
 }
 
-test('whatever a worker reports is refused or taken, only of its own tasks, and the planners go on', () => {
+test('whatever a worker reports is refused or taken, only of its own tasks, and the planners continue', () => {
   fc.assert(
     fc.property(report, (sent) => {
       const running = { status: { state: 'running' as const } };
@@ -115,7 +115,7 @@ test('whatever a worker reports is refused or taken, only of its own tasks, and 
   );
 });
 
-test('whatever a worker says of itself is refused or bounded, and the planners go on', () => {
+test('whatever a worker reports about itself is refused or bounded, and the planners continue', () => {
   const description = fc.record({
     hostname: fc.oneof(fc.string(), anything),
     platform: fc.oneof(fc.record({ os: fc.string(), architecture: anything }), anything),

@@ -46,7 +46,7 @@ function restored(store: Store): Store {
 }
 
 describe('batches with a key', () => {
-  it('change the state once; the second time they tell what the first did', () => {
+  it('change the state once; the second time they return the result of the first', () => {
     const store = new Store();
     const batch: Batch = { at: 5, actions: [create('a')], once: key(1) };
     assert.deepEqual(store.apply(3, batch).result, { ok: true, index: 3 });
@@ -58,7 +58,7 @@ describe('batches with a key', () => {
     assert.deepEqual(store.outcome(key(1)), before);
   });
 
-  it('that were refused may be made again', () => {
+  it('that were refused may be retried', () => {
     const store = new Store();
     store.apply(1, { at: 1, actions: [create('a', 'taken')] });
     assert.equal(store.apply(2, { at: 1, actions: [create('b', 'taken')], once: key(1) }).result.ok, false);
@@ -159,7 +159,7 @@ describe('API calls with a key', () => {
     return { log, call };
   }
 
-  it('that are made again answer as the first one', async () => {
+  it('that are retried respond like the first one', async () => {
     const { log, call } = setUp();
     const spec = aServiceSpec('web');
     const made = await call('service.create', { spec, once: key(1) });

@@ -103,7 +103,7 @@ describe('service logs', () => {
     assert.equal(it.listeners.size, 0);
   });
 
-  it('names a node that cannot be reached, one that breaks off and a task that cannot be read; the rest goes on', async () => {
+  it('names a node that cannot be reached, one that breaks off and a task that cannot be read; the rest continues', async () => {
     const it = setUp();
     for (const id of ['t1', 't2']) it.addTask(id);
     it.addTask('t3', 'n2');
@@ -120,7 +120,7 @@ describe('service logs', () => {
     ]);
   });
 
-  it('reads a node on where it was left when it is back, and tells of its absence once', async () => {
+  it('reads a node on where it was left when it is back, and reports its absence once', async () => {
     const it = setUp();
     for (const id of ['t1', 't2', 't3']) it.addTask(id);
     const batches: ServiceLogBatch[] = [];
@@ -162,7 +162,7 @@ describe('service logs', () => {
     ]);
   });
 
-  it('reads one task by id, and says what is not found', async () => {
+  it('reads one task by id, and reports what is not found', async () => {
     const it = setUp();
     for (const id of ['t1', 't2']) it.addTask(id);
     const all = it.collect(it.read({ ref: 't2' }));
@@ -197,7 +197,7 @@ describe('service logs', () => {
     assert.equal(count, 200);
   });
 
-  it('follows tasks made later, until it is aborted; then nothing is left', async () => {
+  it('follows tasks created later, until it is aborted; then nothing is left', async () => {
     const it = setUp();
     it.addTask('t1');
     const batches: ServiceLogBatch[] = [];

@@ -1,4 +1,4 @@
-/** Explanations and forecasts follow affinities, wishes and strategies, as the scheduler does. */
+/** Explanations and forecasts follow affinities, preferences and strategies, as the scheduler does. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { seededRandom } from '../../../../src/base/random.ts';
@@ -24,7 +24,7 @@ const withDb = (...services: Service[]) =>
 const web = (placement: Partial<Placement>): Service =>
   makeService('web', { spec: { task: makeTaskSpec({ placement }) } });
 
-test('a node says which affinity it does not meet, and how many wishes', () => {
+test('a node reports which affinity it does not meet, and how many preferences', () => {
   const service = web({
     affinities: [{ kind: 'anti-affinity', service: 'db', required: true }],
     preferredConstraints: ['node.labels.ssd exists'],

@@ -1,4 +1,4 @@
-/** Forecasts and explanations: they say what the planners do, and leave nothing behind. */
+/** Forecasts and explanations: they report what the planners do, and leave nothing behind. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { explainService, explainTask } from '../../../../src/manager/forecast/explain.ts';
@@ -113,13 +113,13 @@ describe('what if', () => {
     tasks: [running('t1', 'web', 'a', 1), running('t2', 'web', 'b', 2), running('t3', 'web', 'c', 3)],
   };
 
-  it('says where tasks of a lost node would go, and that the managers left suffice', () => {
+  it('reports where tasks of a lost node would go, and that the managers left suffice', () => {
     const found = whatif(makeStore(world), ['c'], []);
     assert.deepEqual(lines(found), ['move web.3 host-c host-a']);
     assert.deepEqual(found.quorum, { managers: 3, left: 2, needed: 2, lost: false });
   });
 
-  it('says that the quorum would be lost', () => {
+  it('reports that the quorum would be lost', () => {
     assert.equal(whatif(makeStore(world), ['b', 'c'], []).quorum?.lost, true);
   });
 
@@ -132,7 +132,7 @@ describe('what if', () => {
 });
 
 describe('explain', () => {
-  it('tells for each node the filters it fails, in the order of the scheduler, and what would help', () => {
+  it('reports for each node the filters it fails, in the order of the scheduler, and what would help', () => {
     const task = makeTaskSpec({ placement: { constraints: ['node.labels.disk==ssd'] } });
     const store = makeStore({
       nodes: [

@@ -1,4 +1,4 @@
-/** Affinities, wishes, strategies and named resources: where tasks go because of them. */
+/** Affinities, preferences, strategies and named resources: where tasks go because of them. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
@@ -73,7 +73,7 @@ test('a required affinity keeps tasks beside those of the other service', () => 
   assert.equal(none.errorOf('web'), 'no suitable node (affinity to other services not satisfied on 4 nodes)');
 });
 
-test('a topology makes a place of all nodes with one value; labels name services', () => {
+test('a topology makes one domain of all nodes with one value; labels name services', () => {
   const affinities = [near({ label: 'app=db', topology: rack })];
   const result = schedule({ db: { on: ['a2'] }, web: { count: 2, placement: { affinities } } });
   assert.deepEqual(result.placesOf('web'), ['a1', 'a2']);
@@ -117,7 +117,7 @@ test('preferred terms and constraints order nodes, and refuse none', () => {
   assert.deepEqual(wish.placesOf('ssd'), ['b1']);
 });
 
-test('a soft wish to be together is followed as the first task settles', () => {
+test('a preferred affinity is followed as the first task settles', () => {
   const affinities = [near({ service: 'web', topology: rack, required: false })];
   assert.deepEqual(schedule({ web: { count: 4, placement: { affinities } } }).placesOf('web'), [
     'a1',

@@ -116,7 +116,7 @@ function assertSound(node: ClusterNode, tasks: readonly Task[]): void {
   );
 }
 
-test('no node is over-committed, every filter holds, and what is left says why', () => {
+test('no node is over-committed, every filter holds, and what is left reports why', () => {
   fc.assert(
     fc.property(nodes, services, (nodeList, taskList) => {
       const store = makeStore({ nodes: nodeList, tasks: taskList });

@@ -1,4 +1,4 @@
-/** Ranking a shortlist: the same places as with all nodes, for a look at few. */
+/** Ranking a shortlist: the same placement as with all nodes, after checking few. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
@@ -142,7 +142,7 @@ function actionsOf(store: Store, { kind, index, variant }: Change): Action[] {
   }));
 }
 
-test('a shortlist gives the same places as all nodes, whatever is asked and whatever changed in between', () => {
+test('a shortlist gives the same placement as all nodes, whatever is asked and whatever changed in between', () => {
   const aRound = fc.tuple(
     fc.array(aChange, { maxLength: 100, size: 'max' }),
     fc.array(aGroup, { minLength: 1, maxLength: 3 }),
@@ -161,7 +161,7 @@ test('a shortlist gives the same places as all nodes, whatever is asked and what
   );
 });
 
-test('of 10,000 nodes, half of them full, a task asks few', () => {
+test('of 10,000 nodes, half of them full, a task checks few', () => {
   const nodes = Array.from({ length: 10_000 }, (_, index) => nodeOf(index, index % 2));
   const running = { status: { state: 'running' }, service: 'other', spec: makeTaskSpec(needs(4)) } as const;
   const tasks = nodes.slice(0, 5_000).map(({ id }) => makeTask(`t-${id}`, { ...running, node: id }));

@@ -20,7 +20,7 @@ function contentOf({ nodes }: ClusterUsage): unknown {
   return {
     nodes: nodes.map(({ failures, available, ...info }) => ({
       ...info,
-      isTouched: null,
+      isDirty: null,
       available: { ...available, generic: [...available.generic].filter(([, left]) => left !== 0) },
       failures: [...failures]
         .map(([key, tasks]) => [key, tasks.map((task) => task.id).toSorted()])
@@ -71,7 +71,7 @@ function actionsOf(store: Store, { kind, task: number, node: place, state }: Ste
   }
 }
 
-test('usage that follows every change is what would be computed anew', () => {
+test('usage that follows every change is what would be computed from scratch', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.array(step, { maxLength: 10 }), (steps, tentative) => {
       const store = makeStore({ nodes: [makeNode('n0'), makeNode('n1')] });

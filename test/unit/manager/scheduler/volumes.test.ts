@@ -68,7 +68,7 @@ test('a slot returns to its data, and waits with the reason while the node is aw
   assert.equal(nodeOf(store, 'again'), home);
 });
 
-test('an explanation says which node a slot waits for, though others could take the next one', () => {
+test('an explanation reports which node a slot waits for, though others could take the next one', () => {
   const service = makeService('svc', { spec: { task: spec } });
   const nodes = [makeNode('a'), makeNode('b', { spec: { availability: 'drain' } })];
   const store = makeStore({ nodes, services: [service], tasks: [ofSlot('one', 1)] });
