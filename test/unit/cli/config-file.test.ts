@@ -219,7 +219,7 @@ describe('precedence', () => {
     assert.equal(started?.engineHost, 'unix:///e.sock');
   });
 
-  it('returns to the default when a key is removed, and keeps what flags gave', async () => {
+  it('returns to the default when a key is removed, and keeps values from flags', async () => {
     configure();
     const plain = await optionsOf('daemon', '--keep-volumes', '1h');
     configure(
@@ -298,7 +298,7 @@ describe('init with a daemon in no cluster', () => {
   }
   const initParams = (): unknown => cli.api.calls.find(({ method }) => method === 'node.init')?.params;
 
-  it('waits for one that holds the lock and does not answer yet', async (t) => {
+  it('waits for one that holds the lock and does not respond yet', async (t) => {
     configure('listen-addr: 127.0.0.1:7', 'availability: pause', 'engine-host: none');
     const lock = await lockDataDir(dataDir);
     t.after(() => lock.release());
@@ -316,7 +316,7 @@ describe('init with a daemon in no cluster', () => {
     assert.notEqual(initParams(), undefined);
   });
 
-  it('gives up on a holder of the lock that never answers', async (t) => {
+  it('gives up on a lock holder that never responds', async (t) => {
     configure();
     const lock = await lockDataDir(dataDir);
     t.after(() => lock.release());

@@ -1,4 +1,4 @@
-/** Commands whose object changes between their reading and their writing. */
+/** Commands whose object changes between the read and the write. */
 import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
@@ -6,7 +6,7 @@ import { TestCli } from '../../support/cli.ts';
 
 const STACK = 'services:\n  web:\n    image: IMAGE\n';
 
-describe('an object that changes while a command changes it', () => {
+describe('concurrent modification of an object', () => {
   let cli: TestCli;
   beforeEach(async () => {
     cli = new TestCli();
@@ -14,20 +14,20 @@ describe('an object that changes while a command changes it', () => {
     assert.equal((await cli.run('stack', 'deploy', '-c', '-', 'shop')).exitCode, 0);
   });
 
-  /** The managers note how far an update has come; the spec stays. */
+  /** The managers record an update's progress without changing the spec. */
   function progress(): void {
     const service = cli.api.service('shop_web');
     cli.api.put({ ...service, meta: cli.api.meta() });
   }
 
-  /** Somebody else gives the service a label. */
+  /** Another client adds a label to the service. */
   function relabel(): void {
     const service = cli.api.service('shop_web');
     const spec = { ...service.spec, labels: { ...service.spec.labels, theirs: 'yes' } };
     cli.api.put({ ...service, meta: cli.api.meta(), spec, specVersion: service.specVersion + 1 });
   }
 
-  it('service update and scale keep what somebody else changed', async () => {
+  it('service update and scale keep a concurrent change', async () => {
     cli.api.meddlers.set('service.update', relabel);
     const updated = await cli.run('service', 'update', '-d', '--label-add', 'ours=yes', 'shop_web');
     assert.equal(updated.exitCode, 0, updated.stderr);
@@ -38,7 +38,7 @@ describe('an object that changes while a command changes it', () => {
     assert.equal(scaled.stdout, 'shop_web scaled to 4\n');
   });
 
-  it('stack deploy goes on where another one of the same file made a network first', async () => {
+  it('stack deploy continues if a concurrent deployment created a network first', async () => {
     const [network] = cli.api.networks;
     assert.ok(network !== undefined);
     assert.equal((await cli.run('stack', 'rm', 'shop')).exitCode, 0);
@@ -53,7 +53,7 @@ describe('an object that changes while a command changes it', () => {
     assert.equal(cli.api.services.length, 1);
   });
 
-  it('node update does, too', async () => {
+  it('node update keeps a concurrent change', async () => {
     const [alpha] = cli.api.nodes;
     assert.ok(alpha !== undefined);
     const spec = { ...alpha.spec, labels: { theirs: 'yes' } };
@@ -65,7 +65,7 @@ describe('an object that changes while a command changes it', () => {
     assert.deepEqual(cli.api.nodes[0]?.spec.labels, { theirs: 'yes', ours: 'yes' });
   });
 
-  it('stack deploy and rollback go on beside the progress of an update', async () => {
+  it('stack deploy and rollback ignore the progress of an update', async () => {
     cli.api.meddlers.set('service.deploy', progress);
     cli.stdin = STACK.replace('IMAGE', 'nginx:2');
     const deployed = await cli.run('stack', 'deploy', '-c', '-', 'shop');
@@ -75,7 +75,7 @@ describe('an object that changes while a command changes it', () => {
     assert.equal(cli.api.service('shop_web').spec.task.container.image, 'nginx:1');
   });
 
-  it('they do not undo what somebody else decided, and say so', async () => {
+  it('stack deploy and rollback fail instead of overwriting a concurrent spec change', async () => {
     cli.api.meddlers.set('service.deploy', relabel);
     cli.stdin = STACK.replace('IMAGE', 'nginx:2');
     const deployed = await cli.run('stack', 'deploy', '-c', '-', 'shop');

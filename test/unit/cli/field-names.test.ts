@@ -1,4 +1,4 @@
-/** Refusals of the managers name what the user typed: flags on the command line, keys in compose files. */
+/** The managers' validation errors name what the user typed: flags on the command line, keys in compose files. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { parseServiceSpec } from '../../../src/model/validation/service.ts';
@@ -6,7 +6,7 @@ import { parseClusterSpec } from '../../../src/model/validation/objects.ts';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { TestCli } from '../../support/cli.ts';
 
-/** A command line with a service `old`; what it asks next is checked as real managers do it. */
+/** A command line with a service `old`; later requests get the managers' real validation. */
 async function checkedCli(): Promise<TestCli> {
   const cli = new TestCli();
   await cli.run('service', 'create', '-d', '--name', 'old', 'nginx');
@@ -44,7 +44,7 @@ for (const [args, message] of [
 }
 
 describe('stack deploy', () => {
-  it('refuses a stack for what is wrong with one service before it makes anything', async () => {
+  it('rejects a stack with one invalid service before it creates anything', async () => {
     const cli = new TestCli();
     cli.stdin =
       'services:\n  a: {image: i}\n  web: {image: i, working_dir: rel, deploy: {replicas: 9999999}}\n';

@@ -16,7 +16,7 @@ for (const kind of ['secret', 'config'] as const) {
     return { cli, deploy, names };
   }
 
-  test(`a changed ${kind} is a new version at the same path; content of before is the version of before`, async () => {
+  test(`a changed ${kind} is a new version at the same path; earlier content reuses its version`, async () => {
     const { cli, deploy, names } = setUp();
     const used = (): unknown => {
       const { container, sidecars } = cli.api.services[0]?.spec.task ?? assert.fail();
@@ -37,7 +37,7 @@ for (const kind of ['secret', 'config'] as const) {
     assert.deepEqual(names(), ['shop_pw', 'shop_pw.v2']);
   });
 
-  test(`--prune removes versions of a ${kind} that no rollback needs, and none of somebody else`, async () => {
+  test(`--prune removes versions of a ${kind} that no rollback needs, and none that belong to others`, async () => {
     const { cli, deploy, names } = setUp();
     cli.stdin = 'two';
     await cli.run(kind, 'create', 'shop_pw.v2', '-');

@@ -1,4 +1,4 @@
-/** Changes made again after an unknown outcome: once, with the same key. */
+/** Writes are retried once after an unknown outcome, with the same idempotency key. */
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
@@ -32,7 +32,7 @@ function setUp(...failures: readonly (ErrorCode | null)[]) {
   return { calls, retrying, remove, signal };
 }
 
-it('a change has a key, and is made again with it when its outcome is unknown or there is no leader', async () => {
+it('a write has an idempotency key, and is retried with it after an unknown outcome or without a leader', async () => {
   for (const code of ['OUTCOME_UNKNOWN', 'NO_LEADER'] as const) {
     const { calls, remove } = setUp(code);
     assert.equal(await remove(), 'done');
@@ -47,7 +47,7 @@ it('a change has a key, and is made again with it when its outcome is unknown or
   }
 });
 
-it('once only, and not after other failures', async () => {
+it('a write is retried only once, and not after other errors', async () => {
   const twice = setUp('OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN');
   await assert.rejects(twice.remove(), { code: 'OUTCOME_UNKNOWN' });
   assert.equal(twice.calls.length, 2);
@@ -56,14 +56,14 @@ it('once only, and not after other failures', async () => {
   assert.equal(other.calls.length, 1);
 });
 
-it('an unknown outcome stays one unless the second call is answered', async () => {
+it('the outcome stays unknown unless the retry gets a response', async () => {
   for (const code of ['UNAVAILABLE', 'NO_LEADER'] as const)
     await assert.rejects(setUp('OUTCOME_UNKNOWN', code).remove(), { code: 'OUTCOME_UNKNOWN' });
   await assert.rejects(setUp('OUTCOME_UNKNOWN', 'NOT_FOUND').remove(), { code: 'NOT_FOUND' });
   await assert.rejects(setUp('NO_LEADER', 'UNAVAILABLE').remove(), { code: 'UNAVAILABLE' });
 });
 
-it('reading and keys of the caller are left alone; every change has its own key', async () => {
+it('reads and the keys of callers are unchanged; every write gets its own key', async () => {
   const { calls, retrying, signal } = setUp();
   await retrying.call('service.list', { stack: null }, { signal });
   await retrying.call('service.remove', { ref: 'a', once: 'mine' }, { signal });

@@ -12,7 +12,7 @@ function cliWith(answers: Readonly<Record<string, { status: number; body: unknow
 
 const imageOf = (cli: TestCli): string | undefined => cli.api.services[0]?.spec.task.container.image;
 
-test('an image is pinned to what its tag means when it is named', async () => {
+test('an image is pinned to the current digest of its tag', async () => {
   const found = { status: 200, body: { Descriptor: { digest: DIGEST } } };
   const cli = cliWith({ '/distribution/app:1/json': found, '/distribution/app:2/json': found });
   await cli.run('service', 'create', '--name', 'web', 'app:1');
@@ -23,7 +23,7 @@ test('an image is pinned to what its tag means when it is named', async () => {
   assert.equal(imageOf(cli), 'app:2');
 });
 
-test('where no registry answers, the tag stays, with a warning; not for what was made here', async () => {
+test('a failed lookup keeps the tag and warns, except for a local build', async () => {
   const missing = cliWith({});
   const { stderr } = await missing.run('service', 'create', 'app:1');
   assert.match(stderr, /cannot resolve the digest of app:1/);

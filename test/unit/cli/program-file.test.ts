@@ -19,7 +19,7 @@ for (const name of ['swarmd.cjs', 'swarmd.ts'])
     assert.match(stderr, new RegExp(`cannot connect to the swarmd daemon at unix://${folder}/swarmd\\.sock`));
   });
 
-test('bin/swarmd: linked into a folder of PATH, it runs anywhere, whatever Node the machine has', (t) => {
+test('bin/swarmd: linked into a directory of PATH, it runs anywhere, whatever Node the machine has', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-link-'));
   t.after(() => rmSync(folder, { recursive: true }));
   symlinkSync(join(projectRoot, 'bin', 'swarmd'), join(folder, 'swarmd'));

@@ -16,7 +16,7 @@ const options = {
   socketPath: '/run/s.sock',
 } as unknown as NodeOptions;
 
-it('what a daemon was started with is read back', () => {
+it('the options of a daemon are read back', () => {
   saveOptions(options);
   assert.deepEqual(readSavedOptions(folder), {
     engineHost: 'none',

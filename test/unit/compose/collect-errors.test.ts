@@ -5,7 +5,7 @@ import { SwarmdError } from '../../../src/base/errors.ts';
 import { ERRORS_MAX, REREADS_MAX } from '../../../src/compose/collect-errors.ts';
 import { load, type LoadOptions } from '../../support/fixtures/stack-files.ts';
 
-/** Lines of a file, each right and, where there is a second, wrong. */
+/** Lines of a file, each in a valid form and optionally an invalid one. */
 const LINES: readonly (readonly [right: string, wrong?: string])[] = [
   ['name: shop', 'nmae: shop'],
   ['version: "3"', 'version: "9"'],
@@ -50,14 +50,14 @@ function told(text: string | readonly string[], options: LoadOptions = {}): stri
   }
 }
 
-describe('mistakes in compose files', () => {
-  it('are told each as if it were alone, and nothing that only follows from them', () => {
+describe('errors in compose files', () => {
+  it('are each reported as if alone, without follow-up errors', () => {
     const alone = LINES.map(([, wrong], i) => (wrong === undefined ? [] : mistakes(new Set([i]))));
     assert.deepEqual(mistakes(new Set()), []);
     for (const [i, [, wrong]] of LINES.entries())
       assert.equal((alone[i]?.length ?? 0) > 0, wrong !== undefined, wrong ?? '');
     const all = LINES.flatMap(([, wrong], i) => (wrong === undefined ? [] : i));
-    // A line has two mistakes at most.
+    // A line has at most two errors.
     const choice = fc.subarray(all, { maxLength: ERRORS_MAX / 2 - 1 });
     fc.assert(
       fc.property(choice, (wrong) => {
@@ -69,7 +69,7 @@ describe('mistakes in compose files', () => {
     );
   });
 
-  it('are told once where they are the same, with every place', () => {
+  it('are reported once if equal, with every line', () => {
     const service = '{image: x, volumes: ["data:/x"]}';
     assert.deepEqual(told(`services:\n  a: ${service}\n  b: ${service}\n  c: ${service}`), [
       'compose.yml:2: services.a.volumes[0]: the volume "data" is not declared under top-level `volumes`. (also in line 3, 4)',
@@ -79,7 +79,7 @@ describe('mistakes in compose files', () => {
     assert.deepEqual(told(shared), ['compose.yml:2: unknown key "services.a.tyt". Did you mean "tty"?']);
   });
 
-  it('are told of all files, in their order', () => {
+  it('are reported for all files, in file order', () => {
     const files = { '/cwd/base.yml': 'services:\n  base:\n    image: x\n    restart: never\n' };
     const first = 'services:\n  web: {extends: {file: base.yml, service: base}, tty: 7}';
     assert.deepEqual(
@@ -95,7 +95,7 @@ describe('mistakes in compose files', () => {
     assert.equal(told('servces:\n  web: {image: x, tyt: true}').length, 2);
   });
 
-  it('are told up to a number', () => {
+  it('are reported up to a limit', () => {
     const services = Array.from({ length: ERRORS_MAX + 5 }, (_, i) => `  s${i}: {image: x, k${i}: x}`);
     const lines = told(`services:\n${services.join('\n')}`);
     assert.equal(lines.length, ERRORS_MAX + 1);

@@ -34,7 +34,7 @@ function kinds(api: FakeApi, text: string): Record<string, string> {
 }
 
 describe('planning a deploy', () => {
-  it('creates what is not there', () => {
+  it('creates missing objects', () => {
     const api = new FakeApi();
     const needed = planPrerequisites(load(TEXT), api);
     assert.deepEqual(
@@ -48,7 +48,7 @@ describe('planning a deploy', () => {
     assert.deepEqual(needed.problems, []);
   });
 
-  it('leaves what is as the file says, in whatever order the file says it', () => {
+  it('keeps services that match the file, regardless of key order', () => {
     const api = deployed(TEXT);
     const turned =
       'configs: {c: {content: one}}\nservices: {db: {configs: [c], image: redis}, web: {image: nginx}}';
@@ -70,7 +70,7 @@ describe('planning a deploy', () => {
     assert.equal(kinds(api, TEXT)['stack_web'], 'unchanged');
   });
 
-  it("takes no echo of a Docker client's settings for a change", () => {
+  it('does not count the stored settings of a Docker client as a change', () => {
     const api = deployed(TEXT);
     const web = api.service('stack_web');
     api.put({ ...web, spec: { ...web.spec, dockerEcho: '{"UpdateConfig":{}}' } });
@@ -117,7 +117,7 @@ describe('sameValue', () => {
   it('ignores the order of keys and members that are undefined', () => {
     assert.ok(sameValue({ a: 1, b: [{ c: 2, d: undefined }] }, { b: [{ c: 2 }], a: 1 }));
   });
-  it('sees the order of lists, and lists that are no mappings', () => {
+  it('distinguishes list order, and lists from mappings', () => {
     assert.ok(!sameValue([1, 2], [2, 1]));
     assert.ok(!sameValue([], {}));
     assert.ok(!sameValue({ a: 1 }, { b: 1 }));

@@ -65,7 +65,7 @@ describe('privileges and namespaces', () => {
     );
   });
 
-  it('what a task cannot have is told', () => {
+  it('unsupported options produce warnings', () => {
     const plan = load(
       'services: {web: {image: x, pid: "service:db", ipc: "container:a", security_opt: ["systempaths=unconfined"], privileged: true}}',
     );
@@ -80,7 +80,7 @@ describe('privileges and namespaces', () => {
     assert.deepEqual(privileges, { credentialSpec: { config: 'stack_c' } });
   });
 
-  it('the rest', () => {
+  it('other container settings', () => {
     const spec = container(
       'ipc: host, pid: host, shm_size: 64m, oom_score_adj: -500, isolation: default, healthcheck: {start_interval: 2s}',
     );
@@ -92,7 +92,7 @@ describe('privileges and namespaces', () => {
   });
 });
 
-it('swap is what is left of the limit of both', () => {
+it('swap is memswap_limit minus the memory limit', () => {
   const limits = (keys: string) => web(keys).task.resources.limits;
   assert.deepEqual(limits('mem_limit: 1g, memswap_limit: 3g, mem_swappiness: 10'), {
     memoryBytes: 1024 ** 3,
@@ -136,7 +136,7 @@ it('addresses and options on a network', () => {
   ]);
 });
 
-it('labels of files come below those in place, and templates keep their driver', () => {
+it('inline labels override label files, and templates keep their driver', () => {
   const files = { '/cwd/l': 'a=1\nb=2\n' };
   const { labels } = container('label_file: l, labels: {b: "3"}', { files });
   assert.deepEqual([labels['a'], labels['b']], ['1', '3']);
@@ -145,7 +145,7 @@ it('labels of files come below those in place, and templates keep their driver',
 });
 
 describe('other files', () => {
-  it('a service extends one of another folder, whose paths count from there', () => {
+  it('a service extends one in another directory, against which its paths are resolved', () => {
     const files = {
       '/cwd/common/base.yml':
         'services: {root: {image: y, environment: {A: "1"}}, base: {extends: root, command: a, env_file: e, volumes: ["./d:/d"]}}',
@@ -159,7 +159,7 @@ describe('other files', () => {
     assert.equal(spec.mounts[0]?.source, '/cwd/common/d');
   });
 
-  it('a file is included with its objects, variables and folder', () => {
+  it('a file is included with its objects, variables and directory', () => {
     const files = {
       '/cwd/db/compose.yml':
         'services: {db: {image: "pg:${TAG}", configs: [c], networks: [n]}}\nconfigs: {c: {file: ./c}}\nnetworks: {n: {}}',
@@ -206,7 +206,7 @@ describe('network_mode', () => {
     }
   });
 
-  it('ports of the cluster are left out with a warning, those of the node stay', () => {
+  it('ingress ports are dropped with a warning, and host ports are kept', () => {
     const plan = modeOf('host', ', ports: ["80:80", {target: 81, published: 81, mode: host}]');
     assert.deepEqual(
       plan.services[0]?.endpoint.ports.map(({ targetPort }) => targetPort),
@@ -228,7 +228,7 @@ describe('network_mode', () => {
     );
   });
 
-  it('warns of the rest with the reason, and refuses what contradicts itself', () => {
+  it('warns about other modes, and rejects contradictory settings', () => {
     for (const [mode, reason] of [
       ['service:db', /share no network/],
       ['container:x', /share no network/],

@@ -41,7 +41,7 @@ describe('a stack', () => {
     assert.deepEqual(plan.services[1]?.task.networks, [{ target: 'stack_default', aliases: ['web'] }]);
   });
 
-  it('says how its networks are addressed', () => {
+  it('reads the address settings of its networks', () => {
     const plan = load(
       `services: {web: {image: nginx, networks: [a, b]}}
 networks:
@@ -66,7 +66,7 @@ networks:
     assert.equal(load('name: shop\nservices: {web: {image: nginx}}').name, 'stack');
   });
 
-  it('reads when a job runs, in short or with more to say', () => {
+  it('reads the schedule of a job, in short or long syntax', () => {
     const plan = load(
       'services: {a: {image: x, deploy: {mode: global-job, x-schedule: "@daily"}}, b: {image: x, deploy: {mode: replicated-job, x-schedule: {cron: 0 3 * * *, time_zone: Asia/Tokyo, when_running: replace, start_deadline: 1h, suspended: true}}}}',
     );
@@ -89,7 +89,7 @@ networks:
     );
   });
 
-  it('reads within which bounds a service finds its number of tasks, which begins with the least', () => {
+  it('reads autoscaling limits, and starts with the minimum', () => {
     const plan = load(
       'services: {a: {image: x, deploy: {resources: {reservations: {cpus: 1}}, x-autoscale: {min: 2, max: 9, cpu: 70%, memory: 300M, grow_max: 4, shrink_max: 1, shrink_after: 10m}}}, b: {image: x, deploy: {replicas: 4, x-autoscale: {max: 5, cpu: 0.5}}}}',
     );
@@ -121,7 +121,7 @@ networks:
     wrong('{max: 5, cpus: 1}', /unknown key .*x-autoscale\.cpus.* Did you mean "cpu"/);
   });
 
-  it('reads what a service asks of rebalancing', () => {
+  it('reads rebalancing settings', () => {
     const plan = load(
       'services: {a: {image: x, deploy: {x-rebalance: {}}}, b: {image: x, deploy: {x-rebalance: {max_moves: 3, margin: 4, cooldown: 5m}}}, c: {image: x}}',
     );
@@ -135,7 +135,7 @@ networks:
     );
   });
 
-  it('reads where tasks would rather be', () => {
+  it('reads placement preferences', () => {
     const placement = `{x-strategy: binpack, x-preferred-constraints: ['node.labels.ssd exists'],
       x-affinities: [{service: db}, {kind: anti-affinity, label: a=b, topology: node.labels.zone, required: false}, {service: far_db}]}`;
     const [web] = load(
@@ -164,13 +164,13 @@ networks:
     );
   });
 
-  it('makes no network that no service uses, and none for processes', () => {
+  it('creates no unused network, and none for processes', () => {
     const plan = load('services: {web: {runtime: process, command: sleep 1}}\nnetworks: {unused: {}}');
     assert.deepEqual(plan.networks, []);
     assert.deepEqual(plan.services[0]?.task.networks, []);
   });
 
-  it('lists external objects instead of making them', () => {
+  it('lists external objects instead of creating them', () => {
     const plan = load(
       `services: {web: {image: nginx, networks: [proxy], secrets: [key]}}
 networks: {proxy: {external: true, name: public}}
@@ -204,7 +204,7 @@ describe('a service', () => {
     assert.equal(spec.endpoint.mode, 'vip');
   });
 
-  it('runs a process: command, working folder on the host, no image', () => {
+  it('runs a process: command, working directory on the host, no image', () => {
     const plan = load('services: {web: {runtime: process, command: [node, -e, "1"], working_dir: app}}');
     const { task } = plan.services[0] as ServiceSpec;
     assert.equal(task.runtime, 'process');
@@ -213,7 +213,7 @@ describe('a service', () => {
     assert.equal(task.container.image, '');
   });
 
-  it('warns of what a process cannot have, and joins it to the networks it names, no other', () => {
+  it('warns about keys that a process ignores, and attaches it only to the networks it lists', () => {
     const text = 'services:\n  web:\n    runtime: process\n    command: x\n    image: nginx\n';
     assert.deepEqual(load(text).services[0]?.task.networks, []);
     const plan = load(`${text}    networks: [a]\nnetworks: {a: {}}`);
@@ -274,7 +274,7 @@ describe('a service', () => {
   });
 });
 
-describe('what people write that other loaders refuse', () => {
+describe('notations that other loaders reject', () => {
   for (const [title, text] of [
     [
       'depends_on as a mapping',
@@ -402,7 +402,7 @@ describe('errors name file, line and key', () => {
     });
   }
 
-  it('names the second file when the mistake is there', () => {
+  it('names the second file if the error is there', () => {
     assert.match(
       refusal(['services: {web: {image: x}}', '\n\nservices: {web: {tyt: true}}']),
       /^compose-2\.yml:3: .*Did you mean "tty"/,
@@ -419,7 +419,7 @@ function bomb(): string {
 }
 
 describe('warnings', () => {
-  it('tell each key that a cluster cannot honour, with its line', () => {
+  it('report each key that a cluster cannot honor, with its line', () => {
     const plan = load(
       'services:\n  web:\n    image: x\n    build: .\n    profiles: [dev]\n    privileged: false\n',
     );
@@ -432,7 +432,7 @@ describe('warnings', () => {
     );
   });
 
-  it("tell of swarmd's own keys in the wrong place, and mistyped ones", () => {
+  it('report misplaced and mistyped extension keys', () => {
     const service = `image: x
     x-session-affinity: client-ip
     x-owner: me
@@ -453,7 +453,7 @@ describe('warnings', () => {
     );
   });
 
-  it('tell of an unset variable once', () => {
+  it('report an unset variable once', () => {
     const plan = load('services: {web: {image: x, environment: {A: "$NO", B: "${NO}"}}}');
     assert.deepEqual(
       plan.warnings.map(({ message }) => message),

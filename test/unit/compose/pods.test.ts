@@ -1,4 +1,4 @@
-/** Pods from a compose file to their place, and what is refused. */
+/** Pods, from the compose file to placement, and their validation errors. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planScheduling } from '../../../src/manager/scheduler/scheduler.ts';
@@ -36,7 +36,7 @@ test('containers keep the order of the file, have limits of their own, and stop 
   assert.equal(stopTimeMs(task), 40_000);
 });
 
-test('the first early sidecar is made first, and has the ports and names that later containers get through it', () => {
+test('the first early sidecar is created first, and has the ports and names that later containers share', () => {
   const spec = taskOf(
     file(
       'hostname: shop',
@@ -82,7 +82,7 @@ test('a bare path is what the main container has there, and no more', () => {
   assert.deepEqual(sidecar?.task.spec.container.mounts, spec.container.mounts);
 });
 
-test('a mistake is told with its line and its container', () => {
+test('an error names its line and its container', () => {
   const many = Array.from({ length: 17 }, (_, i) => `c${i}: {image: a}`).join(', ');
   const cases: [string[], RegExp][] = [
     [['x-sidecars: {log: {}}'], /:4: services.web.x-sidecars.log has no `image`/],

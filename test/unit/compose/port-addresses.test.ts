@@ -35,7 +35,7 @@ describe('the address of a published port', () => {
     }
   });
 
-  it('joins those of other entries for the same port, and gives way to a wildcard', () => {
+  it('is merged with those of other entries for the same port, unless one is a wildcard', () => {
     assert.deepEqual(addresses('[::1]:80:80', '127.0.0.1:80:80', '[::1]:80:80'), ['127.0.0.1+::1 80']);
     assert.deepEqual(addresses('127.0.0.1:80:80', '80:80'), ['* 80']);
     assert.deepEqual(addresses('80:80', '127.0.0.1:80:80'), ['* 80']);

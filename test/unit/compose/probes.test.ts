@@ -1,4 +1,4 @@
-/** Probes as people write them: in compose files and as flags, to the same spec; and what is refused. */
+/** Probes in compose files and flags yield the same spec, and invalid ones are rejected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseProbe } from '../../../src/cli/flags/probe.ts';
@@ -10,7 +10,7 @@ import { load } from '../../support/fixtures/stack-files.ts';
 const compose = (probes: string): Probes | undefined =>
   load(`services: {web: {image: nginx, x-probes: ${probes}}}`).services[0]?.task.container.probes;
 
-test('a compose file and a flag say the same', () => {
+test('a compose file and a flag yield the same probes', () => {
   const cases: [yaml: string, flag: string, probe: Probe][] = [
     ['{http: 8080}', 'http:8080', { action: { kind: 'http', port: 8_080 } }],
     [
@@ -72,7 +72,7 @@ test('a service keeps, changes and loses its probes', async () => {
   assert.equal(await run('update', '-d', '--liveness-probe', 'off', 'web'), undefined);
 });
 
-test('what makes no sense is refused, by name', () => {
+test('invalid probes are rejected by name', () => {
   for (const [yaml, message] of [
     ['{ready: {tcp: 80}}', /unknown key "services\.web\.x-probes\.ready"/],
     ['{liveness: {}}', /needs one of `http`, `tcp` and `exec`/],
@@ -102,7 +102,7 @@ test('what makes no sense is refused, by name', () => {
   }
 });
 
-test('what a process is made of is said in a compose file and by flags', async () => {
+test('artifacts can be set in a compose file and by flags', async () => {
   const [jar, site, app] = [
     { source: 'https://example.com/app.jar', sha256: 'ab', unpack: false },
     { source: '/cwd/site', target: 'www' },

@@ -84,7 +84,7 @@ describe('variables', () => {
 });
 
 describe('quantities', () => {
-  it('read back what they were made from', () => {
+  it('survive a round trip through text', () => {
     fc.assert(
       fc.property(fc.nat(10_000), fc.nat(59), fc.nat(59), (h, m, s) => {
         assert.deepEqual(parseDurationMs(`${h}h${m}m${s}s`), {
@@ -179,7 +179,7 @@ describe('the YAML tree', () => {
 });
 
 describe('nearest names', () => {
-  it('find typing mistakes and no far words', () => {
+  it('match typos but not unrelated words', () => {
     const keys = ['image', 'command', 'environment', 'replicas'];
     assert.equal(nearestName('imge', keys), 'image');
     assert.equal(nearestName('enviroment', keys), 'environment');

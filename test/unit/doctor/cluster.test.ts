@@ -162,7 +162,7 @@ test('nodes that are down, old, hanging or omitted are not checked, and no port 
   assert.equal(found.find(({ id }) => id === 'cluster.port.vxlan')?.status, 'skipped');
 });
 
-test('a node that could not send is not taken for blocked', () => {
+test('a node that could not send is not reported as blocked', () => {
   const found = problems({
     arrives: (from) => (from === 'a' ? 0 : 1500),
     results: { a: { vxlan: { error: 'in use' } } },

@@ -24,7 +24,7 @@ describe('swarm commands', () => {
     assert.equal((await cli.run('swarm', 'update')).exitCode, 1);
   });
 
-  it('refuse what a cluster has not, with the reason, but take docker’s defaults of it', async () => {
+  it('reject unsupported flags with the reason, but accept Docker’s defaults for them', async () => {
     const cli = new TestCli();
     const harmless = ['--snapshot-interval', '10000', '--max-snapshots', '0'];
     assert.equal((await cli.run('swarm', 'update', ...harmless, '--task-history-limit', '1')).exitCode, 0);
@@ -33,7 +33,7 @@ describe('swarm commands', () => {
     assert.match(stderr, /the flag --max-snapshots is refused: old snapshots are removed automatically/);
   });
 
-  it('lock managers, show and replace their key, and unlock one', async () => {
+  it('enable autolock, show and rotate the key, and unlock a manager', async () => {
     const cli = new TestCli();
     assert.match((await cli.run('swarm', 'unlock-key', '-q')).stderr, /the managers are not locked/);
     cli.api.unlockKey = 'SWMKEY-1-old';
@@ -71,7 +71,7 @@ describe('network commands', () => {
     return cli;
   }
 
-  it('take subnets of both versions of IP', async () => {
+  it('accept an IPv4 and an IPv6 subnet', async () => {
     const cli = new TestCli();
     const addresses = ['--subnet', '10.9.0.0/24', '--gateway', '10.9.0.1', '--ip-range', '10.9.0.128/25'];
     const made = await cli.run('network', 'create', ...addresses, '--subnet', 'fd00:9::/64', 'dual');
@@ -85,7 +85,7 @@ describe('network commands', () => {
     assert.equal((await cli.run('network', 'create', ...two, 'x')).exitCode, 125);
   });
 
-  it('remove what no service uses, once that is confirmed', async () => {
+  it('prune unused networks after confirmation', async () => {
     const cli = await withNetworks();
     const names = (): string[] => cli.api.networks.map(({ spec }) => spec.name);
     cli.stdin = 'n\n';
@@ -101,7 +101,7 @@ describe('network commands', () => {
     assert.equal((await cli.run('network', 'prune')).stdout, 'Deleted Networks:\nback\n\n');
   });
 
-  it('show who is on a network', async () => {
+  it('list the services and tasks on a network', async () => {
     const cli = await withNetworks();
     const { stdout } = await cli.run('network', 'inspect', '-v', 'front');
     const [{ services }] = JSON.parse(stdout) as [
@@ -117,7 +117,7 @@ describe('network commands', () => {
     );
   });
 
-  it('take a missing network for removed with --force, and put containers on networks', async () => {
+  it('ignore a missing network with --force, and connect containers', async () => {
     const cli = new TestCli();
     assert.equal((await cli.run('network', 'rm', 'ghost')).exitCode, 1);
     assert.deepEqual(await cli.run('network', 'rm', '-f', 'ghost'), { exitCode: 0, stdout: '', stderr: '' });
@@ -140,7 +140,7 @@ describe('network commands', () => {
 describe('stack config', () => {
   const FILE = 'services:\n  web:\n    image: nginx:$TAG\n    command: echo $$HOME\n';
 
-  it('shows one file that means the same, with variables or without', async () => {
+  it('prints an equivalent merged file, with or without interpolation', async () => {
     const cli = new TestCli();
     cli.env['TAG'] = '1';
     cli.stdin = FILE;
@@ -153,7 +153,7 @@ describe('stack config', () => {
     assert.equal((await cli.run('stack', 'config', '--skip-interpolation', '-c', '-')).stdout, FILE);
   });
 
-  it('refuses what could not be deployed', async () => {
+  it('rejects a stack that could not be deployed', async () => {
     const cli = new TestCli();
     cli.stdin = 'services: {web: {imge: x}}';
     assert.equal((await cli.run('stack', 'config', '-c', '-')).exitCode, 1);

@@ -27,7 +27,7 @@ describe('completion', () => {
     assert.deepEqual(await candidates(cli, 'swarmd swarm update --max'), []);
   });
 
-  it('offers the words a flag takes, after a blank or an equals sign', async () => {
+  it('offers the values of a flag, after a space or an equals sign', async () => {
     const cli = new TestCli();
     assert.deepEqual(await candidates(cli, 'swarmd node update --availability '), [
       'active',

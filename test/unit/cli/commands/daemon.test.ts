@@ -102,7 +102,7 @@ describe('init, join and daemon', () => {
     assert.deepEqual(mode, { kind: 'resume' });
   });
 
-  it('serve metrics where told, and where they did before', async (t) => {
+  it('serve metrics on the given address, or on the saved one', async (t) => {
     const { cli, started } = withDaemon(true);
     const dataDir = temporary(t);
     const startedWith = async (...flags: readonly string[]): Promise<NodeOptions['metrics']> => {
@@ -123,7 +123,7 @@ describe('init, join and daemon', () => {
     assert.match(refused.stderr, /--metrics-addr: "127\.0\.0\.1:0" has port 0/);
   });
 
-  it('go on with a cluster by force, with other addresses if asked, and without settings of a new one', async () => {
+  it('force a new cluster, optionally with new addresses, and reject cluster settings', async () => {
     const { cli, started } = withDaemon(true);
     const { stdout } = await cli.run('init', '--force-new-cluster', '--advertise-addr', '10.0.0.9');
     assert.match(stdout, /Cluster forced: this machine .* is now its only manager/);
@@ -138,7 +138,7 @@ describe('init, join and daemon', () => {
     assert.equal(started[1]?.options.move, undefined);
   });
 
-  it('start a member at another address: what is not given stays', async () => {
+  it('move a member to another address and keep the addresses that are not set', async () => {
     const { cli, started } = withDaemon(true);
     const flags = [
       '--listen-addr',
@@ -158,7 +158,7 @@ describe('init, join and daemon', () => {
     assert.deepEqual(started[1]?.options.move, {});
   });
 
-  it('join where the token leads', async () => {
+  it('join with the token at the given address', async () => {
     const { cli, started } = withDaemon(true);
     await cli.run('join', '--token', 'T', 'manager.example:3000');
     await cli.run('join', '--token', 'T', '10.0.0.9');
@@ -174,7 +174,7 @@ describe('init, join and daemon', () => {
     assert.equal((await cli.run('init', '--external-ca', 'x')).exitCode, 125);
   });
 
-  it('stop the daemon in order at Ctrl-C, tasks left running', async () => {
+  it('shut down gracefully at Ctrl-C and leave tasks running', async () => {
     const { cli, started } = withDaemon(false);
     cli.onOutput = (text) => {
       if (text.includes('swarmd runs')) cli.interrupt.abort(new SwarmdError('CANCELLED', 'interrupted'));
@@ -184,7 +184,7 @@ describe('init, join and daemon', () => {
     assert.deepEqual(started[0]?.stops, [{}]);
   });
 
-  it('stop the daemon when what follows its start fails', async () => {
+  it('stop the daemon if the startup announcement fails', async () => {
     const { cli, started } = withDaemon(false);
     cli.api.failures.set('cluster.tokens', new SwarmdError('INTERNAL', 'broken'));
     const { exitCode, stderr } = await cli.run('init');
@@ -195,7 +195,7 @@ describe('init, join and daemon', () => {
 });
 
 describe('--detach', () => {
-  it('runs the same command without it, and waits for an answer', async (t) => {
+  it('runs the same command without the flag, and waits for the daemon to respond', async (t) => {
     const cli = new TestCli();
     cli.cwd = temporary(t);
     const started: (readonly string[])[] = [];
@@ -224,7 +224,7 @@ describe('--detach', () => {
     assert.match(stdout, /in the background \(process 4711\)/);
   });
 
-  it('says what an address shows that others reach', async (t) => {
+  it('warns about an exposed metrics address', async (t) => {
     for (const [address, isOpen] of [
       ['0.0.0.0:94', true],
       ['127.0.0.1:94', false],
@@ -241,7 +241,7 @@ describe('--detach', () => {
     }
   });
 
-  it('shows the end of the log when the daemon ends instead', async (t) => {
+  it('shows the end of the log if the daemon exits', async (t) => {
     const cli = new TestCli();
     cli.cwd = temporary(t);
     cli.api.failures.set('info', new SwarmdError('UNAVAILABLE', 'cannot connect'));
@@ -255,7 +255,7 @@ describe('--detach', () => {
     assert.match(stderr, /exited with code 1; end of its log:\nstarting\nError: the port is in use/);
   });
 
-  it('refuses a folder in which a daemon answers', async () => {
+  it('refuses a data directory whose daemon is running', async () => {
     const { exitCode, stderr } = await new TestCli().run('daemon', '-d');
     assert.equal(exitCode, 1);
     assert.match(stderr, /a daemon is already running with the data directory/);
@@ -293,7 +293,7 @@ describe('quickstart', () => {
     return { cli, started };
   }
 
-  it('makes a cluster on loopback, deploys, and tells what to do next', async (t) => {
+  it('creates a cluster on loopback, deploys the sample and prints next steps', async (t) => {
     const { cli, started } = prepared(t);
     const { exitCode, stdout, stderr } = await cli.run('quickstart', '--exit');
     assert.equal(exitCode, 0, stderr);
@@ -305,7 +305,7 @@ describe('quickstart', () => {
     assert.match(stdout, /npx swarmd --data-dir \.swarmd service ls/);
   });
 
-  it('takes the next free port and says so', async (t) => {
+  it('uses the next free port and reports it', async (t) => {
     const { cli } = prepared(t);
     cli.takenPorts.add(8080).add(8081);
     const { stdout } = await cli.run('quickstart', '--exit');
@@ -313,7 +313,7 @@ describe('quickstart', () => {
     assert.match(stdout, /Open http:\/\/127\.0\.0\.1:8082 /);
   });
 
-  it('finds everything again, changes by hand included', async (t) => {
+  it('resumes the cluster, including manual changes', async (t) => {
     const { cli, started } = prepared(t);
     const again = async (): Promise<string> => (await cli.run('quickstart', '--exit')).stdout;
     cli.takenPorts.add(8080);

@@ -70,7 +70,7 @@ test('a daemon of 0.1.0 is reported as not checked; its host is checked only if 
   assert.deepEqual(await summary(worker, null), ['skipped host.daemon', 'skipped cluster.nodes']);
 });
 
-test('a leader of 0.1.0 behind a newer manager is no fault, and equal host names are told apart', async () => {
+test('a leader of 0.1.0 behind a newer manager is not a fault, and equal host names are disambiguated', async () => {
   const refusal = new SwarmdError('NOT_FOUND', 'there is no API method cluster.doctor');
   const call = daemon({
     info: info('manager'),

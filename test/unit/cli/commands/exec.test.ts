@@ -20,7 +20,7 @@ import { makeTask, plainSetup } from '../../../support/fixtures/worker.ts';
 
 const soon = (): AbortSignal => AbortSignal.timeout(60_000);
 
-describe('into a running task', () => {
+describe('access to a running task', () => {
   const task = makeTask({ container: { command: ['sleep', '600'] } });
   let folder: string;
   let runtime: ProcessRuntime;
@@ -77,7 +77,7 @@ describe('into a running task', () => {
     assert.match((await cliFor().run('exec', 'web.1', 'no-such-program')).stderr, /no-such-program/);
   });
 
-  it('exec -it gives a terminal, and the detach keys leave the command running', async () => {
+  it('exec -it allocates a terminal, and the detach keys leave the command running', async () => {
     const cli = cliFor();
     const done = Promise.withResolvers<void>();
     cli.onOutput = (text) => {
@@ -105,7 +105,7 @@ describe('into a running task', () => {
     assert.deepEqual([exitCode, stdout, stderr], [0, 'hi\r\n', '']);
   });
 
-  it('cp copies files and folders both ways, into a folder or under a new name', async () => {
+  it('cp copies files and directories in both directions, into a directory or under a new name', async () => {
     const cli = cliFor();
     await mkdir(join(folder, 'site/deep'), { recursive: true });
     await writeFile(join(folder, 'site/deep/page'), 'hello');
@@ -131,7 +131,7 @@ describe('into a running task', () => {
     }
   });
 
-  it('port-forward carries connections until it is interrupted', async (t) => {
+  it('port-forward proxies connections until it is interrupted', async (t) => {
     const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
     t.after(() => server.close());
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
@@ -152,7 +152,7 @@ describe('into a running task', () => {
     assert.equal((await running).exitCode, 0);
   });
 
-  it('attach ends with the exit code, and Ctrl-C only leaves', async () => {
+  it('attach returns the exit code, and Ctrl-C only detaches', async () => {
     const cli = cliFor();
     cli.api.openChannel = () =>
       new ClientChannel(Promise.reject(new SwarmdError('CANCELLED', 'the caller went away')));
@@ -162,7 +162,7 @@ describe('into a running task', () => {
   });
 });
 
-describe('the words of these commands', () => {
+describe('arguments and output of these commands', () => {
   it('ports, paths and keys', () => {
     assert.deepEqual(parseForward('80'), { host: '127.0.0.1', localPort: 80, port: 80 });
     assert.deepEqual(parseForward('8080:80'), { host: '127.0.0.1', localPort: 8_080, port: 80 });
@@ -180,7 +180,7 @@ describe('the words of these commands', () => {
     assert.deepEqual(keys.take(Uint8Array.of(2, 9)), { bytes: Uint8Array.of(), detached: true });
   });
 
-  it('stats tell the use of processors from two looks', async () => {
+  it('stats compute CPU usage from two samples', async () => {
     const cli = new TestCli();
     let looks = 0;
     const call = cli.api.call.bind(cli.api);

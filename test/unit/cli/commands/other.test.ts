@@ -36,7 +36,7 @@ describe('api-cert', () => {
 describe('stack deploy', () => {
   const FILE = 'services:\n  web:\n    image: nginx:1\n    ports: ["80:80"]\n  db:\n    image: redis\n';
 
-  it('makes, then leaves, then changes and prunes', async (t) => {
+  it('creates, is idempotent, then updates and prunes', async (t) => {
     const cli = new TestCli();
     cli.cwd = folder(t, {
       'a.yml': FILE,
@@ -59,7 +59,7 @@ describe('stack deploy', () => {
     );
   });
 
-  it('tells with --dry-run what it would do, by the keys of the file, and does nothing', async (t) => {
+  it('prints the planned changes by compose key with --dry-run, and changes nothing', async (t) => {
     const cli = new TestCli();
     const web = 'nginx:2, command: b, environment: {PASSWORD: hush}, deploy: {replicas: 3}, configs: [app]';
     cli.cwd = folder(t, {
@@ -85,7 +85,7 @@ describe('stack deploy', () => {
     assert.equal(state(), before);
   });
 
-  it('leaves nothing behind when its services are refused, so that the next try may differ', async (t) => {
+  it('removes the objects it created if its services are rejected, so that a retry may differ', async (t) => {
     const cli = new TestCli();
     const more = '    secrets: [pw]\n    configs: [app]\n';
     const file = `${FILE}${more}secrets: {pw: {file: pw.txt}}\nconfigs: {app: {file: pw.txt}}\n`;
@@ -145,7 +145,7 @@ describe('stack deploy', () => {
     assert.match(stdout, /shop_web: running\n/);
   });
 
-  it('gives up with the reason when a service does not settle', async () => {
+  it('fails with the reason if a service does not converge', async () => {
     const cli = new TestCli();
     cli.stdin = FILE;
     cli.api.settle = (service) => {
@@ -182,7 +182,7 @@ describe('stack deploy', () => {
     assert.match(strict.stderr, /^Error: refused by --strict:\n {2}a\.yml:7: services\.db\.build/);
   });
 
-  it('changes nothing when the file or what it needs is wrong', async (t) => {
+  it('changes nothing if the file or a prerequisite is invalid', async (t) => {
     const cli = new TestCli();
     cli.cwd = folder(t, {
       'bad.yml': 'services:\n  web: {imge: x}',
@@ -204,7 +204,7 @@ describe('stack deploy', () => {
     assert.deepEqual(cli.api.services, []);
   });
 
-  it('reads variables from --env-file, and says so where they are beside the file', async (t) => {
+  it('reads variables from --env-file, and hints at an unused .env file', async (t) => {
     const cli = new TestCli();
     const text = 'services: {web: {image: "app:${TAG}", environment: {P: "${PASS?}"}}}';
     cli.cwd = folder(t, { 'a.yml': text, '.env': 'TAG=1\nPASS="x y"\n' });
@@ -227,7 +227,7 @@ describe('stack deploy', () => {
     assert.match((await cli.run(...deploy)).stderr, /^Error: --env-file \.env: line 1 is not NAME=value\n/);
   });
 
-  it('says that a file is missing', async () => {
+  it('reports a missing file', async () => {
     const { exitCode, stderr } = await new TestCli().run('stack', 'deploy', 'shop');
     assert.equal(exitCode, 1);
     assert.match(stderr, /at least one compose file with -c/);
@@ -270,7 +270,7 @@ describe('stack ls, services, ps and rm', () => {
 });
 
 describe('node commands', () => {
-  it('list, marking the asked one and the leader', async () => {
+  it('list nodes and mark the connected one and the leader', async () => {
     const cli = new TestCli();
     cli.api.addNode('beta', { spec: { labels: {}, role: 'worker', availability: 'drain' } });
     const { stdout } = await cli.run('node', 'ls');
@@ -280,7 +280,7 @@ describe('node commands', () => {
     assert.match(beta ?? '', /^\w{25} +beta +Ready +Drain +Reachable +28\.2\.2$/);
   });
 
-  it('tell templates which node answers', async () => {
+  it('expose the connected node to templates', async () => {
     const cli = new TestCli();
     cli.api.addNode('beta');
     const format = '{{.Hostname}}{{if .Self}} *{{end}}';
@@ -288,7 +288,7 @@ describe('node commands', () => {
     assert.match((await cli.run('node', 'ls', '--format', '{{.Hots}}')).stderr, /there is no field "Hots"/);
   });
 
-  it('tell people what a node warns of', async () => {
+  it('show the warnings of a node', async () => {
     const cli = new TestCli();
     const { description } = cli.api.addNode('beta');
     cli.api.addNode('gamma', { description: { ...description, hostname: 'gamma', warnings: ['no engine'] } });
@@ -323,7 +323,7 @@ describe('node commands', () => {
 });
 
 describe('network, secret and config commands', () => {
-  it('make, list, show and remove', async () => {
+  it('create, list, inspect and remove', async () => {
     const cli = new TestCli();
     assert.equal(
       (await cli.run('network', 'create', '--subnet', '10.9.0.0/24', '--attachable', 'front')).exitCode,
@@ -342,7 +342,7 @@ describe('network, secret and config commands', () => {
     assert.match(text.stderr, /no such file: hunter2; .* printf %s TEXT \| swarmd secret create NAME -\n/);
   });
 
-  it('never say what is in a secret when creation fails', async () => {
+  it('never print the content of a secret if creation fails', async () => {
     const cli = new TestCli();
     cli.stdin = 'hidden';
     cli.api.failures.set('secret.create', new SwarmdError('ALREADY_EXISTS', 'a secret "key" exists'));
@@ -354,7 +354,7 @@ describe('network, secret and config commands', () => {
 const ESCAPE = '\u001B[';
 
 describe('the program', () => {
-  it('explains itself to a newcomer', async () => {
+  it('prints grouped help with first steps', async () => {
     const { exitCode, stdout } = await new TestCli().run('--help');
     assert.equal(exitCode, 0);
     for (const part of [
@@ -371,7 +371,7 @@ describe('the program', () => {
     assert.match(deep.stdout, /^Usage: swarmd service scale /);
   });
 
-  it('is in colour only where the terminal and the user want it', async () => {
+  it('uses color only if the terminal and the environment allow it', async () => {
     assert.equal(wantsColor(true, { TERM: 'xterm', NO_COLOR: '' }), true);
     assert.equal(wantsColor(true, { TERM: 'xterm', NO_COLOR: '1' }), false);
     assert.equal(wantsColor(true, { TERM: 'dumb' }), false);
@@ -395,7 +395,7 @@ describe('the program', () => {
     assert.match(stderr, /unknown command 'stak'\. Did you mean stack\?/);
   });
 
-  it('says what a command of docker or docker compose is called here', async () => {
+  it('suggests the equivalent of a docker or docker compose command', async () => {
     for (const [word, here] of [
       ['logs', 'service logs SERVICE'],
       ['up', 'stack deploy -c FILE NAME'],
@@ -407,7 +407,7 @@ describe('the program', () => {
     }
   });
 
-  it('says what a flag of docker run is called here, and on an update', async () => {
+  it('suggests the equivalent of a docker run flag, also on update', async () => {
     for (const [args, here] of [
       ['service create -v data:/data nginx', '--mount type=volume,source=NAME,target=PATH'],
       ['service create --port 80 nginx', '--publish'],
@@ -430,7 +430,7 @@ describe('the program', () => {
     assert.match(stderr, /too many arguments/);
   });
 
-  it('talks to the daemon that flag, environment or default name', async () => {
+  it('connects to the daemon that the flag, the environment or the default selects', async () => {
     const cli = new TestCli();
     await cli.run('service', 'ls');
     await cli.run('service', 'ls', '--data-dir', 'd');
@@ -449,7 +449,7 @@ describe('the program', () => {
     ]);
   });
 
-  it('adds what to do to errors people meet first', async () => {
+  it('adds advice to common errors', async () => {
     const cli = new TestCli();
     cli.api.failures.set('service.list', new SwarmdError('NO_LEADER', 'no leader is known'));
     const { exitCode, stderr } = await cli.run('service', 'ls');

@@ -49,7 +49,7 @@ function setUp(text = PACKAGE) {
   return { cli, does: ends(true), refuses: ends(false), running, objects };
 }
 
-test('an upgrade keeps what was given and takes new defaults; a rollback goes back but for secrets', async () => {
+test('an upgrade keeps set options and takes new defaults; a rollback restores all but secrets', async () => {
   const { cli, does, running, objects } = setUp();
   assert.match(await does('describe -'), /^db 1.10\n.*SIZE +a whole number from 1 up to 20 +1\n/s);
   await does('install - --set USER=ann --dry-run');
@@ -81,7 +81,7 @@ test('an upgrade keeps what was given and takes new defaults; a rollback goes ba
   assert.equal(objects(), 0);
 });
 
-test('a password is taken as written, and outlasts another key in the file but not another type', async () => {
+test('a password is literal, and survives a renamed key but not a changed type', async () => {
   const { cli, does, refuses, running } = setUp();
   await using folder = await mkdtempDisposable(join(tmpdir(), 'swarmd-options-'));
   cli.cwd = folder.path;
@@ -96,7 +96,7 @@ test('a password is taken as written, and outlasts another key in the file but n
   assert.match(await refuses('upgrade db -'), /PASSWORD is a secret in only one of the two versions/);
 });
 
-test('ten revisions are kept, and what changes nothing is none', async () => {
+test('ten revisions are kept, and a deployment without changes adds none', async () => {
   const { does, refuses } = setUp();
   await does('install - --set USER=ann');
   assert.match(await refuses('rollback db'), /no revision to go back to/);
@@ -105,7 +105,7 @@ test('ten revisions are kept, and what changes nothing is none', async () => {
   assert.match(await refuses('rollback db 2'), /it has 3, 4, 5, 6, 7, 8, 9, 10, 11, 12\n/);
 });
 
-test('wrong options are told together, and names that are taken or unknown', async () => {
+test('invalid options are reported together; duplicate and unknown names are errors', async () => {
   const { cli, does, refuses, objects } = setUp();
   assert.match(
     await refuses('install - --set SIZE=21 --set USRE=a'),
@@ -127,7 +127,7 @@ test('wrong options are told together, and names that are taken or unknown', asy
   assert.match(await refuses(`install - ${'x'.repeat(41)}`), /40 characters or fewer/);
 });
 
-test('a package that is wrong, or reaches for what is not its own, leaves nothing', async () => {
+test('a package that is invalid, or reads files or the environment, leaves nothing behind', async () => {
   const cases: [from: string, to: string, RegExp][] = [
     ['x-package', 'x-other', /is not a package/],
     ['  version: 1.10\n', '', /needs a `version`/],
@@ -152,7 +152,7 @@ test('a package that is wrong, or reaches for what is not its own, leaves nothin
   }
 });
 
-test('over plain HTTP a package is taken only with its digest', async (t) => {
+test('plain HTTP requires the digest of the package', async (t) => {
   const server = createServer(({ url }, response) => {
     if (url === '/db') response.end(PACKAGE);
     else if (url === '/large') response.end(Buffer.alloc(1 << 20));

@@ -6,7 +6,7 @@ import { TestCli } from '../../../support/cli.ts';
 
 const create = ['service', 'create', '-d', '--no-resolve-image', '--name', 'db'];
 
-test('a service is warned of once, when it gains a local volume', async () => {
+test('a warning is printed once, when a service gains a local volume', async () => {
   const cli = new TestCli();
   const update = async (...flags: string[]): Promise<string> =>
     (await cli.run('service', 'update', '-d', ...flags, 'db')).stderr;
@@ -19,7 +19,7 @@ test('a service is warned of once, when it gains a local volume', async () => {
   assert.equal(cli.api.service('db').spec.task.placement.volumeAffinity, 'required');
 });
 
-test('there is no warning where no data can be left behind unasked', async () => {
+test('there is no warning if no data can be left behind unexpectedly', async () => {
   for (const flags of [
     ['--mount', 'dst=/data'],
     ['--mount', 'src=data-{{.Task.Slot}},dst=/data'],
@@ -33,7 +33,7 @@ test('there is no warning where no data can be left behind unasked', async () =>
   }
 });
 
-test('warnings are told apart from the other remarks of a status', () => {
+test('warnings are distinguished from the other notes of a status', () => {
   const message = `started (no swap limit (kernel); ${warningNote('a; b')}; ${warningNote('c (d)')}) (${warningNote('e')})`;
   assert.deepEqual(warningsOf({ message }), ['a; b', 'c d', 'e']);
 });
