@@ -1,5 +1,5 @@
 /**
- * Reads the imports of the project's sources and judges them by the table of rules.ts.
+ * Reads the imports of the project's sources and checks them against the table of rules.ts.
  *
  * It does not parse TypeScript: it blanks comments and then looks for the forms of an import, which is exact for
  * code that the formatter has laid out.
@@ -9,17 +9,17 @@ import { fileURLToPath } from 'node:url';
 import { matchesGlob, posix } from 'node:path';
 import { type ImportRule, importRules, packageAdapters, pureBuiltins } from './rules.ts';
 
-/** The project's folder, without a trailing slash. */
+/** The project's root directory, without a trailing slash. */
 export const projectRoot = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '');
 
-/** One import of a file. `names` is null for a namespace, a default, a dynamic or a bare import. */
+/** One import of a file. `names` is null for a namespace, default, dynamic or side-effect import. */
 export interface Import {
   readonly specifier: string;
   readonly names: readonly string[] | null;
   readonly typesOnly: boolean;
 }
 
-/** A source file: its path below the project's folder, and its text. */
+/** A source file: its path relative to the project's root, and its text. */
 export interface SourceFile {
   readonly path: string;
   readonly text: string;
@@ -74,7 +74,7 @@ function matchesAny(path: string, globs: readonly string[]): boolean {
   return globs.some((glob) => matchesGlob(path, glob));
 }
 
-/** The rule that holds for a file, by its path below src, or undefined. */
+/** The rule that applies to a file, by its path relative to src. */
 export function ruleFor(path: string): ImportRule | undefined {
   return importRules.findLast((rule) => matchesAny(path, rule.files));
 }
@@ -98,9 +98,9 @@ function builtinViolation(rule: ImportRule, imported: Import): string | null {
 
 function packageViolation(path: string, imported: Import): string | null {
   const name = packageName(imported.specifier);
-  const doors = packageAdapters[name];
-  if (doors === undefined) return `${name} has no door: name the files that may import it in import-rules.ts`;
-  return matchesAny(path, doors) ? null : `only ${doors.join(', ')} may import ${name}`;
+  const adapters = packageAdapters[name];
+  if (adapters === undefined) return `${name} is not in packageAdapters: list the files that may import it in tools/imports/rules.ts`;
+  return matchesAny(path, adapters) ? null : `only ${adapters.join(', ')} may import ${name}`;
 }
 
 function fileViolation(path: string, rule: ImportRule, imported: Import): string | null {
@@ -123,11 +123,11 @@ function fileViolation(path: string, rule: ImportRule, imported: Import): string
   return null;
 }
 
-/** What a file of src imports against the rules: one sentence each, empty when it keeps them. */
+/** The imports of a file of src that violate the rules, one message each. */
 export function importViolations(file: SourceFile): string[] {
   const path = file.path.replace(/^src\//, '');
   const rule = ruleFor(path);
-  if (rule === undefined) return [`${file.path}: no rule of import-rules.ts speaks of this file`];
+  if (rule === undefined) return [`${file.path}: no rule in tools/imports/rules.ts covers this file`];
   return importsOf(file.text).flatMap((imported) => {
     const { specifier } = imported;
     const violation = specifier.startsWith('.')
@@ -137,4 +137,25 @@ export function importViolations(file: SourceFile): string[] {
         : packageViolation(path, imported);
     return violation === null ? [] : [`${file.path}: ${violation}`];
   });
+}
+
+/** The import cycles among `files`, each as its paths in order. Type-only and dynamic imports count. */
+export function importCycles(files: readonly SourceFile[]): string[][] {
+  const targets = new Map(
+    files.map(({ path, text }) => [
+      path,
+      importsOf(text).map(({ specifier }) => posix.join(posix.dirname(path), specifier)),
+    ]),
+  );
+  const cycles: string[][] = [];
+  const finished = new Set<string>();
+  const search = (path: string, stack: readonly string[]): void => {
+    if (stack.includes(path)) cycles.push(stack.slice(stack.indexOf(path)));
+    else if (!finished.has(path)) {
+      for (const target of targets.get(path) ?? []) search(target, [...stack, path]);
+      finished.add(path);
+    }
+  };
+  for (const path of targets.keys()) search(path, []);
+  return cycles;
 }

@@ -3,7 +3,7 @@
  * .oxlintrc.json. A test compares the two.
  *
  * The linter's patterns see an import as it is written, not the file it leads to. So it holds the coarse rules, which
- * top-level folder and which package; the test of the import table holds the fine ones.
+ * top-level directory and which package; the import table's test checks the fine ones.
  */
 import { matchesGlob } from 'node:path';
 import { writeFileSync } from 'node:fs';
@@ -28,7 +28,7 @@ function forbiddenDirectories(rule: ImportRule): string[] {
   );
 }
 
-/** Whether every file that `rule` speaks of is in a folder all of whose files are doors. */
+/** Whether every file that `rule` covers is in a directory that may import the package as a whole. */
 function inAdapterDirectory(rule: ImportRule, adapters: readonly string[]): boolean {
   return rule.files.every((glob) =>
     adapters.some((adapter) => adapter.endsWith('/**') && glob.startsWith(adapter.slice(0, -2))),
@@ -72,7 +72,7 @@ function override(rule: ImportRule, files = rule.files, allowedPackages: readonl
   };
 }
 
-/** An override for each door that is one file of a folder whose other files may not import the package. */
+/** An override for each adapter that is a single file, whose siblings may not import the package. */
 function adapterOverrides(): unknown[] {
   return Object.entries(packageAdapters).flatMap(([name, adapters]) =>
     adapters
@@ -81,7 +81,7 @@ function adapterOverrides(): unknown[] {
         const rule = importRules.findLast((candidate) =>
           candidate.files.some((glob) => matchesGlob(adapter.replace('*', 'x'), glob)),
         );
-        if (rule === undefined) throw new Error(`no import rule speaks of ${adapter}, the door of ${name}`);
+        if (rule === undefined) throw new Error(`no import rule covers ${adapter}, the adapter of ${name}`);
         return override(rule, [adapter], [name]);
       }),
   );
@@ -125,6 +125,6 @@ export function lintConfig(): unknown {
 if (import.meta.main) {
   writeFileSync(
     new URL('../../.oxlintrc.json', import.meta.url),
-    `${JSON.stringify(lintConfig(), null, 2)}\n`,
+    `// Generated from tools/imports/rules.ts by tools/imports/lint-config.ts. Do not edit.\n${JSON.stringify(lintConfig(), null, 2)}\n`,
   );
 }

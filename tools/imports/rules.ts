@@ -1,20 +1,20 @@
 /**
- * The one table of who may import whom, which files are pure, and which file is the door to which package.
+ * The import table: which files may import which, which are pure, and which adapt each third-party package.
  *
- * The linter's configuration is generated from it (lint-config.ts), and test/unit/repo/import-rules.test.ts checks
- * every import of src against it, which is finer than what the linter can express.
+ * lint-config.ts generates the linter's configuration from it, and test/unit/repo/import-rules.test.ts checks every
+ * import of src against it, in more detail than the linter can express.
  *
- * Invariant: of the rules whose `files` match, the last one holds; every file of src matches one.
+ * Invariant: every file of src matches a rule, and the last matching rule applies.
  */
 
 /** What the files of one part of src may import. Paths are globs below src. */
 export interface ImportRule {
   readonly files: readonly string[];
-  /** Globs of the files of src they may import, besides their own folder. */
+  /** Globs of the files of src they may import, besides their own directory. */
   readonly mayImport: readonly string[];
   /** Globs of files of src of which only types may be imported. */
   readonly mayImportTypes?: readonly string[];
-  /** Globs within their own folder they may not import. */
+  /** Globs within their own directory that they may not import. */
   readonly mayNotImport?: readonly string[];
   /** No timers, input or output, clock, randomness, promises or logging. */
   readonly pure?: true;
@@ -29,13 +29,13 @@ const PURE_MANAGER = [
   'manager/allocator/**',
   'manager/forecast/**',
 ];
-/** The parts of a node know one another by their interfaces alone; src/daemon puts them together. */
+/** The components of a node depend only on each other's types; src/daemon wires them together. */
 const NODE_PARTS = ['worker/**', 'network/**', 'dns/**', 'ingress/**'];
 
 /** Every part of src, general before specific. */
 export const importRules: readonly ImportRule[] = [
   { files: ['base/**'], mayImport: [], pure: true },
-  // The ports themselves, and the queues and channels whose purpose is to make somebody wait.
+  // The clock, random and log adapters, and the asynchronous queues and channels.
   { files: ['base/{backoff,clock,random,log,bounded-queue,channel,fan-in}.ts'], mayImport: [] },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
@@ -46,7 +46,7 @@ export const importRules: readonly ImportRule[] = [
   {
     files: ['manager/**'],
     mayImport: [...LEAVES, ...PURE_MANAGER, 'manager/dispatcher/**', 'manager/api/**', 'rpc/**', 'pki/**'],
-    // How a proposal ends and what the group looks like; the consensus itself is manager.ts's business.
+    // Only the types of proposal outcomes and membership; manager.ts alone drives Raft.
     mayImportTypes: ['raft/types.ts'],
     mayNotImport: ['manager/manager.ts'],
   },
@@ -68,7 +68,7 @@ export const importRules: readonly ImportRule[] = [
     mayImport: [...LEAVES, 'manager/state/**', 'manager/scheduler/**'],
     pure: true,
   },
-  // The updater works on the slots and makes the tasks that the orchestrators keep.
+  // The updater uses the orchestrators' slots and task factory.
   {
     files: ['manager/update/**'],
     mayImport: [...LEAVES, 'manager/state/**', 'manager/orchestrator/**'],
@@ -138,7 +138,7 @@ export const importRules: readonly ImportRule[] = [
       'system/program.ts',
     ],
   },
-  // It runs in a browser, which gets these files alone.
+  // This code runs in a browser, which is served these files only.
   { files: ['dashboard/browser/**'], mayImport: [], mayImportTypes: ['dashboard/views.ts'] },
 ];
 
@@ -171,7 +171,7 @@ export const pureBuiltins: Readonly<Record<string, readonly string[] | null>> = 
   'node:path/posix': null,
 };
 
-/** Globals that are time, input, output or waiting. */
+/** Globals that pure files may not use: time, I/O and asynchrony. */
 export const impureGlobals: readonly string[] = [
   'Date',
   'Promise',

@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { importViolations, importsOf, projectRoot, readSources } from '../../../tools/imports/check.ts';
+import { importCycles, importViolations, importsOf, projectRoot, readSources } from '../../../tools/imports/check.ts';
 import { lintConfig } from '../../../tools/imports/lint-config.ts';
 
 function judge(path: string, text: string): string[] {
@@ -16,6 +16,15 @@ test('every import of src keeps the table', () => {
   const sources = readSources('src/**/*.ts');
   assert.ok(sources.length > 0);
   assert.deepEqual(sources.flatMap(importViolations), []);
+});
+
+test('no files of src import each other in a cycle, not even for types', () => {
+  assert.deepEqual(importCycles(readSources('src/**/*.ts')), []);
+  const sample = [
+    { path: 'src/a.ts', text: "import { b } from './sub/b.ts';" },
+    { path: 'src/sub/b.ts', text: "import type { A } from '../a.ts';" },
+  ];
+  assert.deepEqual(importCycles(sample), [['src/a.ts', 'src/sub/b.ts']]);
 });
 
 test('the shim in bin imports nothing but the data plane and the command line', () => {
@@ -141,7 +150,7 @@ for (const [path, source] of accepted) {
 test('the configuration of the linter is the one made from the table', () => {
   const [file] = readSources('.oxlintrc.json');
   assert.deepEqual(
-    JSON.parse(file?.text ?? '{}'),
+    JSON.parse(file?.text.replace(/^\/\/.*/, '') ?? '{}'),
     JSON.parse(JSON.stringify(lintConfig())),
     'run: node tools/imports/lint-config.ts',
   );

@@ -1,5 +1,6 @@
 /** Rules of the repository that no compiler or linter holds. */
 import assert from 'node:assert/strict';
+import { dirname } from 'node:path';
 import { test } from 'node:test';
 import { errorCodes } from '../../../src/base/errors.ts';
 import { readSources, type SourceFile } from '../../../tools/imports/check.ts';
@@ -10,6 +11,7 @@ import {
 } from '../../../tools/npm/complete-lockfile.ts';
 
 const LINES_MAX = 500;
+const FILES_PER_DIRECTORY_MAX = 25;
 const text = readSources(
   '{bin,src,test,bench,tools,examples,docs}/**/*.{ts,js,json,yml,md}',
   '*.{md,json}',
@@ -59,6 +61,15 @@ test(`no source file has more than ${LINES_MAX} lines of code`, () => {
   const long = readSources('{bin,src}/**/*.ts').filter((file) => linesOf(file) > LINES_MAX);
   assert.deepEqual(
     long.map((file) => `${file.path}: ${linesOf(file)} lines`),
+    [],
+  );
+});
+
+test(`no directory has more than ${FILES_PER_DIRECTORY_MAX} modules`, () => {
+  const directories = Map.groupBy(readSources('{src,test,bench,tools}/**/*.ts'), (file) => dirname(file.path));
+  const crowded = [...directories].filter(([, files]) => files.length > FILES_PER_DIRECTORY_MAX);
+  assert.deepEqual(
+    crowded.map(([directory, files]) => `${directory}: ${files.length} files`),
     [],
   );
 });
