@@ -55,6 +55,7 @@ for (const arch of ['x64', 'arm64'])
       assert.ok(names.includes(name), `${name} is missing`);
     for (const name of ['ssh2', 'typescript', 'fast-check']) assert.ok(!names.includes(name), name);
     const licenses = readFileSync(join(dist, 'LICENSES.txt'), 'utf8');
+    assert.match(licenses, /etcd Authors/, 'the NOTICE is missing');
     for (const { name, version } of sbom.components)
       assert.ok(licenses.includes(`\n${name} ${version} (`), `${name} has no licence`);
   });

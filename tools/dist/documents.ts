@@ -36,7 +36,7 @@ export function sbomOf(path: string, version: string, components: readonly Compo
   return `${JSON.stringify(bom, null, 2)}\n`;
 }
 
-/** swarmd's licence, then that of each component. */
+/** swarmd's notice and licence, then that of each component. */
 export function licensesOf(components: readonly Component[]): string {
   const section = (title: string, text: string): string =>
     `${title}\n${'='.repeat(title.length)}\n\n${text}\n`;
@@ -46,7 +46,8 @@ export function licensesOf(components: readonly Component[]): string {
       licenseText || `The package states ${license} and has no licence file.`,
     ),
   );
-  const own = section('swarmd', readFileSync(join(root, 'LICENSE'), 'utf8').trim());
+  const texts = ['NOTICE', 'LICENSE'].map((name) => readFileSync(join(root, name), 'utf8').trim());
+  const own = section('swarmd', texts.join('\n\n'));
   return [own, ...new Set(sections)].join('\n');
 }
 
