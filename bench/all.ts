@@ -1,8 +1,7 @@
 /**
- * Runs every benchmark, one after another, each in a process of its own: `node bench/all.ts [NAME...]`.
+ * Runs every benchmark in sequence, each in its own process: `node bench/all.ts [NAME...]`.
  *
- * What they need is said in their headers; one that cannot run says so and the next one follows. Ends with 1 when one
- * of them failed.
+ * Their headers list their requirements; one that cannot run reports that and is skipped. Exits with 1 if any failed.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

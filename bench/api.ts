@@ -1,10 +1,10 @@
 /**
- * The HTTP API: long lists and what they cost the rest of the process, calls a second beside Docker's own Swarm mode, and
- * many followers of events and of output.
+ * The HTTP API: latency of long lists and how long they block the process, requests per second compared with Docker's
+ * Swarm mode, and many subscribers to events and logs.
  *
- * `node bench/api.ts [lists] [followers] [docker]`, all of them without a word. Lists come from a manager in this process
- * with its state in memory, the rest from real daemons. The last part needs root and an engine it can start. Processor
- * times are the server's alone.
+ * `node bench/api.ts [lists] [followers] [docker]`; all parts by default. Lists come from an in-process manager with
+ * its state in memory, the rest from real daemons. The last part needs root and an engine it can start. CPU times are
+ * the server's alone.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,13 +24,13 @@ import { createSwarmService, initSwarm } from './lib/swarm-mode.ts';
 const SERVICES = 1_000;
 const TASKS = 10_000;
 const FOLLOWERS = 1_000;
-/** Services in the list that is asked for again and again. */
+/** Services in the list that is requested repeatedly. */
 const SHORT_LIST = 10;
 
 interface Told {
   readonly middleMs: number;
   readonly perSecond: number;
-  /** Processor milliseconds of the server for one request. */
+  /** CPU milliseconds of the server for one request. */
   readonly processorMs: number;
 }
 
@@ -90,7 +90,7 @@ async function lists(): Promise<void> {
   await node.close();
 }
 
-/** Follows a stream; resolves once its headers are there, `heard` once it told something after that. */
+/** Subscribes to a stream. Resolves when the headers arrive; `heard` resolves at the first data. */
 async function follow(socketPath: string, path: string): Promise<{ heard: Promise<unknown>; end(): void }> {
   const request = get({ socketPath, path, agent: false });
   const [answer] = (await once(request, 'response')) as [NodeJS.ReadableStream];
@@ -134,7 +134,7 @@ async function tellAll(
   act: () => Promise<unknown>,
 ): Promise<string[]> {
   const all: Awaited<ReturnType<typeof follow>>[] = [];
-  // A few at a time: more than the socket's queue holds would be turned away.
+  // A few at a time: connections beyond the socket's backlog would be refused.
   while (all.length < FOLLOWERS)
     all.push(...(await Promise.all(Array.from({ length: 50 }, () => follow(socketPath, path)))));
   const processor = processorSeconds(pid);

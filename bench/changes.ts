@@ -1,11 +1,10 @@
 /**
- * What services go through, on one engine: 60 replicas are created, become 120, and are removed; 30 others are replaced
- * 5 at a time, the old task stopped first and the new one started first. Side by side: the engine asked directly (the
- * least it can take), swarmd, and Docker's own Swarm mode.
+ * Service changes on one engine: 60 replicas are created, scaled to 120 and removed; 30 others are updated 5 at a time,
+ * stop-first and start-first. Compares direct engine calls (the lower bound), swarmd and Docker's Swarm mode.
  *
- * `node bench/changes.ts [--runs 1] [--replicas 60] [--rolling 30] [--only raw,swarmd,swarm]`. Needs root and a container
- * engine, which it starts on a host of its own. What runs is counted on the engine, every 100 ms, by a label that tells
- * old containers from new ones; a service has no network. Removes all it makes.
+ * `node bench/changes.ts [--runs 1] [--replicas 60] [--rolling 30] [--only raw,swarmd,swarm]`. Needs root and a
+ * container engine, which it starts on a private host. Running containers are counted on the engine every 100 ms, by a
+ * label that distinguishes old from new; services have no network. Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -92,7 +91,7 @@ async function measure(engine: Engine, side: Side, sizes: Sizes): Promise<number
   return times;
 }
 
-/** The same containers made and removed by nothing but calls of the engine. */
+/** The same containers, created and removed by direct engine calls. */
 async function measureRaw(engine: Engine, { replicas, rolling }: Sizes): Promise<number[]> {
   const make = (size: number, prefix: string): Promise<string[]> =>
     createContainers(engine, { count: size, atOnce: AT_ONCE, network: 'bridge', prefix });

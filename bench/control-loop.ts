@@ -1,9 +1,9 @@
 /**
- * How long the leader's control loop thinks at size: whole turns, every planner of src/manager/forecast/planner-chain.ts through
- * Store.tentatively, and the application of what they plan, without log and network.
+ * Time of the leader's control loop in a large cluster: whole iterations of src/manager/forecast/planner-chain.ts and
+ * the application of their plans, without log and network.
  *
  * `node bench/control-loop.ts [--runs 3] [--nodes 1000] [--services 100] [--replicas 100] [--scale 1000] [--detail]`.
- * Needs nothing but Node: no root, no engine. Every run makes the cluster anew; `--detail` adds each planner's share.
+ * Needs only Node. Every run builds a new cluster; `--detail` adds each planner's share.
  */
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../src/base/random.ts';
@@ -33,22 +33,22 @@ interface Options {
   readonly detail: boolean;
 }
 
-/** What a change leads to, until nothing is left to do. Milliseconds. */
+/** Planning times after a change until the state converges, milliseconds. */
 interface Settling {
   readonly turns: number;
   readonly actions: number;
   readonly planMs: number;
   readonly applyMs: number;
-  /** The longest time without a pause, which is what other work of the process waits for. */
+  /** The longest iteration, which is how long the event loop is blocked. */
   readonly longestTurnMs: number;
   readonly byPlanner: ReadonlyMap<string, number>;
 }
 
-/** Enough for everything here; more means that planners answer one another without end. */
+/** More iterations than this mean that the planners never converge. */
 const TURNS_MAX = 50;
 const random = seededRandom(1);
 
-/** One turn as src/manager/control-loop.ts takes it. */
+/** One iteration, as in src/manager/control-loop.ts. */
 function turn(store: Store, nowMs: number, byPlanner: Map<string, number>): Action[] {
   return store.tentatively(nowMs, (apply, conclude) => {
     const attention = store.derived(dirtySetOf);
@@ -113,7 +113,7 @@ function scaleTo(store: Store, replicas: number): Settling {
   return settle(store);
 }
 
-/** One life of a cluster; what each event leads to, by name. */
+/** Takes one cluster through every event; returns the planning times by event. */
 function live(options: Options, overlay: boolean): Map<string, Settling> {
   const { nodes, services, replicas } = options;
   const total = services * replicas;

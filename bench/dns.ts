@@ -1,10 +1,9 @@
 /**
- * DNS answers a second, and a second of processor time: swarmd's server beside dnsmasq and unbound, with the same names,
- * asked by dnsperf over UDP on the loopback; and a bare socket of Node that gives everybody the same answer, which takes two
- * system calls for each.
+ * DNS responses per second and per CPU second: swarmd's server, dnsmasq and unbound with the same names, queried by
+ * dnsperf over UDP on loopback. The baseline is a plain Node socket with a fixed response, at two system calls each.
  *
- * `node bench/dns.ts [--runs 3] [--names 1000] [--seconds 3] [--clients 8]`. Needs dnsperf, dnsmasq and unbound (Debian:
- * dnsperf, dnsmasq-base, unbound); a server that is missing is left out. Servers take turns, so read the ratios.
+ * `node bench/dns.ts [--runs 3] [--names 1000] [--seconds 3] [--clients 8]`. Needs dnsperf, dnsmasq and unbound
+ * (Debian: dnsperf, dnsmasq-base, unbound); a missing server is skipped. The servers alternate, so compare the ratios.
  */
 import { type ChildProcess, execFile, fork, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -35,7 +34,7 @@ import {
 const nameOf = (index: number): string => `service-${index}`;
 const addressOf = (index: number): string => `10.16.${Math.floor(index / 250)}.${(index % 250) + 1}`;
 
-/** swarmd's server, with a service of one task a name. */
+/** swarmd's server, with a one-task service for each name. */
 async function serve(port: number, names: number): Promise<void> {
   const app = network('app', 4097, { subnet: '10.16.0.0/16', gateway: '10.16.255.1/16' });
   const server = new DnsServer(
@@ -54,10 +53,10 @@ async function serve(port: number, names: number): Promise<void> {
   process.send?.('ready');
 }
 
-/** An address for a second, of the name in the question. */
+/** An A record with a TTL of one second for the name in the question. */
 const RECORD = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 1, 0, 4, 10, 16, 0, 1]);
 
-/** Answers each question with the same address: what a socket of Node can do. */
+/** Responds to every query with the same address: the upper bound for a Node socket. */
 function echo(port: number): void {
   const lookup = (address: string, _: unknown, found: (error: null, ip: string, family: number) => void) =>
     found(null, address, 4);
@@ -69,7 +68,7 @@ function echo(port: number): void {
     socket.send(answer, from, address);
   });
   socket.bind(port, '127.0.0.1');
-  // The benchmark looks for a server there.
+  // The benchmark probes this TCP port for readiness.
   createServer().listen(port, '127.0.0.1');
 }
 
@@ -122,7 +121,7 @@ async function listens(port: number): Promise<true> {
 
 const run = promisify(execFile);
 
-/** Answers a second, and their mean latency in microseconds. */
+/** Responses per second, and their mean latency in microseconds. */
 async function ask(
   port: number,
   queries: string,

@@ -1,10 +1,10 @@
 /**
- * Tasks that start and stop in a large cluster: how long it takes until every node has heard where they are, and what that costs
- * the leader and one of the daemons that are told.
+ * Endpoint propagation in a large cluster: the time until every node knows of tasks that start and stop, and its cost
+ * to the leader and to one receiving daemon.
  *
- * `node bench/endpoints.ts [--nodes 1000] [--tasks 1000] [--runs 5]`. Needs nothing but Node; the cluster is that of lib/fleet.ts,
- * whose workers say at once that their tasks run. They all read in this one process, which is most of the time that is measured.
- * Nothing is asserted.
+ * `node bench/endpoints.ts [--nodes 1000] [--tasks 1000] [--runs 5]`. Needs only Node; uses the cluster of
+ * lib/fleet.ts, whose workers report tasks as running at once. They all decode in this one process, which dominates the
+ * measured time.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -32,12 +32,12 @@ const { values } = parseArgs({
 const nodes = Number(values.nodes);
 const tasks = Number(values.tasks);
 const runs = Number(values.runs);
-/** Time in which what follows from a change is over, milliseconds. */
+/** Time for the effects of a change to settle, milliseconds. */
 const AFTERMATH_MS = 3_000;
 
 const { cluster, leader, followers } = await startManagers();
 printHeading(`endpoints: 3 managers, ${nodes.toLocaleString('en')} workers`);
-/** How many endpoints each worker was told of in its session. */
+/** Endpoints that each worker has received in its session. */
 const known = new Map<string, number>();
 const count = (items: readonly { kind: string }[]): number =>
   items.filter(({ kind }) => kind === 'endpoint').length;
@@ -53,7 +53,7 @@ const stalls = monitorEventLoopDelay();
 stalls.enable();
 let wanted = 0;
 
-/** Prints the time from `change` until all workers know so many more endpoints. */
+/** Prints the time from `change` until all workers have received the expected number of endpoints. */
 async function measure(
   name: string,
   endpoints: number,
@@ -88,7 +88,7 @@ await measure(`${tasks} tasks start`, tasks, 1, () => create('many', tasks));
 await measure('one more starts', 1, runs, (run) => create(`one-${run}`, 1));
 await measure('one stops', -1, runs, (run) => leader.call('service.remove', { ref: `one-${run}` }));
 await measure(`${tasks} tasks stop`, -tasks, 1, () => leader.call('service.remove', { ref: 'many' }));
-// The leader hangs up on a worker that does not answer for three seconds.
+// The leader disconnects a worker that is silent for three seconds.
 print(`longest stall of the workers' process: ${Math.round(stalls.max / 1e6)} ms`);
 print(`sessions that ended: ${leader.log().match(/session ended/g)?.length ?? 0}`);
 cluster.remove();

@@ -1,9 +1,9 @@
 /**
- * The executable beside the checkout and Docker's Swarm mode: `init` to a ready node, an idle manager's memory, and the
- * time of `service ls`.
+ * Compares the executable, the checkout and Docker's Swarm mode: `init` to a ready node, an idle manager's memory, and
+ * the time of `service ls`.
  *
- * `node bench/executable.ts [--runs 3] [--idle-seconds 30] [--commands 40]`. Builds the executable first. Needs root and
- * a container engine, and runs on a host of its own. Removes all it makes.
+ * `node bench/executable.ts [--runs 3] [--idle-seconds 30] [--commands 40]`. Builds the executable first. Needs root
+ * and a container engine, and runs on a private host. Cleans up after itself.
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -78,7 +78,7 @@ async function measureStarts(bed: EngineBed, forms: Programs, { runs, idleMs }: 
   printTable([['', 'init to ready', `resident after ${idleMs / 1_000} s`, 'of it not files'], ...rows]);
 }
 
-/** The commands take turns, so that a change in the machine's load meets all alike. */
+/** The commands alternate, so that a change in the machine's load affects all equally. */
 async function measureCommands(bed: EngineBed, forms: Programs, count: number): Promise<void> {
   const daemon = bed.daemon('commands');
   await initReady(bed, daemon);

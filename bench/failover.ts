@@ -1,8 +1,8 @@
 /**
- * How long nothing can be written when the leader's process is killed: three managers, from the signal to a write that
- * another manager answers. etcd's time for the same is in `bench/raft`.
+ * Write downtime when the leader of three managers is killed: from the signal to a write that another manager
+ * acknowledges. `bench/raft` measures the same for etcd.
  *
- * `node bench/failover.ts [--trials 10]`. Needs nothing but Node. Each trial has a cluster of its own.
+ * `node bench/failover.ts [--trials 10]`. Needs only Node. Each trial has a new cluster.
  */
 import { parseArgs } from 'node:util';
 import { LocalCluster } from '../test/integration/lib/cluster.ts';

@@ -1,9 +1,9 @@
 /**
- * What the leader of three managers costs while nothing happens but for many workers' heartbeats.
+ * CPU use of an idle leader of three managers that receives many workers' heartbeats.
  *
- * `node bench/idle.ts [--nodes 1000] [--settle-seconds 240] [--minutes 9]`. Needs nothing but Node; the cluster is that of
- * lib/fleet.ts, with default settings. Every minute after the settling is printed, and their mean: in nine minutes each
- * worker sends one whole heartbeat. `--nodes 0` measures the leader alone. Nothing is asserted.
+ * `node bench/idle.ts [--nodes 1000] [--settle-seconds 240] [--minutes 9]`. Needs only Node; uses the cluster of
+ * lib/fleet.ts with default settings. Prints every minute after settling, and the mean: in nine minutes each worker
+ * sends one full heartbeat. `--nodes 0` measures the leader alone.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -19,9 +19,9 @@ const { values } = parseArgs({
 });
 const nodes = Number(values.nodes);
 
-/** Prints the share of a processor that all threads of the process take, in the kernel too. */
+/** Prints the share of one CPU that the process uses, in all threads and in the kernel. */
 async function measure(title: string, pid: number, minutes: number): Promise<void> {
-  // Workers get their watches, V8 compiles and tidies up what ran.
+  // Workers open their keepalive connections, and V8 finishes compiling and collecting.
   await sleep(Number(values['settle-seconds']) * 1_000);
   const percents: number[] = [];
   while (percents.length < minutes) {

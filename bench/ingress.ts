@@ -1,9 +1,9 @@
 /**
- * What the user-space ingress proxy costs: requests and connections a second and bytes a second, straight to a task
- * and through the proxy, on the loopback, beside docker-proxy and haproxy (TCP mode, one thread) where they are there.
+ * Overhead of the user-space ingress proxy: requests, connections and bytes per second on loopback, directly to a task
+ * and through the proxy, compared with docker-proxy and haproxy (TCP mode, one thread) if installed.
  *
- * `node bench/ingress.ts [--runs 3] [--connections 32] [--seconds 3]`. Needs nothing but Node: no root, no engine.
- * Task, proxy and load are a process each; with fewer than three cores they share, so read the ratios.
+ * `node bench/ingress.ts [--runs 3] [--connections 32] [--seconds 3]`. Needs only Node. Task, proxy and load generator
+ * are separate processes; with fewer than three cores they compete, so compare the ratios.
  */
 import { fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -41,7 +41,7 @@ async function serveProxy(port: number): Promise<void> {
   process.on('message', () => {});
 }
 
-/** One way to the task. */
+/** One path to the task. */
 interface Way {
   readonly name: string;
   readonly port: number;
@@ -57,9 +57,9 @@ async function start(name: string, role: string, ...args: string[]): Promise<Way
   return { name, port, pid: child.pid ?? 0, stop: () => child.kill() };
 }
 
-/** Starts another proxy before the task, once it accepts. */
+/** Starts a third-party proxy in front of the task; resolves once it accepts connections. */
 async function startOther(name: string, port: number, argv: readonly string[]): Promise<Way> {
-  // docker-proxy tells its parent by descriptor 3 that it is ready.
+  // docker-proxy reports readiness to its parent on descriptor 3.
   const parent = openSync('/dev/null', 'w');
   const child = spawn(argv[0] as string, argv.slice(1), { stdio: ['ignore', 'ignore', 'ignore', parent] });
   closeSync(parent);
@@ -109,7 +109,7 @@ async function main(runs: number, connections: number, seconds: number): Promise
       for (const [index, { port, pid }] of ways.entries()) {
         const before = processorSeconds(pid);
         const figures = await measure({ host: '127.0.0.1', port }, connections, seconds);
-        // A client that has made many connections is slower than what it measures.
+        // Use a new process: a client that has opened many connections is slower than what it measures.
         const reader = await start(
           'reader',
           'reader',

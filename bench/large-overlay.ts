@@ -1,9 +1,9 @@
 /**
- * Everyday changes in a large cluster whose nodes are all on one overlay, as they are once a port is published: how long each
- * takes until the worker has its task, and what it costs the leader.
+ * Routine changes in a large cluster whose nodes share one overlay, as they do once a port is published: the time until
+ * the worker has its task, and the cost to the leader.
  *
- * `node bench/large-overlay.ts [--nodes 1000] [--runs 5]`. Needs nothing but Node; the cluster is that of lib/fleet.ts, with
- * the default heartbeat once all are on the network. Nothing is asserted.
+ * `node bench/large-overlay.ts [--nodes 1000] [--runs 5]`. Needs only Node; uses the cluster of lib/fleet.ts, with the
+ * default heartbeat once all nodes are on the network.
  */
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -16,7 +16,7 @@ const { values } = parseArgs({
   options: { nodes: { type: 'string', default: '1000' }, runs: { type: 'string', default: '5' } },
 });
 const nodes = Number(values.nodes);
-/** Time in which the other nodes are told of a change, milliseconds. */
+/** Time for a change to reach the other nodes, milliseconds. */
 const AFTERMATH_MS = 2_000;
 
 const { cluster, leader, followers } = await startManagers();
@@ -24,7 +24,7 @@ printHeading(`large overlay: 3 managers, ${nodes.toLocaleString('en')} workers`)
 const deliveries = new Deliveries();
 const links = await startWorkers(leader, nodes, { onAssignments: deliveries.take });
 
-/** Prints the time from `change` until workers have so many more tasks. */
+/** Prints the time from `change` until the workers have received the expected number of tasks. */
 async function measure(
   name: string,
   tasks: number,
@@ -53,7 +53,7 @@ const create = (replicas: number): Promise<unknown> =>
     spec: aServiceSpec(`s${deliveries.count}`, { task, mode: { kind: 'replicated', replicas } }),
   });
 
-// Each worker reads of all others, and here all of them do it in one process.
+// Each worker decodes the records of all others, and here they share one process.
 await setHeartbeat(leader, 5_000);
 await measure('a task for each node, which joins the network', nodes, () => create(nodes), 1);
 await setHeartbeat(leader, 1_000);

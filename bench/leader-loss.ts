@@ -51,7 +51,7 @@ async function simulateAll(runs: number): Promise<void> {
   for (const name of Object.keys(scripts) as ScriptName[]) {
     await simulate(name, runs, 'simulated', {});
     await simulate(name, runs, 'large', { isLarge: true });
-    // Nodes of 0.1.0 ask for no relay (ADR 34).
+    // Nodes of 0.1.0 do not request a relay (ADR 34).
     if ('needsRelay' in scripts[name]) continue;
     await simulate(name, runs, '0.1.0', { Link });
     await simulate(name, runs, '0.1.0, large', { Link, isLarge: true });

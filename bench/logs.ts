@@ -1,10 +1,10 @@
 /**
- * How many lines a second `swarmd service logs -f` keeps up with, over many tasks.
+ * Lines per second that `swarmd service logs -f` sustains over many tasks.
  *
- * `node bench/logs.ts [--tasks 20] [--rate 50000] [--seconds 10]`. One daemon, tasks of the process runtime. First they
- * write at the given rate together while their output is followed: told are the lines that came, how late the last one
- * was, and what daemon and reader used. Then the same output is read once more from its start, as fast as it comes.
- * Needs nothing; removes all it makes.
+ * `node bench/logs.ts [--tasks 20] [--rate 50000] [--seconds 10]`. One daemon with process tasks. They first write at
+ * the given total rate while their output is followed; the benchmark prints the lines received, the lag of the last
+ * one, and the CPU use of daemon and reader. It then reads the same output from the start at full speed. Needs only
+ * Node.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -21,7 +21,7 @@ interface Options {
   readonly seconds: number;
 }
 
-/** Bursts in which a task writes, a second. */
+/** Bursts of output per second and task. */
 const BURSTS = 10;
 
 /** A service whose tasks wait for a file, then print numbered lines at their share of the rate. */
@@ -55,7 +55,7 @@ interface Reading {
   readonly lateMs: number;
 }
 
-/** Reads until every task has said that it is done. */
+/** Reads until every task has printed its last line. */
 async function read(daemon: Daemon, options: Options, follow: boolean): Promise<Reading> {
   const api = connectApi(`unix://${daemon.socketPath}`);
   const params = { ref: 'chatty', follow, tail: null, sinceMs: null };

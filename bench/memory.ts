@@ -1,9 +1,9 @@
 /**
- * What an idle one-node cluster holds in memory; beside it Docker's.
+ * Memory of an idle one-node cluster, compared with Docker's.
  *
- * `node bench/memory.ts [--runs 3] [--idle-seconds 30] [--services 0,100]`. Memory is VmRSS of /proc after the idle
- * time, and of it what is not mapped files. With root and a container engine everything runs on a host of its own;
- * without them swarmd alone is measured, with the process runtime. Removes all it makes.
+ * `node bench/memory.ts [--runs 3] [--idle-seconds 30] [--services 0,100]`. Reports VmRSS after the idle time, and its
+ * anonymous part. With root and a container engine everything runs on a private host; otherwise only swarmd is
+ * measured, with the process runtime. Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -1,8 +1,8 @@
 /**
- * What a scrape costs a leader: the time its thread is busy with the figures of a cluster, and how long the text is.
+ * Cost of a metrics scrape on the leader: the CPU time of its thread, and the size of the text.
  *
- * `node bench/metrics.ts [--runs 30] [--nodes 1000] [--services 1000] [--replicas 10]`. Needs nothing but Node. A tenth of
- * the tasks waits for a node. What the runtimes of the leader's own tasks cost comes on top.
+ * `node bench/metrics.ts [--runs 30] [--nodes 1000] [--services 1000] [--replicas 10]`. Needs only Node. A tenth of the
+ * tasks is pending. Collecting stats of the leader's own tasks is not included.
  */
 import { parseArgs } from 'node:util';
 import { clusterMetrics, stateMetrics } from '../src/manager/cluster-metrics.ts';
@@ -38,7 +38,7 @@ const store = makeStore({
   ),
 });
 
-/** Milliseconds of processor time of this thread: other programs do not count. */
+/** CPU milliseconds of this thread, which other programs do not affect. */
 function busyMs(run: () => void): number {
   const before = process.threadCpuUsage();
   run();
@@ -51,7 +51,7 @@ const scrape = (): void => {
   text = metricsText({ ...stateMetrics(store), ...clusterMetrics(store, new Map()) });
 };
 const firstMs = busyMs(scrape);
-// Such times are counted in steps of milliseconds: the mean of many is exact enough.
+// CPU time has a resolution of milliseconds; the mean of many runs is precise enough.
 const laterMs = busyMs(() => {
   for (let run = 0; run < runs; run++) scrape();
 });

@@ -1,9 +1,9 @@
 /**
- * What each way to a task costs on the data plane: straight, by virtual address, by published port, on one host and
- * between two; and how long the kernel takes to load services and to follow a change.
+ * Cost of each path to a task: direct, by virtual IP and by published port, on one host and between two; and the time
+ * that the kernel takes to load services and to apply a change.
  *
- * `node bench/network.ts [--runs 3] [--connections 32] [--seconds 2] [--only NAME]`. Needs root and network namespaces;
- * no engine: bridges are the kernel's, tasks are processes in namespaces of their own. Read the ratios to the first row.
+ * `node bench/network.ts [--runs 3] [--connections 32] [--seconds 2] [--only NAME]`. Needs root and network namespaces
+ * but no engine: it uses plain bridges, and processes in namespaces as tasks. Compare the ratios to the first row.
  */
 import { parseArgs } from 'node:util';
 import { callEngine, callEngineJson } from '../examples/voting/lib/engine-api.ts';
@@ -54,7 +54,7 @@ async function measureWays(bed: TestBed, nodes: readonly PlainNode[], runs: numb
     }
   }`;
   await one.host.run(['nft', fixed]);
-  // Name, tasks behind the service, the load, and the way that has the same hops without rules for services.
+  // Name, tasks behind the service, the load, and the baseline path with the same hops but no service rules.
   const ways = [
     ['task, same host', [here], inside('10.16.1.11'), 'task, same host'],
     ['virtual address, same host', [here], inside(VIRTUAL_IP), 'task, same host'],
@@ -90,7 +90,7 @@ async function measureWays(bed: TestBed, nodes: readonly PlainNode[], runs: numb
   await plain.stop();
 }
 
-/** Time until the kernel has 1,000 services of 10 tasks, and until it follows one task that goes. */
+/** Time to load 1,000 services of 10 tasks into the kernel, and to remove one task. */
 async function measureRules(nodes: readonly PlainNode[]): Promise<void> {
   const [one] = nodes as [PlainNode];
   const app = one.networks[1];

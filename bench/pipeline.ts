@@ -1,13 +1,14 @@
 /**
- * The whole way of a service over three managers: from the request until every task is assigned, and until each has
- * reached its node.
+ * A service's whole path over three managers: from the request until every task is assigned, and until each has reached
+ * its node.
  *
- * `node bench/pipeline.ts [--nodes 1000] [--shapes 1x10000,1000x10,1x100000] [--runs 1]`. Needs nothing but Node; the cluster
- * is that of lib/fleet.ts. A shape is services x tasks of each. Several services are made with a request each, and once more
- * together, as a stack is deployed. Nothing is asserted; what takes more than two minutes ends the benchmark.
+ * `node bench/pipeline.ts [--nodes 1000] [--shapes 1x10000,1000x10,1x100000] [--runs 1]`. Needs only Node; uses the
+ * cluster of lib/fleet.ts. A shape is services x tasks each. Several services are created with one request each, and
+ * again in one request, as a stack is. A step that takes more than two minutes aborts the benchmark.
  *
- * Tasks are assigned once the leader has applied the last plan, which its log tells. That is measured last, after the
- * workers left and before their nodes count as down: what 1,000 machines read is not read on these processors then.
+ * Tasks count as assigned once the leader's log shows that it applied the last plan. That is measured last, after the
+ * workers have disconnected and before their nodes are marked down, so that their decoding does not compete for the
+ * CPUs.
  */
 import { parseArgs } from 'node:util';
 import { connectApi } from '../src/http/client.ts';
@@ -35,7 +36,7 @@ const { values } = parseArgs({
 const nodes = Number(values.nodes);
 /** Milliseconds for one step. */
 const STEP_MS_MAX = 120_000;
-/** Requests under way at once. */
+/** Requests in flight at once. */
 const REQUESTS_MAX = 32;
 /** Seconds of swarmkit on such a machine with 1,000 nodes, by shape. */
 const swarmkit: Readonly<Record<string, number>> = { '1x10000': 3, '1000x10': 5.7, '1x100000': 59 };
@@ -52,7 +53,7 @@ async function forEach<T>(items: readonly T[], run: (item: T) => Promise<unknown
   await Promise.all(Array.from({ length: REQUESTS_MAX }, work));
 }
 
-/** Makes the services with a request each, as one client. */
+/** Creates the services with one request each, as one client. */
 async function createEach(leader: Daemon, specs: readonly ServiceSpec[]): Promise<void> {
   const api = connectApi(`unix://${leader.socketPath}`);
   const signal = AbortSignal.timeout(STEP_MS_MAX);
@@ -77,7 +78,7 @@ async function measure(leader: Daemon, shape: string): Promise<void> {
   await deliveries.until(0);
 }
 
-/** How services are made: a request each, or as a stack is deployed. */
+/** How services are created: one request each, or together as a stack is. */
 const ways = {
   'one by one': createEach,
   together: (leader, specs) => {
@@ -86,10 +87,10 @@ const ways = {
   },
 } satisfies Record<string, (leader: Daemon, specs: readonly ServiceSpec[]) => Promise<unknown>>;
 
-/** Seconds from the first request until the last task is assigned; of a processor for the leader, the followers, the client. */
+/** Seconds from the first request until the last task is assigned, then CPU seconds of leader, followers and client. */
 type Times = readonly [all: number, leader: number, followers: number, client: number];
 
-/** Makes the services, which stay. */
+/** Creates the services and leaves them in place. */
 async function assigned(
   { leader, followers }: Managers,
   shape: string,
@@ -111,7 +112,7 @@ async function assigned(
   const startedMs = Date.now();
   await ways[way](leader, specs);
   const client = processorSeconds(process.pid) - before.client;
-  // The log is asked, not the leader: a list of all tasks would hold it up for seconds.
+  // Read the log instead of the API: listing all tasks would block the leader for seconds.
   const plans = (): RegExpExecArray[] =>
     [...leader.log().matchAll(/^(\S+) DEBUG plan applied actions=(\d+)/gm)].filter(
       ([, at = '']) => Date.parse(at) >= startedMs,
@@ -148,7 +149,7 @@ async function main(): Promise<void> {
   const { cluster, leader } = managers;
   printHeading(`pipeline: 3 managers, ${nodes.toLocaleString('en')} workers`);
   const links = await startWorkers(leader, nodes, { onAssignments: deliveries.take });
-  // All workers share this machine with the managers: late heartbeats are no news of the product.
+  // All workers share this machine with the managers, so heartbeats are late through no fault of the product.
   await setHeartbeat(leader, 60_000);
   const shapes = values.shapes.split(',').filter((text) => text !== '');
   const runs = Array.from({ length: Number(values.runs) }, (_, run) => run);

@@ -1,11 +1,11 @@
 /**
- * 60 replicas from the request to all running, and from the request to all gone, on one engine:
- * (a) what the engine itself can do, asked by this program directly, (b) swarmd, (c) Docker's own Swarm mode.
+ * 60 replicas from the request to all running, and from the request to all removed, on one engine: direct engine calls,
+ * swarmd, and Docker's Swarm mode.
  *
  * `node bench/replicas.ts [--runs 3] [--replicas 60] [--only raw,swarmd,swarm] [--at-once 1,2,4]`. Needs root and a
- * container engine (dockerd and what test/support/needs.ts lists), which it starts on a host of its own (network
- * namespace). One image, on the machine already. Requests go to the APIs, so no command line's time is counted, and
- * "all running" is what the manager counts, looked at every 50 ms. Removes all it makes.
+ * container engine (see test/support/needs.ts), which it starts on a private host. The image is already present.
+ * Requests go to the APIs, so CLI startup is not counted; "all running" is the manager's count, polled every 50 ms.
+ * Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -45,7 +45,7 @@ interface Options {
   readonly atOnce: readonly number[];
 }
 
-/** One run. Milliseconds; `firstMs` until the first of them ran; processor seconds by whom. */
+/** One run: times in milliseconds (`firstMs` until the first task ran), and CPU seconds by process. */
 interface Run {
   readonly createMs: number;
   readonly removeMs: number;
@@ -83,7 +83,7 @@ class Results {
   }
 }
 
-/** Looks until `holds`; milliseconds since `startedMs`. */
+/** Polls until `holds`; returns the milliseconds since `startedMs`. */
 async function until(what: string, startedMs: number, holds: () => Promise<boolean>): Promise<number> {
   for (;;) {
     if (await holds()) return performance.now() - startedMs;
@@ -99,7 +99,7 @@ async function containersLeft(engine: Engine, label: string): Promise<number> {
   return (await engine.callJson<unknown[]>({ method: 'GET', path })).length;
 }
 
-/** Creates with `create` until `running` says all, then removes with `remove` until none is left. */
+/** Times `create` until `running` counts all replicas, then `remove` until none is left. */
 async function measureRun(
   engine: Engine,
   options: Options,
@@ -277,7 +277,7 @@ async function measureRound(
     await daemon.start('init', ...bed.initFlags);
     results.add('swarmd, no network', await measureSwarmd(daemon, engine, options, false));
     results.add('swarmd, overlay network', await measureSwarmd(daemon, engine, options, true));
-    // Its networks would be in the way of Swarm mode's, which are cut from the same pool.
+    // Its networks would collide with Swarm mode's, which come from the same address pool.
     await daemon.run('leave', '--force');
     await daemon.ended();
   }

@@ -1,10 +1,10 @@
 /**
- * Services with a request each, until all their tasks are assigned: the same requests of Docker's API to three managers of swarmd
- * and to three of Docker's own Swarm mode, in turns on this machine. On both sides the workers have joined and hung up again, and
- * their nodes still count as ready: what a thousand machines read is not read on these processors.
+ * Time from creating services, one request each, until all their tasks are assigned. The same Docker API requests go to
+ * three managers of swarmd and to three of Docker's Swarm mode, alternating on this machine. On both sides the workers
+ * have joined and disconnected while their nodes still count as ready, so that they do not compete for the CPUs.
  *
- * `node bench/requests.ts [--nodes 1000] [--services 1000] [--replicas 10] [--runs 3] [--at-once 32]`. Every run has a new cluster,
- * which gets that many services twice. Swarm mode needs root and engines that it can start. Nothing is asserted.
+ * `node bench/requests.ts [--nodes 1000] [--services 1000] [--replicas 10] [--runs 3] [--at-once 32]`. Every run has a
+ * new cluster, which gets that many services twice. Swarm mode needs root and engines that it can start.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -28,7 +28,7 @@ const { values } = parseArgs({
 });
 const atOnce = Number(values['at-once']);
 const replicas = Number(values.replicas);
-/** Nodes stay ready for three times as long after their workers hung up. */
+/** Nodes stay ready for three such periods after their workers disconnect. */
 const HEARTBEAT_MS = 60_000;
 /** Milliseconds for one step. */
 const STEP_MS_MAX = 150_000;
@@ -113,7 +113,7 @@ async function create(managers: Managers, round: number): Promise<number> {
     );
   await until(replicas, { service: [names.at(-1)] }, 50);
   const lastServiceMs = Date.now();
-  // A list of all tasks holds a leader up: it is asked for late, and says itself when the others were assigned.
+  // Listing all tasks blocks a leader, so do it late: the tasks' own timestamps give the assignment times.
   await sleep(3_000);
   await until(round * names.length * replicas, {}, 3_000);
   calls.close();

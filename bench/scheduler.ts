@@ -1,12 +1,10 @@
 /**
- * Tasks a second from commit to the last one assigned, in the shapes of swarmkit's own benchmark: the scheduler alone
- * on a store in memory, without log and network. Whole turns of all planners are in control-loop.ts, the whole way
- * over three managers in pipeline.ts.
+ * Tasks scheduled per second, in the shapes of swarmkit's benchmark: the scheduler alone on a store in memory, without
+ * log and network. control-loop.ts measures all planners, and pipeline.ts the whole path over three managers.
  *
- * `node bench/scheduler.ts [--runs 3] [--only TEXT]`. Needs nothing but Node: no root, no engine. Nodes have 64 CPU,
- * 256 GiB and a zone (number mod 10); "full" adds `zone!=z3`, `os==linux`, a spread over zones, 0.1 CPU, 64 MiB and a
- * limit of replicas a node; the other kinds are in `placements`.
- * Processor time is printed beside the clock's: on a busy machine it says more.
+ * `node bench/scheduler.ts [--runs 3] [--only TEXT]`. Needs only Node. Nodes have 64 CPUs, 256 GiB and a zone (number
+ * mod 10); "full" adds `zone!=z3`, `os==linux`, a spread over zones, 0.1 CPU, 64 MiB and a limit of replicas per node;
+ * the other kinds are in `placements`. CPU time is printed too, since it is more reliable on a busy machine.
  */
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
@@ -92,7 +90,7 @@ function specOf(kind: Shape['kind']): ReturnType<typeof makeTaskSpec> {
   });
 }
 
-/** One turn: plans on a tentative copy, as the control loop does, and applies the result. */
+/** One iteration: plans on a tentative copy, as the control loop does, and applies the result. */
 function schedule(store: Store): number {
   const actions = store.tentatively(planContext().nowMs, (_, conclude) => {
     conclude(planScheduling(store, planContext()).actions);
@@ -103,7 +101,7 @@ function schedule(store: Store): number {
 
 function run(shape: Shape): { readonly wallMs: number; readonly cpuMs: number } {
   const store = clusterOf(shape);
-  // The leader schedules something all the time: its view of the nodes is there, in the order of the strategy.
+  // A real leader schedules all the time, so its index of the nodes is already built for the strategy.
   const spec = specOf(shape.kind);
   const first = shape.kind === 'binpack' ? spec : specOf(undefined);
   applyAll(store, [
@@ -179,7 +177,7 @@ for (const shape of shapes) {
   const samples = Array.from({ length: Number(values.runs) }, () => run(shape));
   const wall = spreadOf(samples.map((sample) => sample.wallMs));
   const cpu = spreadOf(samples.map((sample) => sample.cpuMs));
-  // What others do on the machine only ever adds to processor time: the least is the nearest.
+  // Other work on the machine only adds CPU time, so the minimum is the best estimate.
   const rates = [perSecond(wall.median, tasks), perSecond(cpu.min, tasks)];
   rows.push([
     name,

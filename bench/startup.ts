@@ -1,10 +1,10 @@
 /**
- * How soon a node is there: `swarmd init` on an empty folder until its API answers and its node is ready, and
- * `swarmd daemon` on a folder with services in it; beside them Docker's Swarm mode on an engine of its own.
+ * Startup time: `swarmd init` on an empty directory until its API responds and its node is ready, and `swarmd daemon`
+ * on a directory with services; compared with Docker's Swarm mode on a separate engine.
  *
- * `node bench/startup.ts [--runs 5] [--services 0,100,1000]`. With root and a container engine (dockerd and what
- * test/support/needs.ts lists) everything runs on a host of its own (network namespace); without them swarmd alone is
- * measured, with the process runtime. Removes all it makes.
+ * `node bench/startup.ts [--runs 5] [--services 0,100,1000]`. With root and a container engine (see
+ * test/support/needs.ts) everything runs on a private host; otherwise only swarmd is measured, with the process
+ * runtime. Cleans up after itself.
  */
 import { parseArgs } from 'node:util';
 import type { Daemon } from '../test/e2e/lib/daemon.ts';
@@ -90,7 +90,7 @@ async function measureRestart(bed: BenchBed, rows: Rows, runs: number, services:
   row(rows, `swarmd daemon after SIGKILL, ${services} services`, killed);
 }
 
-/** The engine's own start is part of the way for Docker; for swarmd it is not needed to be a manager. */
+/** Docker's time includes the engine's start; swarmd does not need an engine to be a manager. */
 async function measureSwarmMode(
   engine: Engine,
   rows: Rows,

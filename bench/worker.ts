@@ -1,8 +1,8 @@
 /**
- * What a worker costs that has nothing to do: without tasks, and with 200 containers that sleep.
+ * Cost of an idle worker, without tasks and with 200 sleeping containers.
  *
- * `node bench/worker.ts [--tasks 200] [--idle-seconds 30]`. Needs root and a container engine, which it starts on a host
- * of its own; the manager is on another. Removes all it makes.
+ * `node bench/worker.ts [--tasks 200] [--idle-seconds 30]`. Needs root and a container engine, which it starts on a
+ * private host; the manager is on another. Cleans up after itself.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -22,12 +22,12 @@ const { values } = parseArgs({
 });
 const tasks = Number(values.tasks);
 const idleSeconds = Number(values['idle-seconds']);
-/** Before a worker counts as idle, milliseconds: V8 goes on compiling what the start, or the tasks, made hot. */
+/** Warm-up before a worker counts as idle, milliseconds: V8 keeps compiling code that the start made hot. */
 const CALM_MS = 90_000;
 /** Time for the tasks to run, milliseconds. */
 const TASKS_MS_MAX = 300_000;
 
-/** Waits, and says what the daemon took meanwhile and holds then. */
+/** Waits, then returns the daemon's CPU use in that time and its memory. */
 async function idle(name: string, worker: Daemon): Promise<string[]> {
   await delay(CALM_MS);
   const before = processorSeconds(worker.pid);

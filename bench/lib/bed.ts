@@ -1,7 +1,6 @@
 /**
- * Where a benchmark runs: a host of its own (network namespace) with a container engine, or this machine without one.
- *
- * Owns the bed and everything started in it; `close` and the end of the process remove all of it.
+ * The environment of a benchmark: a private host (network namespace) with a container engine, or this machine without
+ * one. `close`, or the exit of the process, removes everything started in it.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,29 +12,29 @@ import { makeBusyboxImage } from '../../test/e2e/lib/images.ts';
 import { missingFor, thisMachine } from '../../test/support/needs.ts';
 import { print } from './results.ts';
 
-/** A place to measure in. */
+/** An environment to measure in. */
 export interface BenchBed {
   readonly place: Place;
-  /** Address of the place that other nodes would use. */
+  /** The address that other nodes would use. */
   readonly address: string;
   /** Null where this machine cannot run one. */
   readonly engine: Engine | null;
-  /** A daemon that has not been started yet; `close` ends it. */
+  /** Creates a daemon without starting it; `close` stops it. */
   daemon(name: string): Daemon;
-  /** Flags of `swarmd init` for this place. */
+  /** Flags of `swarmd init` for this environment. */
   readonly initFlags: readonly string[];
   close(): void;
 }
 
-/** A place with an engine. */
+/** An environment with an engine. */
 export type EngineBed = BenchBed & { readonly engine: Engine };
 
-/** Why there is no engine here, a line each; empty: there can be one. */
+/** What this machine lacks to run an engine, one line each. */
 export function engineNeeds(): string[] {
   return missingFor('hosts', thisMachine);
 }
 
-/** Prints what is missing for an engine of one's own; false when something is. */
+/** Whether this machine can run an engine; prints what is missing otherwise. */
 export function canRunEngine(consequence: string): boolean {
   const missing = engineNeeds();
   if (missing.length === 0) return true;
@@ -45,7 +44,7 @@ export function canRunEngine(consequence: string): boolean {
   return false;
 }
 
-/** Ends the process through its exit handlers, which remove the bed. */
+/** Exits on a signal through the exit handlers, which remove the environment. */
 function endOnSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => process.exit(130));
@@ -108,7 +107,7 @@ function initFlagsAt(address: string, flags: readonly string[]): string[] {
   return ['--listen-addr', `${address}:12377`, '--advertise-addr', address, ...flags];
 }
 
-/** Daemons of one place, with a compile cache of their own so that the caller's does not count. */
+/** A daemon factory with a private compile cache, so that the caller's cache does not affect the results. */
 function daemonMaker(place: Place, folder: string): { make: (name: string) => Daemon; destroy: () => void } {
   const daemons: Daemon[] = [];
   return {

@@ -1,6 +1,6 @@
 /**
- * A large cluster on one machine. The three managers are daemons of their own. The workers are the product's own links to the
- * leader, all in this process: they hold sessions, send heartbeats and take tasks, but run none.
+ * A large cluster on one machine. The three managers are separate daemons. The workers are the product's own
+ * `ManagerLink`s, all in this process: they hold sessions, send heartbeats and receive tasks, but run none.
  */
 import { hostname } from 'node:os';
 import { sleep, systemClock } from '../../src/base/clock.ts';
@@ -20,7 +20,7 @@ import { ManagerLink } from '../../src/worker/connection/manager-link.ts';
 import type { Daemon } from '../../test/e2e/lib/daemon.ts';
 import { addressOf, LocalCluster } from '../../test/integration/lib/cluster.ts';
 
-/** What a worker is told of its tasks. */
+/** A session message with assignments. */
 type Assignments = Extract<SessionMessage, { kind: 'assignments' }>;
 
 /** Workers that join at once. */
@@ -48,15 +48,15 @@ export async function startManagers(...flags: string[]): Promise<Managers> {
   return { cluster, leader, followers };
 }
 
-/** Who looks on at the workers, and what they make of their tasks. */
+/** Observers of the workers, and how the workers treat their tasks. */
 export interface WorkerOptions {
   readonly onSession?: (nodeId: string) => void;
   readonly onAssignments?: (message: Assignments, nodeId: string) => void;
-  /** They say at once that a new task runs. */
+  /** The workers report a new task as running at once. */
   readonly pretends?: boolean;
 }
 
-/** Resolves once so many workers have joined and have their sessions. */
+/** Resolves once all workers have joined and have their sessions. */
 export async function startWorkers(
   leader: Daemon,
   count: number,
@@ -73,14 +73,14 @@ export async function startWorkers(
   return links;
 }
 
-/** Resolves once every worker has been told, which it is with its next heartbeat. */
+/** Resolves once every worker has received the new period, with its next heartbeat response. */
 export async function setHeartbeat(leader: Daemon, heartbeatMs: number): Promise<void> {
   const { meta, spec } = await leader.call('cluster.inspect', {});
   await leader.call('cluster.update', { version: meta.version, spec: { ...spec, heartbeatMs } });
   await sleep(clock, 12 * spec.heartbeatMs, forever.signal);
 }
 
-/** The tasks that reached their nodes and are wanted there. */
+/** The tasks that have reached their nodes and should run there. */
 export class Deliveries {
   readonly #ids = new Set<string>();
   #onChange = (): void => {};
@@ -95,7 +95,7 @@ export class Deliveries {
     this.#onChange();
   };
 
-  /** Resolves when they are so many. */
+  /** Resolves when there are `count` of them. */
   async until(count: number): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const timer = clock.setTimer(DELIVERY_MS_MAX, () =>
@@ -110,7 +110,7 @@ export class Deliveries {
   }
 }
 
-/** Whether the task is to end. Workers report at once that it has. */
+/** Whether the task should stop. Workers report at once that it has. */
 function isUnwanted({ desiredState }: Task): boolean {
   return desiredState === 'shutdown' || desiredState === 'remove';
 }
@@ -122,7 +122,7 @@ const statusOf = (state: TaskStatus['state']): TaskStatus => ({
   error: '',
 });
 
-/** Joins as a worker and holds a session until the end. */
+/** Joins as a worker and keeps a session open. */
 async function startWorker(
   token: string,
   host: string,

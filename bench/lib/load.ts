@@ -1,7 +1,6 @@
 /**
- * A task that gives one fixed answer, and load on it: requests over kept connections, new connections, bytes.
- *
- * Nothing but sockets, so that the way between the two is what is measured.
+ * A server with a fixed response, and a load generator for it: requests on persistent connections, new connections, and
+ * bytes. Both use plain sockets, so that the network path between them dominates.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
@@ -17,7 +16,7 @@ export interface Target {
   readonly port: number;
 }
 
-/** Serves one fixed answer a request; a request that starts with `B` gets bytes without end. Resolves with the port. */
+/** Serves a fixed response; a request that starts with `B` gets an endless stream. Resolves with the port. */
 export async function serveTask(listen: Target): Promise<number> {
   const server = createServer({ noDelay: true }, (socket) => {
     let pending = 0;
@@ -41,7 +40,7 @@ export async function serveTask(listen: Target): Promise<number> {
   return typeof address === 'object' && address !== null ? address.port : listen.port;
 }
 
-/** One connection that asks, waits for the answer and asks again until `isOver`. Adds each request's time to `times`. */
+/** Sends requests one at a time on one connection until `isOver`. Appends each latency to `times`. */
 function keepAsking(target: Target, isOver: () => boolean, times: number[] = []): Promise<number> {
   return new Promise((resolve, reject) => {
     let done = 0;
@@ -71,16 +70,16 @@ function keepAsking(target: Target, isOver: () => boolean, times: number[] = [])
   });
 }
 
-/** Figures of one way to a task. */
+/** Results for one path to a task. */
 export interface Figures {
   readonly requestsPerSecond: number;
-  /** The time that 99 of 100 requests took at most, milliseconds. */
+  /** The 99th percentile of the latency, milliseconds. */
   readonly p99Ms: number;
   readonly connectionsPerSecond: number;
   readonly megabytesPerSecond: number;
 }
 
-/** Measures one way with `connections` at a time, each part for `seconds`. */
+/** Measures one path with `connections` at a time, each part for `seconds`. */
 export async function measure(target: Target, connections: number, seconds: number): Promise<Figures> {
   const timed = async (work: (isOver: () => boolean) => Promise<number>): Promise<number> => {
     const start = performance.now();

@@ -1,14 +1,14 @@
-/** What an engine can do when it is asked directly: the least anything that runs containers on it can take. */
+/** Direct engine calls: the lower bound for any orchestrator that runs containers on it. */
 import { Agent, request } from 'node:http';
 import type { Engine } from '../../test/e2e/lib/engine.ts';
 import { BUSYBOX_IMAGE } from '../../test/e2e/lib/images.ts';
 
-/** No network; the engine's own bridge; a bridge network of one's own, as swarmd makes for an overlay. */
+/** No network, the engine's default bridge, or a user-defined bridge such as swarmd creates for an overlay. */
 export type ContainerNetwork = 'none' | 'bridge' | 'user bridge';
 
 const USER_BRIDGE = 'bench-raw';
 
-/** Calls an engine over connections that are kept, so that connecting is not what is measured. */
+/** Calls an engine over persistent connections, so that connecting is not measured. */
 export class EngineCalls {
   readonly #socketPath: string;
   readonly #agent: Agent;
@@ -83,7 +83,7 @@ export async function createContainers(
     readonly count: number;
     readonly atOnce: number;
     readonly network: ContainerNetwork;
-    /** First part of the names; another one for containers beside others. */
+    /** Prefix of the container names, to keep sets of containers apart. */
     readonly prefix?: string;
   },
 ): Promise<string[]> {

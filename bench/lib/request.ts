@@ -1,6 +1,6 @@
 /**
- * A client of the HTTP API in a process of its own, so that what it costs is not the server's: asks over kept connections
- * and prints the milliseconds of the middle request and how many a second were answered.
+ * An HTTP API client in a separate process, so that its cost is not counted as the server's. Uses persistent
+ * connections and prints the median latency in milliseconds and the requests per second.
  *
  * `node bench/lib/request.ts SOCKET PATH TIMES LANES`
  */

@@ -1,10 +1,8 @@
-/**
- * Figures of several runs, and how they are printed: every benchmark reports medians with the least and the most.
- */
+/** Statistics and printing of benchmark results: the median of several runs, with minimum and maximum. */
 import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, release } from 'node:os';
 
-/** Median, least and most of several runs. */
+/** Median, minimum and maximum of several runs. */
 export interface Spread {
   readonly median: number;
   readonly min: number;
@@ -24,7 +22,7 @@ export function spreadOf(samples: readonly number[]): Spread {
 
 const DIGITS = (value: number): number => (Math.abs(value) >= 100 ? 0 : Math.abs(value) >= 10 ? 1 : 2);
 
-/** `123 ms (110..140, 3 runs)`; with one run the figure alone. `scale` divides before printing. */
+/** `123 ms (110..140, 3 runs)`, or the value alone for one run. `scale` divides before printing. */
 export function spreadText(spread: Spread, unit: string, scale = 1): string {
   const [median, min, max] = [spread.median, spread.min, spread.max].map((value) => value / scale);
   const text = (value = 0): string => value.toFixed(DIGITS(median ?? 0));
@@ -37,7 +35,7 @@ export function msText(spread: Spread): string {
   return spread.median >= 10_000 ? spreadText(spread, 's', 1_000) : spreadText(spread, 'ms');
 }
 
-/** `1.25` for how many times `spread` is `base`, by the medians. */
+/** The ratio of the medians, such as `1.25`. */
 export function ratioText(spread: Spread, base: Spread): string {
   return (spread.median / base.median).toFixed(2);
 }
@@ -58,7 +56,7 @@ export function print(line = ''): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Load above which figures say more of the machine's other work than of what is measured. */
+/** Load average above which other work on the machine distorts the results. */
 const QUIET_LOAD_MAX = 1.5;
 
 /** Prints what is measured and on what machine, with a warning when the machine is busy already. */
@@ -75,7 +73,7 @@ export function printHeading(title: string): void {
   print();
 }
 
-/** Resident memory of a process in bytes: all of it, and what is its own rather than mapped files. */
+/** Resident memory of a process in bytes: the total, and the anonymous part. */
 export function memoryOf(pid: number): { readonly rss: number; readonly anonymous: number } {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   const bytes = (name: string): number =>
@@ -88,7 +86,7 @@ export function mebibytes(bytes: number): string {
   return `${(bytes / 1024 ** 2).toFixed(0)} MiB`;
 }
 
-/** Processor seconds a process has used so far, its own and the kernel's for it. */
+/** CPU seconds that a process has used, in user and kernel mode. */
 export function processorSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');

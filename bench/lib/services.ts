@@ -4,7 +4,7 @@ import { defaultContainerSpec, defaultServiceSpec, defaultTaskSpec } from '../..
 import type { NetworkId } from '../../src/model/ids.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 
-/** What a benchmark asks for. */
+/** The settings that benchmarks vary. */
 export interface BenchServiceOptions {
   readonly name: string;
   readonly image: string;
@@ -24,7 +24,7 @@ export function benchServiceSpec({ name, image, replicas, network }: BenchServic
   };
 }
 
-/** Stores `count` services that ask for no task. */
+/** Creates `count` services with zero replicas. */
 export async function storeIdleServices(daemon: Daemon, count: number): Promise<void> {
   for (let i = 0; i < count; i++) {
     const spec = benchServiceSpec({ name: `idle-${i}`, image: 'idle', replicas: 0 });

@@ -1,6 +1,6 @@
 /**
- * Gives a cluster of Docker's Swarm mode ready nodes like those of fleet.ts: each joins, opens a session, and hangs up. They stay
- * ready for three heartbeat periods.
+ * Adds ready nodes to a cluster of Docker's Swarm mode, like those of fleet.ts: each joins, opens a session and
+ * disconnects. They stay ready for three heartbeat periods.
  *
  * `node swarm-mode-workers.ts HOST:PORT TOKEN COUNT ROOT_PEM`, on a host that reaches the leader.
  */

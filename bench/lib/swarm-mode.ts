@@ -35,7 +35,7 @@ async function ensureGatewayBridge(engine: Engine): Promise<void> {
   });
 }
 
-/** Makes a swarm of one and waits until its node is ready. */
+/** Creates a one-node swarm and waits until its node is ready. */
 export async function initSwarm(engine: Engine): Promise<void> {
   await ensureGatewayBridge(engine);
   await engine.callJson<string>({
@@ -58,12 +58,12 @@ export async function waitForReadyNode(engine: Engine): Promise<void> {
   );
 }
 
-/** Ends the swarm of one, with everything in it. */
+/** Removes the one-node swarm, with everything in it. */
 export async function leaveSwarm(engine: Engine): Promise<void> {
   await engine.call({ method: 'POST', path: '/swarm/leave?force=1' });
 }
 
-/** Makes an overlay network; returns its id. */
+/** Creates an overlay network; returns its id. */
 export async function createSwarmNetwork(engine: Engine, name: string): Promise<string> {
   const json = { Name: name, Driver: 'overlay', CheckDuplicate: true };
   const { Id: id } = await engine.callJson<{ Id: string }>({
@@ -74,7 +74,7 @@ export async function createSwarmNetwork(engine: Engine, name: string): Promise<
   return id;
 }
 
-/** Creates a replicated service; returns its id. The answer comes before its tasks run. */
+/** Creates a replicated service; returns its id before its tasks run. */
 export async function createSwarmService(engine: Engine, options: SwarmServiceOptions): Promise<string> {
   const networks = options.network === undefined ? {} : { Networks: [{ Target: options.network }] };
   const { ID: id } = await engine.callJson<{ ID: string }>({
@@ -99,7 +99,7 @@ export async function runningSwarmTasks(engine: Engine, id: string): Promise<num
   return service?.ServiceStatus?.RunningTasks ?? 0;
 }
 
-/** Removes a service. The answer comes before its containers are gone. */
+/** Removes a service; returns before its containers are gone. */
 export async function removeSwarmService(engine: Engine, id: string): Promise<void> {
   await engine.call({ method: 'DELETE', path: `/services/${id}` });
 }
