@@ -38,8 +38,6 @@ const nodes = Number(values.nodes);
 const STEP_MS_MAX = 120_000;
 /** Requests in flight at once. */
 const REQUESTS_MAX = 32;
-/** Seconds of swarmkit on such a machine with 1,000 nodes, by shape. */
-const swarmkit: Readonly<Record<string, number>> = { '1x10000': 3, '1000x10': 5.7, '1x100000': 59 };
 
 /** Rounds of services so far, for names of their own. */
 let made = 0;
@@ -137,12 +135,9 @@ async function measureAssigned(managers: Managers, shape: string, way: keyof typ
   for (let run = 0; run < Number(values.runs); run++) runs.push(await assigned(managers, shape, way));
   const column = (index: 0 | 1 | 2 | 3): string => spreadText(spreadOf(runs.map((run) => run[index])), 's');
   const name = shape.startsWith('1x') ? shape : `${shape} ${way}`;
-  print(`${name}: ${column(0)}${referenceOf(shape)}`);
+  print(`${name}: ${column(0)}`);
   print(`  leader ${column(1)}; followers ${column(2)}; client ${column(3)}`);
 }
-
-const referenceOf = (shape: string): string =>
-  nodes === 1_000 && shape in swarmkit ? `; swarmkit ${swarmkit[shape]} s` : '';
 
 async function main(): Promise<void> {
   const managers = await startManagers('--log-level', 'debug');

@@ -42,26 +42,24 @@ interface Shape {
   readonly nodes: number;
   readonly tasks: number;
   readonly kind?: keyof typeof placements;
-  /** Tasks a second of swarmkit on such a machine, where it was measured. */
-  readonly swarmkit: number | null;
 }
 
 const shapes: readonly Shape[] = [
-  { services: 1, nodes: 1_000, tasks: 10_000, swarmkit: 15_500 },
-  { services: 1, nodes: 1_000, tasks: 10_000, kind: 'full', swarmkit: 19_000 },
-  { services: 1, nodes: 10_000, tasks: 100_000, swarmkit: 13_900 },
-  { services: 1, nodes: 10_000, tasks: 100_000, kind: 'full', swarmkit: 10_300 },
-  { services: 1_000, nodes: 10_000, tasks: 100_000, swarmkit: 9_700 },
-  { services: 1_000, nodes: 1_000, tasks: 1_000, swarmkit: 7_500 },
-  { services: 100_000, nodes: 5_000, tasks: 100_000, swarmkit: 1_700 },
-  { services: 1_000, nodes: 100_000, tasks: 1_000, swarmkit: 47 },
-  { services: 1, nodes: 1_000, tasks: 1, swarmkit: 20 },
-  { services: 1, nodes: 100_000, tasks: 1, swarmkit: null },
+  { services: 1, nodes: 1_000, tasks: 10_000 },
+  { services: 1, nodes: 1_000, tasks: 10_000, kind: 'full' },
+  { services: 1, nodes: 10_000, tasks: 100_000 },
+  { services: 1, nodes: 10_000, tasks: 100_000, kind: 'full' },
+  { services: 1_000, nodes: 10_000, tasks: 100_000 },
+  { services: 1_000, nodes: 1_000, tasks: 1_000 },
+  { services: 100_000, nodes: 5_000, tasks: 100_000 },
+  { services: 1_000, nodes: 100_000, tasks: 1_000 },
+  { services: 1, nodes: 1_000, tasks: 1 },
+  { services: 1, nodes: 100_000, tasks: 1 },
   ...(Object.keys(placements) as (keyof typeof placements)[]).flatMap((kind) =>
-    [1_000, 100_000].map((nodes) => ({ services: 1, nodes, tasks: 1, kind, swarmkit: null })),
+    [1_000, 100_000].map((nodes) => ({ services: 1, nodes, tasks: 1, kind })),
   ),
-  { services: 1_000, nodes: 1_000, tasks: 1_000, kind: 'full', swarmkit: null },
-  { services: 1_000, nodes: 100_000, tasks: 1_000, kind: 'full', swarmkit: null },
+  { services: 1_000, nodes: 1_000, tasks: 1_000, kind: 'full' },
+  { services: 1_000, nodes: 100_000, tasks: 1_000, kind: 'full' },
 ];
 
 const { values } = parseArgs({
@@ -129,7 +127,7 @@ function run(shape: Shape): { readonly wallMs: number; readonly cpuMs: number } 
 function bytesPerTask(): number {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
-  const store = clusterOf({ services: 1, nodes: 1_000, tasks: 0, swarmkit: null });
+  const store = clusterOf({ services: 1, nodes: 1_000, tasks: 0 });
   const used = (): number => {
     collect();
     return process.memoryUsage().heapUsed;
@@ -164,14 +162,11 @@ const rows: string[][] = [
     'time',
     'processor',
     'tasks/s',
-    'by processor',
-    'swarmkit',
-    'times',
-    'by processor',
+    'by CPU time',
   ],
 ];
 for (const shape of shapes) {
-  const { services, nodes, tasks, kind, swarmkit } = shape;
+  const { services, nodes, tasks, kind } = shape;
   const name = `${[services, nodes, tasks].map(whole).join(', ')}${kind === undefined ? '' : `, ${kind}`}`;
   if (!name.includes(values.only)) continue;
   const samples = Array.from({ length: Number(values.runs) }, () => run(shape));
@@ -184,7 +179,6 @@ for (const shape of shapes) {
     spreadText(wall, 'ms'),
     spreadText(cpu, 'ms'),
     ...rates.map(whole),
-    ...(swarmkit === null ? [] : [whole(swarmkit), ...rates.map((rate) => (rate / swarmkit).toFixed(1))]),
   ]);
 }
 printTable(rows);
