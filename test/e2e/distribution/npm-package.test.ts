@@ -55,7 +55,7 @@ test('it ships every file that the program reads, and neither source nor tests',
     [],
   );
   assert.deepEqual(
-    paths.filter((path) => /^(test|bench|tools)\/|^src\/(?!cli\/dashboard\/browser\/)/.test(path)),
+    paths.filter((path) => /^(test|bench|tools)\/|^src\/(?!dashboard\/browser\/)/.test(path)),
     [],
   );
 });
