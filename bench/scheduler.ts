@@ -156,15 +156,7 @@ printHeading('scheduler: from commit to the last task assigned');
 // A leader's code is compiled long before a large service comes.
 const small = shapes.filter(({ nodes }) => nodes === 1_000);
 for (let round = 0; round < 5; round++) for (const shape of small) run(shape);
-const rows: string[][] = [
-  [
-    'services, nodes, tasks',
-    'time',
-    'processor',
-    'tasks/s',
-    'by CPU time',
-  ],
-];
+const rows: string[][] = [['services, nodes, tasks', 'time', 'processor', 'tasks/s', 'by CPU time']];
 for (const shape of shapes) {
   const { services, nodes, tasks, kind } = shape;
   const name = `${[services, nodes, tasks].map(whole).join(', ')}${kind === undefined ? '' : `, ${kind}`}`;
@@ -174,12 +166,7 @@ for (const shape of shapes) {
   const cpu = spreadOf(samples.map((sample) => sample.cpuMs));
   // Other work on the machine only adds CPU time, so the minimum is the best estimate.
   const rates = [perSecond(wall.median, tasks), perSecond(cpu.min, tasks)];
-  rows.push([
-    name,
-    spreadText(wall, 'ms'),
-    spreadText(cpu, 'ms'),
-    ...rates.map(whole),
-  ]);
+  rows.push([name, spreadText(wall, 'ms'), spreadText(cpu, 'ms'), ...rates.map(whole)]);
 }
 printTable(rows);
 print();

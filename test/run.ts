@@ -57,11 +57,11 @@ interface TestEvent {
 
 const TOTAL = /^(tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) ([\d.]+)$/;
 
-/** The runner's closing figures, summed over suites. */
+/** The runner's summary counts, summed over suites. */
 class Totals {
   readonly #sums = new Map<string, number>();
 
-  /** Whether `event` is a closing figure; then it is added. */
+  /** Whether `event` is a summary count; if so, it is added. */
   take(event: TestEvent): boolean {
     if (event.type !== 'test:diagnostic') return false;
     const { message, nesting } = event.data as { message: string; nesting: number };
@@ -76,7 +76,7 @@ class Totals {
     return this.#sums.get(name) ?? 0;
   }
 
-  /** The figures as the events the runner itself would end with. */
+  /** The totals, as the events that the runner itself would end with. */
   events(): TestEvent[] {
     return [...this.#sums].map(([name, sum]) => ({
       type: 'test:diagnostic',

@@ -1,6 +1,6 @@
 /**
- * Command lines as docker's own client understood them: the requests it sent (recorded) against the specs that
- * `swarmd service …` sends for the same words. Differences that are meant are listed here, each with why.
+ * Compares the recorded requests of docker's client with the specs that `swarmd service …` sends for the same command
+ * lines. Intended differences are listed here with their reasons.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -175,7 +175,7 @@ test('service commands send what docker sends', {
   assert.ok(compared > 90, `only ${compared} requests were compared`);
 });
 
-/** What docker asks of its API, as a call of swarmd's; null for what only the daemon itself can do. */
+/** A recorded Docker request as a swarmd API call; null for what only the daemon itself can do. */
 function callOf({ method, path, query, body }: Request): readonly [method: string, params: object] | null {
   const [, list = '', ref = '', verb = ''] = path.split('/');
   const kind = list.replace(/s$/, '');

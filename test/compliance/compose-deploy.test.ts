@@ -1,7 +1,7 @@
 /**
- * Stacks as docker's own client deploys them: the requests it sent (recorded) against the specs swarmd makes.
+ * Compares the recorded requests of `docker stack deploy` with the specs that swarmd builds from the same files.
  *
- * The files are public ones and small synthetic ones. Differences that are meant are listed here, each with why.
+ * The files are public ones and small synthetic ones. Intended differences are listed here with their reasons.
  */
 import assert from 'node:assert/strict';
 import test from 'node:test';
@@ -127,7 +127,7 @@ function without<T extends object>(value: T, keys: readonly string[]): T {
   return Object.fromEntries(Object.entries(value).filter(([key]) => !keys.includes(key))) as T;
 }
 
-/** What swarmd takes from a service of a file and docker passes over when it deploys a stack. */
+/** Fields that swarmd reads from a compose service and `docker stack deploy` ignores. */
 const PASSED_OVER = ['devices', 'deviceRequests', 'ipc', 'pid', 'shmSizeBytes', 'oomScoreAdj', 'privileges'];
 
 function asDockerReads(spec: ServiceSpec): ServiceSpec {

@@ -1,4 +1,4 @@
-/** Small syntaxes of compose files and flags, against the answers of the parsers people's files were written for. */
+/** The small syntaxes of compose files and flags, compared with recorded results of Docker's parsers. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import type { Result } from '../../src/base/result.ts';
@@ -32,7 +32,7 @@ function suite(title: string, name: string, check: (vector: VectorCase, file: Ve
   });
 }
 
-/** Compares a result; `different` lists inputs that swarmd takes otherwise, with why. */
+/** Compares a result; `different` lists the inputs that swarmd reads differently, with the reason. */
 function agree<T>(
   input: string,
   result: Result<T>,
@@ -94,7 +94,7 @@ suite('shell words', 'shell-command-split', ({ in: input, out, error }) => {
 });
 
 suite('env files', 'ut-env-file-parse', ({ in: { content }, env = {}, out, error }) => {
-  // Bytes that are no text cannot be written down in JSON; the reference limits the length of a line.
+  // JSON cannot hold invalid UTF-8, and the reference limits the length of a line.
   if (content.includes('\uFFFD') || content.length > 65_000) return;
   const result = parseEnvFile(Buffer.from(content), (name) => env[name] ?? undefined);
   const lines: Result<string[]> = result.ok
@@ -137,7 +137,7 @@ suite('volumes', 'ut-compose-volume-short-syntax', ({ in: { spec }, out }) => {
 });
 suite('capabilities', 'ut-opt-effective-caps', ({ in: { add, drop }, out }) => {
   const result = effectiveCapabilities({ add: add ?? [], drop: drop ?? [] });
-  // The reference leaves out what is empty at the end.
+  // The reference omits trailing empty values.
   const wanted = out === null ? [] : Array.isArray(out[0]) || out[0] === null ? out : [out];
   assert.deepEqual([result.add, result.drop], [wanted[0] ?? [], wanted[1] ?? []]);
 });

@@ -1,7 +1,9 @@
 /**
- * Random requests made from the descriptions of the two APIs: every one is answered, and never as a defect of the server.
+ * Fuzzes both APIs with requests generated from their descriptions: each gets a response, and none is an internal
+ * error.
  *
- * `FUZZ_REQUESTS=10000 node test/run.ts compliance described-requests` sends as many to each; `FUZZ_SEED` draws others.
+ * `FUZZ_REQUESTS=10000 node test/run.ts compliance described-requests` sets the count for each; `FUZZ_SEED` sets the
+ * seed.
  */
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
@@ -17,7 +19,7 @@ import { readSwagger } from '../support/docker/swagger.ts';
 
 const REQUESTS = Number(process.env['FUZZ_REQUESTS'] ?? 400);
 const SEED = Number(process.env['FUZZ_SEED'] ?? 1);
-/** Far more than any answer takes: what is not there by then never comes. */
+/** Far longer than any response takes: a request that exceeds it hangs. */
 const HANGS_MS = 60_000;
 
 let node: ApiNode;
@@ -32,7 +34,7 @@ function isDefectOfDocker({ status, body }: HttpAnswer): boolean {
   return status >= 500 && status !== 501 && status !== 503 && !meant500.test(message);
 }
 
-/** What the cluster serves, but for what never ends or makes the node leave. */
+/** The cluster's routes, except endless streams and those that make the node leave. */
 function isClusters(method: string, path: string): boolean {
   return (
     /^\/(?:swarm|nodes|services|tasks|secrets|configs|networks|info|version|_ping)(?:\/|$)/.test(path) &&
@@ -43,7 +45,7 @@ function isClusters(method: string, path: string): boolean {
 
 const tables = ['service', 'task', 'network', 'secret', 'config', 'node'] as const;
 
-/** Sees to it that there is an object of each kind. @returns what requests may name. */
+/** Ensures that an object of each kind exists. @returns the names that requests may use. */
 async function prepare(): Promise<(path: string) => Vocabulary> {
   const web = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'web:1' } } };
   await node.send('POST', '/services/create', JSON.stringify(web));
@@ -80,7 +82,7 @@ async function sendAll(
   const requests = new DescribedRequests(description, SEED, isWanted);
   const statuses = new Map<number, number>();
   for (let at = 0; at < REQUESTS; at++) {
-    // Much of it is gone after a while.
+    // The requests delete much of it over time.
     if (at % 50 === 0) requests.vocabularyOf = await prepare();
     const { method, path, body } = requests.next();
     const what = `request ${at} of seed ${SEED}: ${method} ${path} ${body ?? ''}`;
@@ -92,7 +94,7 @@ async function sendAll(
     assert.ok(!isDefect(answer), `${answer.status} ${JSON.stringify(answer.body)} to ${what}`);
     statuses.set(answer.status, (statuses.get(answer.status) ?? 0) + 1);
   }
-  // Requests that are all refused at the door would prove nothing.
+  // Requests that all fail validation would prove nothing.
   const done = [...statuses].reduce((sum, [status, count]) => (status < 300 ? sum + count : sum), 0);
   assert.ok(done > REQUESTS / 20, JSON.stringify([...statuses]));
 }

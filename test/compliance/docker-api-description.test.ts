@@ -1,4 +1,4 @@
-/** Answers are as Docker's descriptions of its API say, where Docker's own are. */
+/** Responses conform to Docker's API descriptions wherever Docker's own responses do. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type ApiNode, startApiNode } from '../support/api-node.ts';

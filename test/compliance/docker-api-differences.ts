@@ -1,14 +1,14 @@
 /**
- * Where swarmd's answers to recorded requests are not those of Docker's managers, and why that is meant.
+ * The intended differences between swarmd's responses and the recorded ones of Docker's managers.
  *
- * Invariant: docs/DOCKER-COMPATIBILITY.md holds every reason word for word; a test compares the two.
+ * Invariant: the manual's page on Docker compatibility gives every reason verbatim; a test compares the two.
  */
 
 export interface Difference {
   readonly reason: string;
-  /** Status and message of the answer here, as `400 text`. */
+  /** swarmd's status and message, as `400 text`. */
   readonly here: RegExp;
-  /** Names of the recorded cases; those that only read an object whose making is not recorded need none. */
+  /** Names of the recorded cases. Those that only read an object whose creation is not recorded need no entry. */
   readonly cases: readonly string[];
 }
 

@@ -1,8 +1,7 @@
 /**
- * Requests and answers of real managers, played to a cluster of one manager here.
+ * Replays recorded requests of Docker's managers against a one-manager cluster.
  *
- * Statuses and messages must be the same, but for the differences that docker-api-differences.ts lists with their
- * reasons; so must the specs of services as clients read them.
+ * Statuses, messages and service specs must match, except for the differences in docker-api-differences.ts.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -22,7 +21,7 @@ interface Vectors {
   readonly cases: readonly Case[];
 }
 
-/** What is read of objects. */
+/** The fields of objects that the replay reads. */
 interface Told {
   readonly ID?: string;
   readonly Id?: string;
@@ -33,7 +32,7 @@ interface Told {
 
 const ID = /\b[0-9a-z]{25}\b/g;
 
-/** Status and message of an answer, with ids made alike. */
+/** Status and message of a response, with ids normalized. */
 function summary(status: number, body: unknown): string {
   const message = (body as { message?: unknown } | null)?.message;
   return `${status} ${typeof message === 'string' ? message.replaceAll(ID, 'ID').trim() : ''}`;
@@ -45,7 +44,7 @@ class Replay {
   readonly #prefix: string;
   readonly #ids = new Map<string, string>();
   readonly #versions = new Map<string, string>();
-  /** What was said of objects whose making is left out of the recording, and that are refused here. */
+  /** Errors for objects whose creation is not recorded and which swarmd rejects. */
   readonly #refused = new Map<string, string>();
 
   constructor(node: ApiNode, apiVersion: string) {
@@ -86,7 +85,7 @@ class Replay {
     if (others.length > 0) this.#node.plan();
   }
 
-  /** Makes an object that the recording reads, but whose making it leaves out. */
+  /** Creates an object that the recording reads but does not create. */
   async #makeUnrecorded({ request, response }: Case): Promise<void> {
     const kind = request.path.split('/')[1] ?? '';
     const id = idIn(request.path);
@@ -152,8 +151,8 @@ function idIn(path: string): string {
 }
 
 /**
- * A spec without regard to order and ids. swarmd always tells of the endpoint, Docker only where the client spoke of
- * it; swarmd tells of networks in the task's spec, wherever the client named them.
+ * A spec normalized for order and ids. swarmd always returns the endpoint, Docker only if the client set it; swarmd
+ * returns networks in the task spec, wherever the client put them.
  */
 function specOf(body: unknown): string {
   const { Spec = {} } = body as Told;
@@ -162,7 +161,7 @@ function specOf(body: unknown): string {
   return JSON.stringify(sorted({ ...rest, EndpointSpec, TaskTemplate: task })).replaceAll(ID, 'ID');
 }
 
-/** What is not as recorded, and not listed as meant. */
+/** Differences from the recording that are not listed as intended. */
 async function surprises({ apiVersion, cases }: Vectors): Promise<string[]> {
   const node = await startApiNode();
   const found: string[] = [];

@@ -1,4 +1,4 @@
-/** The whole worker against an engine of faults: it converges, leaves no container over, and reports nothing wrongly. */
+/** The whole worker against a fault-injecting engine: it converges, leaks no container and reports nothing wrongly. */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ interface World {
   readonly engine: FakeEngine;
   readonly manager: FakeManager;
   readonly records: () => readonly LocalTask[];
-  /** Another life of the worker, on the same disk and engine. */
+  /** Restarts the worker on the same disk and engine. */
   restart(): Promise<void>;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Recorded Jepsen histories of a register with known verdicts, judged by the project's own checker.
+ * Recorded Jepsen histories of a register with known verdicts, checked by the project's own checker.
  * @needs none
  */
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-/** What every real runtime must do to reach into a running task. Part of the runtime suite. */
+/** The part of the runtime suite for exec, attach, copy and stats. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Task } from '../../src/model/objects.ts';
@@ -41,7 +41,7 @@ const exec = (script: string, parts: Partial<Extract<TaskPurpose, { kind: 'exec'
   ...parts,
 });
 
-/** Registers the tests. `runtime` is asked anew each time: the suite opens it again. */
+/** Registers the tests. `runtime` is a getter because the suite reopens the runtime. */
 export function registerChannels(
   runtime: () => Runtime,
   taskOf: (program: Program, container?: Partial<ContainerSpec>) => Task,
@@ -85,7 +85,7 @@ export function registerChannels(
 
   test('it may have a terminal, whose size follows', async () => {
     const task = await started();
-    // Bounded, and below 100 columns: busybox says no more of them.
+    // Bounded, and below 100 columns: busybox truncates longer values.
     const untilSize = (size: string): string =>
       `n=0; while [ "$(stty size)" != "${size}" ] && [ $n -lt 400 ]; do n=$((n+1)); sleep 0.05; done`;
     const script = `${untilSize('30 90')}; echo ready; ${untilSize('31 91')}; read line; echo "<$line>"; exit 4`;
@@ -206,7 +206,7 @@ export function registerChannels(
 
   test('what it uses is told while it runs', async () => {
     const task = await started();
-    // A task that has just been started may not have come to its own program yet.
+    // A task that has just started may not have executed its own program yet.
     await waitFor('figures of the task', async () => {
       const stats = await runtime().stats(task.id, signal());
       return stats !== null && stats.pids >= 1 && stats.memoryBytes > 0 && stats.cpuNanos >= 0;

@@ -14,12 +14,12 @@ import { eachRecord, freshTaskId, makeTask, plainSetup } from '../support/fixtur
 export interface RuntimeHarness {
   readonly kind: RuntimeKind;
   start(): Promise<Runtime>;
-  /** A new life of the daemon's side, while what runs stays. The old one is closed. */
+  /** Closes the runtime and opens a new one, as after a daemon restart; tasks keep running. */
   reopen(): Promise<Runtime>;
   stop(): Promise<void>;
   /** What the runtime needs to run a program. */
   container(program: Program): Partial<ContainerSpec>;
-  /** False for a runtime that only pretends: what needs a real program is left out. */
+  /** False for a fake runtime: tests that need a real program are skipped. */
   readonly real: boolean;
 }
 
@@ -136,7 +136,7 @@ export function runtimeSuite(name: string, harness: RuntimeHarness): void {
       const task = taskOf({ kind: 'ignore-term' }, { stopGraceMs: 1_000 });
       await run(task);
       assert.equal(await phase(task.id), 'running');
-      // Before it says so, a real program may not have come to ignoring anything.
+      // Wait for its output: before that, it may not have installed its signal handler.
       if (harness.real) await waitFor('the trap', async () => (await logs({ taskId: task.id })).length === 1);
       await runtime.stop(task.id, signal());
       assert.equal((await exited(task.id)).container.exitCode, 137);

@@ -115,7 +115,7 @@ test('a second host joins, carries tasks, is drained and leaves', async () => {
   assert.match(await docker(one, 'swarm', 'leave', '--force'), /^Node left the swarm\.$/);
 });
 
-/** Containers that are no tasks reach each other over a network of the cluster, from the worker as from the manager. */
+/** Standalone containers reach each other over a cluster network, from the worker and from the manager. */
 async function containersMeet(): Promise<void> {
   await docker(nodes[0], 'network', 'create', '-d', 'overlay', '--attachable', 'shared');
   const template = '{{range $name, $at := .NetworkSettings.Networks}}{{$name}} {{$at.IPAddress}}\n{{end}}';

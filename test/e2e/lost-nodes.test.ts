@@ -1,6 +1,6 @@
 /**
- * What a leader of many nodes notices, with the kernels of two hosts: a node that is cut off without a packet, one whose
- * daemon hangs, and a watch that is lost alone.
+ * Failure detection at large-cluster heartbeat rates, on two hosts: a node that is silently partitioned, one whose
+ * daemon hangs, and a lost keepalive connection.
  *
  * @needs hosts
  */
@@ -55,7 +55,7 @@ async function happened(process: TestProcess, what: string, sinceMs: number): Pr
   );
 }
 
-/** Waits until the node has a watch and was just told to be silent for long. */
+/** Waits until the node has a keepalive connection and has just been given a long heartbeat period. */
 async function atRest(): Promise<void> {
   const sinceMs = Date.now();
   await waitFor('a heartbeat that is the last for long', () =>
@@ -78,7 +78,7 @@ async function mend(host: Host): Promise<void> {
 test('a watch that is lost alone marks nobody down, and is replaced', async () => {
   const [, two] = bed.hosts as [Host, Host];
   await atRest();
-  // On a watch hardly anything is sent.
+  // A keepalive connection carries almost no data.
   const sockets = await two.run(['ss', '-tniO', 'state', 'established', 'dport', '=', ':2377']);
   const port = /:(\d+) +\S+:2377 .* bytes_sent:\d\d /.exec(sockets)?.[1];
   assert.ok(port !== undefined, sockets);

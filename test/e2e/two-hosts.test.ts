@@ -291,7 +291,7 @@ test('a host that is cut off: its tasks are replaced, names forget it, and nothi
   const { nodeId } = await two.daemon.call('info', {});
   await two.host.run(['nft', '-f', '-'], { input: CUT });
   const cutMs = performance.now();
-  // What ran there can no longer be told about, so only what runs elsewhere counts.
+  // The lost node cannot report, so only tasks elsewhere count.
   const elsewhere = await waitFor(
     'replacements',
     async () => {

@@ -1,5 +1,5 @@
 /**
- * The completion scripts in the real shells, with a `swarmd` that answers what it is told to and writes down what it
+ * The completion scripts in the real shells, with a `swarmd` stub that prints given candidates and records what it
  * was asked.
  *
  * @needs shells

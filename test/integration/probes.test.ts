@@ -1,4 +1,7 @@
-/** Probes of all kinds on a live cluster: who is not ready is sent nothing and holds an update, who is dead is replaced. */
+/**
+ * Probes of all kinds on a live cluster: an unready task gets no traffic and holds up an update, and a dead one is
+ * replaced.
+ */
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** What an operator does after losing managers: going on with one, moving one, replacing a wiped one. */
+/** Recovery after losing managers: forcing a new cluster, changing an address, and replacing a wiped manager. */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
@@ -31,7 +31,7 @@ async function create(manager: Daemon, name: string, replicas: number): Promise<
   await manager.run('service', 'create', '--runtime', 'process', ...flags, ...ANSWER);
 }
 
-/** Waits for tasks that run and are wanted; those on nodes that are gone are told of, not counted. */
+/** Waits for running tasks; those on lost nodes are listed but not counted. */
 async function running(manager: Daemon, service: string, count: number): Promise<void> {
   await waitFor(`${count} tasks of ${service}`, async () => {
     const up = (await manager.tasks(service)).filter(
@@ -64,7 +64,7 @@ describe('the majority of the managers is lost for good', () => {
       if (new Set(infos.map(({ raft }) => raft?.appliedIndex)).size > 1) return undefined;
       return managers[infos.findIndex(({ raft }) => raft?.role === 'leader')];
     });
-    // The leader is the one that is left: nothing of what it is asked while it is alone may come true later.
+    // The survivor is the leader: no request that it receives without a quorum may take effect later.
     const [one, two, three] = [...managers.filter((manager) => manager !== leader), leader] as Three;
     const lost = [await idOf(one), await idOf(two)];
     const before = [three.taskProcesses(), worker.taskProcesses()];
@@ -91,7 +91,7 @@ describe('the majority of the managers is lost for good', () => {
 
     await three.stop();
     await three.start('init', '--force-new-cluster', '--dns-addr', '127.0.0.1:0', '--engine-host', 'none');
-    // It answers a moment before it says so.
+    // It responds a moment before it logs that.
     await waitFor('the announcement', () =>
       /Cluster forced: this machine .* is now its only manager/.test(three.log()),
     );
@@ -129,7 +129,7 @@ describe('the majority of the managers is lost for good', () => {
     const fourth = await cluster.join('m4', three, 'manager');
     await membersKnown([three, fourth], 2);
     await fourth.run('service', 'scale', '-d', 'kept=2');
-    // The folder says by now what it is: nothing is forced again by an ordinary start.
+    // The forced state is stored by now, so an ordinary start does not force again.
     await three.kill();
     await three.start('daemon');
     await membersKnown([three, fourth], 2);
@@ -222,7 +222,7 @@ describe('managers that come back', () => {
     const refused = await one.cli(['node', 'rm', '--force', await idOf(living)]);
     assert.equal(refused.code, 1);
     assert.match(refused.stderr, /2 managers would remain and 2 of them must be up, but only 1 is/);
-    // A machine that lost its disk has started anew: no task runs there any more.
+    // A machine that lost its disk has rebooted, so its tasks are gone.
     three.destroy();
     rmSync(three.dataDir, { recursive: true });
     const tokens = await one.call('cluster.tokens', { rotate: null });

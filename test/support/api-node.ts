@@ -1,5 +1,5 @@
 /**
- * A cluster of one manager in this process, behind the real HTTP server: state in memory, planners run when told to.
+ * An in-process one-manager cluster behind the real HTTP server. The state is in memory, and planners run on demand.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
@@ -33,9 +33,9 @@ export interface ApiNode {
   readonly socketPath: string;
   readonly nodeId: NodeId;
   readonly log: MemoryLog;
-  /** Where the cluster's events are told. */
+  /** The feed of the cluster's events. */
   readonly events: EventFeed;
-  /** Lines that `service.logs` tells. */
+  /** The lines that `service.logs` returns. */
   readonly logBatches: ServiceLogBatch[];
   /** Runs every planner until nothing changes. */
   plan(): void;

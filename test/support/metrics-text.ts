@@ -1,8 +1,8 @@
 /**
- * Reads Prometheus' text format as strictly as its specification, and swarmd's own table of metrics, allow.
+ * A strict parser of Prometheus' text format, which also checks against swarmd's table of metrics.
  *
- * Throws on: a family told twice or in parts, a type or help that is missing or differs from the table, other labels than the
- * table's, a wrong escape, a sample told twice, a counter below zero, a histogram that does not add up.
+ * Throws on: a duplicate or split family, a type or help that is missing or differs from the table, labels that differ
+ * from the table's, a bad escape, a duplicate sample, a negative counter, a histogram that does not add up.
  */
 import assert from 'node:assert/strict';
 import { get, type RequestOptions } from 'node:http';

@@ -44,8 +44,10 @@ export function taskFields(): string[] {
 /** The rows of the manual's table of container settings. */
 export function documentedFields(): { field: string; engineSettings: string[] }[] {
   const page = readFileSync(new URL('../../docs/CONTAINER-SETTINGS.md', import.meta.url), 'utf8');
-  return [...page.matchAll(/^\| `([\w.]+)` \|[^|\n]*\|([^|\n]*)\|[^|\n]*\|$/gm)].map(([, field = '', engine = '']) => ({
-    field,
-    engineSettings: engine.match(/(?<=`)[\w.]+(?=`)/g) ?? [],
-  }));
+  return [...page.matchAll(/^\| `([\w.]+)` \|[^|\n]*\|([^|\n]*)\|[^|\n]*\|$/gm)].map(
+    ([, field = '', engine = '']) => ({
+      field,
+      engineSettings: engine.match(/(?<=`)[\w.]+(?=`)/g) ?? [],
+    }),
+  );
 }

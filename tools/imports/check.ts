@@ -99,7 +99,8 @@ function builtinViolation(rule: ImportRule, imported: Import): string | null {
 function packageViolation(path: string, imported: Import): string | null {
   const name = packageName(imported.specifier);
   const adapters = packageAdapters[name];
-  if (adapters === undefined) return `${name} is not in packageAdapters: list the files that may import it in tools/imports/rules.ts`;
+  if (adapters === undefined)
+    return `${name} is not in packageAdapters: list the files that may import it in tools/imports/rules.ts`;
   return matchesAny(path, adapters) ? null : `only ${adapters.join(', ')} may import ${name}`;
 }
 

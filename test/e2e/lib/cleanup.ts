@@ -54,7 +54,7 @@ function processes(): Process[] {
     }));
 }
 
-/** Whether it is a task of a daemon of the bed: it outlives a killed one, in namespaces of its own. */
+/** Whether it is a task of one of the bed's daemons: tasks outlive a killed daemon, in their own namespaces. */
 function isTaskOf(folder: string, { pid }: Process): boolean {
   return readOr(() => readFileSync(`/proc/${pid}/environ`, 'utf8'), '').includes(`=${folder}/`);
 }
@@ -114,15 +114,15 @@ export function removeBed(folder: string, prefix: string): void {
   rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
 }
 
-/** Removes the beds of processes that are no more. */
+/** Removes the beds of processes that have exited. */
 export function removeLeftovers(): void {
   for (const name of list(tmpdir())) {
     const [, pid, sequence] = FOLDER.exec(name) ?? [];
     if (pid === undefined || sequence === undefined || isRunning(Number(pid))) continue;
     removeBed(join(tmpdir(), name), `sb${pid}-${sequence}-`);
   }
-  // The bridge of an engine on this machine's own network outlives an engine that was killed. Two of them with the
-  // same subnet lead its traffic nowhere.
+  // The bridge of an engine on this machine's own network outlives a killed engine, and two bridges with the same
+  // subnet black-hole its traffic.
   for (const name of list('/sys/class/net')) {
     const [, pid] = BRIDGE.exec(name) ?? [];
     if (pid === undefined || isRunning(Number(pid))) continue;

@@ -43,7 +43,7 @@ export async function runSwarmd(
   return await place.exec([...swarmdCommand, ...args], { ...options, env: cleanEnvironment(options?.env) });
 }
 
-/** Nothing of the caller's own swarmd or engine leads a command elsewhere. */
+/** Removes the caller's swarmd and Docker variables, which would redirect a command. */
 function cleanEnvironment(env: ExecOptions['env'] = {}): Record<string, string> {
   return { SWARMD_HOST: '', SWARMD_DATA_DIR: '', DOCKER_HOST: '', ...env };
 }
@@ -162,12 +162,12 @@ export class Daemon {
     return await this.call('task.list', { service, node: null, stack: null });
   }
 
-  /** Waits until exactly `count` tasks of a service run and are wanted; returns them by slot. */
+  /** Waits until exactly `count` tasks of a service have the state and desired state running; returns them by slot. */
   async waitForRunning(service: string, count: number, timeoutMs = 20_000): Promise<readonly Task[]> {
     return await this.waitForTasks(service, (tasks) => tasks.length === count, timeoutMs);
   }
 
-  /** Waits until the tasks of a service that run and are wanted satisfy `accept`; returns them by slot. */
+  /** Waits until the running tasks of a service satisfy `accept`; returns them by slot. */
   async waitForTasks(
     service: string,
     accept: (running: readonly Task[]) => boolean,
@@ -192,7 +192,7 @@ export class Daemon {
     }
   }
 
-  /** Asks the daemon to end (SIGTERM) and returns its exit code. */
+  /** Stops the daemon with SIGTERM and returns its exit code. */
   async stop(): Promise<number | null> {
     const daemon = this.#process;
     if (daemon === null) return null;
@@ -216,7 +216,7 @@ export class Daemon {
     await this.#process?.ended;
   }
 
-  /** The supervisors of the process tasks that run now, by what their folders and the kernel say. */
+  /** The supervisors of the running process tasks, from their directories and /proc. */
   taskProcesses(): TaskProcess[] {
     const root = join(this.dataDir, 'tasks');
     if (!existsSync(root)) return [];

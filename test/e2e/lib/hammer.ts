@@ -1,8 +1,8 @@
 /**
- * A client that never stops asking: one request after the other, each on a connection of its own, over the URLs in
- * turn. Prints a line of JSON and ends on SIGTERM. Arguments: requests at a time, then the URLs.
+ * A load generator: sequential requests, each on a new connection, round robin over the URLs. On SIGTERM it prints a
+ * line of JSON and exits. Arguments: the concurrency, then the URLs.
  *
- * It pauses between requests, to leave the processor to those that answer.
+ * It pauses between requests, to leave CPU time to the servers.
  */
 import { get } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';

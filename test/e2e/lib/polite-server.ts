@@ -1,6 +1,6 @@
 /**
- * A service that keeps connections open and ends as it should: after SIGTERM it answers what comes on open connections,
- * tells each client with that answer that the connection ends, and exits when none is left.
+ * A keep-alive HTTP server that shuts down gracefully: after SIGTERM it responds on open connections with `Connection:
+ * close`, and exits when none is left.
  */
 import { createServer } from 'node:http';
 
@@ -12,7 +12,7 @@ const server = createServer((_request, response) => {
 server.keepAliveTimeout = 0;
 process.on('SIGTERM', () => {
   ending = true;
-  // `server.close` would also end idle connections, on which a request may be under way.
+  // `server.close` would also close idle connections, on which a request may be in flight.
   const timer = setInterval(() => {
     server.getConnections((_error, count) => {
       if (count === 0) process.exit(0);

@@ -1,9 +1,9 @@
 /**
  * One end of a worker's session as a program: `session-end.ts leader|worker|idler HOST CREDENTIALS-FILE`.
  *
- * The leader is a dispatcher over a log in memory that wants to hear of its node every eighth period, as one of a
- * thousand nodes does; HOST is where it listens. Both print what happens, a line of JSON each.
- * An idler has but a connection, which it leaves to the kernel.
+ * The leader is a dispatcher over an in-memory log that asks for a heartbeat every eighth period, as with a thousand
+ * nodes; HOST is where it listens. Both ends print their events as JSON lines. An idler only holds a connection, which
+ * TCP keepalive monitors.
  */
 import { readFileSync } from 'node:fs';
 import { systemClock } from '../../../src/base/clock.ts';

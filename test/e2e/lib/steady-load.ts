@@ -1,8 +1,8 @@
 /**
- * Clients that never stop asking, each in its own way. Prints what became of the requests as JSON and ends on SIGTERM.
+ * Load generators of several kinds. On SIGTERM the program prints the outcomes as JSON and exits.
  *
- * Arguments: `new=URL` (a connection a request), `kept=URL` (one connection for all), `name=NAME` (a service's port
- * looked up by SRV for each request, then a connection).
+ * Arguments: `new=URL` (a connection per request), `kept=URL` (one persistent connection), `name=NAME` (an SRV lookup
+ * and a connection per request).
  */
 import { promises as dns } from 'node:dns';
 import { Agent, get } from 'node:http';

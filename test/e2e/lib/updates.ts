@@ -1,4 +1,4 @@
-/** Rolling updates of a service of processes under load: published ports, names, and its virtual address from inside. */
+/** Rolling updates of a process service under load: through published ports, by name, and by virtual IP from inside. */
 import { join } from 'node:path';
 import { projectRoot } from '../../../tools/imports/check.ts';
 import { waitFor } from '../../support/wait.ts';
@@ -51,7 +51,7 @@ export async function updateUnderLoad(
   await manager.run('network', 'create', 'app');
   const create = ['service', 'create', '--runtime', 'process', '--network', 'app'];
   await manager.run(...create, '-e', 'VERSION=0', ...service, ...order, ...program('polite-server.ts'));
-  // A neighbour on the same network, one a node, whose name for the service is its virtual address.
+  // A client task on each node, on the same network, for which the service's name resolves to its virtual IP.
   const inside = Array.from({ length: options.clients }, () => [
     'new=http://web/',
     'kept=http://web/',
@@ -83,7 +83,7 @@ export async function updateUnderLoad(
   load.kill('SIGTERM');
   await load.ended;
   const last = load.output().trim().split('\n').at(-1) ?? '';
-  // The neighbours say theirs when they are stopped.
+  // The client tasks print their outcomes when they are stopped.
   await manager.run('service', 'update', '--force', '--update-parallelism', '0', 'caller');
   const said = (await manager.run('service', 'logs', '--raw', 'caller')).split('\n');
   const reports = said.filter((line) => line.startsWith('{'));

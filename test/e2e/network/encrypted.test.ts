@@ -94,7 +94,7 @@ test('the key is on no disk: it stays with its device, and a node without one ha
   await host.run(['ip', 'link', 'del', 'swwg']);
   await worker.start('daemon');
   await waitFor('a new key', async () => (await keyOf()).trim() !== key);
-  // The askers go on.
+  // The clients keep running.
   await waitFor('the other node to take it', async () =>
     /\t[1-9]\d*$/.test((await host.run(['wg', 'show', 'swwg', 'latest-handshakes'])).trim()),
   );

@@ -1,6 +1,6 @@
 /**
- * Each rung of the data plane on two hosts without an engine: what a kernel lacks costs callers their address, or the
- * kernel's way, and nothing else.
+ * Each network mode on two hosts without an engine: a missing kernel feature costs only the client's source address, or
+ * the in-kernel path.
  *
  * @needs hosts
  */
@@ -61,7 +61,7 @@ test('virtual addresses and published ports on every rung', async (t) => {
   let places: readonly Place[] | null = null;
   for (const { lacks, virtualIp, client } of rungs) {
     await t.test(lacks === '' ? 'nothing is missing' : `without what "${lacks}" asks for`, async () => {
-      // What the rung before left would go on working.
+      // The previous mode's rules would keep working otherwise.
       for (const host of bed.hosts) await host.run(['nft', 'flush', 'ruleset']);
       const nodes: PlainNode[] = [];
       for (const host of bed.hosts) nodes.push(await startPlainNode(bed, host, lacks));

@@ -89,7 +89,7 @@ export class Registry {
     };
     const [, name = '', , reference = ''] = match ?? [];
     const wanted = this.#private.get(name);
-    // Whoever asks for the protocol first is told that there are credentials to show.
+    // The initial `/v2/` request gets an authentication challenge.
     const locked = match === null ? this.#private.size > 0 && headers.authorization === undefined : false;
     if (locked || (wanted !== undefined && headers.authorization !== wanted)) {
       response.setHeader('WWW-Authenticate', 'Basic realm="test"');

@@ -75,7 +75,7 @@ export class FakeApi implements ApiClient {
   listsWithoutData = true;
   /** False: responds like a manager of 0.1.0, without conditions. */
   sendsConditions = true;
-  /** What happens just before the next call of a method: somebody else is faster, or it is refused. */
+  /** Hooks that run just before the next call of a method, to cause a conflict or an error. */
   readonly meddlers = new Map<ApiMethod, (params: { readonly spec?: unknown }) => unknown>();
   readonly #random = seededRandom(1);
   #version = 10;
@@ -251,7 +251,7 @@ export class FakeApi implements ApiClient {
   explainedNodes: NodeExplanation[] = [];
   autoscaling: Record<string, AutoscaleView> = {};
 
-  /** How often the daemon still says that it is a member: while its tasks end. */
+  /** How many more `info` calls report membership, as while the node's tasks are stopping. */
   #answersAsMember = Number.POSITIVE_INFINITY;
 
   readonly #handlers: Handlers = {

@@ -1,9 +1,9 @@
 /**
- * A cluster in one object for tests of the orchestrators: the real store, planners and scheduler, an allocator
- * that only moves tasks on, and workers that do as they are told, on a clock that moves when told.
+ * An in-memory cluster for tests of the orchestrators: the real store, planners and scheduler, a trivial allocator,
+ * obedient workers and a manual clock.
  *
- * Invariants: `settle` ends only when every planner has nothing to do; time moves through every wake-up on its way;
- * an orchestrator that plans again on its own result finds nothing to do (asserted at every turn).
+ * Invariants: `settle` returns only when no planner has work; time advances through every wake-up; an orchestrator that
+ * plans again on its own result plans nothing (asserted at every iteration).
  */
 import assert from 'node:assert/strict';
 import { seededRandom, type Random } from '../../../src/base/random.ts';
@@ -178,7 +178,7 @@ export class FakeCluster {
     this.apply([{ kind: 'report-task', id: task.id, nodeId, status }]);
   }
 
-  /** One turn of the control loop; returns whether it changed anything, and when it wants to be called again. */
+  /** One iteration of the control loop; returns whether it changed anything, and its next wake-up time. */
   turn(): { readonly changed: boolean; readonly wakeAt: number | null } {
     let wakeAt: number | null = null;
     const actions = this.store.tentatively(this.nowMs, (apply) => {

@@ -32,7 +32,7 @@ export interface SlowPull {
   /** Writes one line of progress. */
   tell(line: object): void;
   finish(): void;
-  /** Whoever asked for it is gone. */
+  /** The client has disconnected. */
   isLeft: boolean;
 }
 
@@ -45,7 +45,7 @@ export class FakeEngine {
   readonly faults: EngineFault[] = [];
   /** Every request is held back this long. */
   delayMs = 0;
-  /** Requests under way now, and the most there ever were; event streams are not counted. */
+  /** Requests in flight now, and the maximum so far; event streams are not counted. */
   active = 0;
   activeMax = 0;
   pulls = 0;
@@ -67,7 +67,7 @@ export class FakeEngine {
     this.#port = (server.address() as AddressInfo).port;
   }
 
-  /** As an engine that was told to end: takes no new connection, and serves those it has until `kill`. */
+  /** Begins a graceful shutdown: accepts no new connection, and serves the open ones until `kill`. */
   beginToEnd(): void {
     // The HTTP server's own `close` would end idle connections, too.
     NetServer.prototype.close.call(this.#server);

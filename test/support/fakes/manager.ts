@@ -32,17 +32,17 @@ export class FakeManager {
   /** The newest withdrawal the worker says its routes follow. */
   confirmed = 0;
   heartbeatMs = 50;
-  /** When it wants to hear of the node next; undefined: after a period. */
+  /** The delay that it asks for before the next heartbeat; undefined means one period. */
   nextMs: number | undefined;
-  /** What it wants a watch to be opened with; undefined: it wants none. */
+  /** The token that it offers for a keepalive connection; undefined means none. */
   watch: string | undefined;
-  /** Heartbeats that it lets go over the watch. */
+  /** Heartbeats that it allows over the keepalive connection. */
   shortBeats = 0;
   /** Not null: refuses sessions, naming this leader (or none). */
   notLeader: { readonly leaderAddress: string | null } | null = null;
   /** No connection can be made. */
   down = false;
-  /** Calls get no answer, as over a way that is cut. */
+  /** Calls get no response, as in a partition. */
   silent = false;
   /** Status reports fail while set. */
   refusesReports = false;

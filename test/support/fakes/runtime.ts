@@ -53,7 +53,7 @@ interface FakeTask {
 export interface FakeRuntimeOptions {
   readonly kind?: RuntimeKind;
   readonly clock: Clock;
-  /** Told of each task as it is started. */
+  /** Called with each task as it starts. */
   readonly onStart?: (taskId: TaskId) => void;
 }
 
@@ -220,7 +220,7 @@ export class FakeRuntime implements Runtime {
     }
   }
 
-  /** Says the command, then what it is told, and exits with 0 when it is told no more. */
+  /** Prints the command, echoes its input, and exits with 0 at the end of the input. */
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
     await this.#enter('open', taskId, signal);
     const told = new FanIn<ChannelFrame>();

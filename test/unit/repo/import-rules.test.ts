@@ -5,7 +5,13 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { importCycles, importViolations, importsOf, projectRoot, readSources } from '../../../tools/imports/check.ts';
+import {
+  importCycles,
+  importViolations,
+  importsOf,
+  projectRoot,
+  readSources,
+} from '../../../tools/imports/check.ts';
 import { lintConfig } from '../../../tools/imports/lint-config.ts';
 
 function judge(path: string, text: string): string[] {

@@ -66,7 +66,9 @@ test(`no source file has more than ${LINES_MAX} lines of code`, () => {
 });
 
 test(`no directory has more than ${FILES_PER_DIRECTORY_MAX} modules`, () => {
-  const directories = Map.groupBy(readSources('{src,test,bench,tools}/**/*.ts'), (file) => dirname(file.path));
+  const directories = Map.groupBy(readSources('{src,test,bench,tools}/**/*.ts'), (file) =>
+    dirname(file.path),
+  );
   const crowded = [...directories].filter(([, files]) => files.length > FILES_PER_DIRECTORY_MAX);
   assert.deepEqual(
     crowded.map(([directory, files]) => `${directory}: ${files.length} files`),

@@ -36,7 +36,14 @@ function fullSpec(): TaskSpec {
       readOnly: true,
       init: true,
       stopSignal: 'SIGQUIT',
-      healthCheck: { test: ['CMD'], intervalMs: 1, timeoutMs: 1, startPeriodMs: 1, startIntervalMs: 1, retries: 1 },
+      healthCheck: {
+        test: ['CMD'],
+        intervalMs: 1,
+        timeoutMs: 1,
+        startPeriodMs: 1,
+        startIntervalMs: 1,
+        retries: 1,
+      },
       hosts: ['10.0.0.1 db'],
       dns: { nameservers: [], search: [], options: [] },
       mounts: [
