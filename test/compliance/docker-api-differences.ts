@@ -15,19 +15,18 @@ export interface Difference {
 export const differences: readonly Difference[] = [
   {
     reason:
-      'A generic resource is reserved by a count of one or more; one reserved by name, or none of it, is refused. Docker takes both and ignores them.',
+      'A generic resource is reserved by a count of at least one. A reservation by name or of zero is rejected; Docker ignores both.',
     here: /^400 .*(?:reserved by name|generic\.gpu)/,
     cases: ['service create: resources generic named', 'service create: resources generic zero'],
   },
   {
-    reason:
-      'A spread preference must name a label of nodes or engines. Docker takes any text and spreads over nothing.',
+    reason: 'A spread preference must name a node or engine label. Docker accepts any text and ignores it.',
     here: /^400 .*cannot be spread over/,
     cases: ['service create: pref bogus'],
   },
   {
     reason:
-      'A mount that no node can make is refused when the service is created. Docker takes it, and every task fails.',
+      'An invalid mount is rejected when the service is created. Docker accepts it, and every task fails.',
     here: /^400 .*task\.container\.mounts\[0\]/,
     cases: [
       'service create: mount {"Type":"bind","Source":"rel","Target":"/x"}',
@@ -49,7 +48,7 @@ export const differences: readonly Difference[] = [
     ],
   },
   {
-    reason: 'A port is from 1 to 65535. Docker takes any number and publishes nothing.',
+    reason: 'A port must be from 1 to 65535. Docker accepts any number and publishes nothing.',
     here: /^400 .*(?:targetPort|publishedPort): expected a whole number/,
     cases: [
       'service create: endpoint {"Ports":[{"TargetPort":0,"PublishedPort":80}]}',
@@ -59,13 +58,13 @@ export const differences: readonly Difference[] = [
   },
   {
     reason:
-      'What contradicts itself or names nothing is refused, with the field and what it may be: unknown constraint keys, tests of health checks and rollbacks of rollbacks, a limit of replicas a node for global services, a network listed twice, negative times and counts, configs for Windows alone. Docker takes these and ignores them, or every task fails.',
+      'Contradictory or meaningless settings are rejected with the field and its valid values: unknown constraint keys, invalid health check tests, a rollback as the failure action of a rollback, replicas per node for a global service, a network listed twice, negative durations and counts, and Windows-only configs. Docker ignores them, or every task fails.',
     here: /^400 .*(?:unknown key|healthCheck\.test|rollback\.failureAction|maxReplicasPerNode|listed twice|stopGraceMs|limits\.pids|Runtime target)/,
     cases: [],
   },
   {
     reason:
-      'Constraints have more operators than `==` and `!=`, so some expressions that Docker cannot read mean something, or are refused for another reason.',
+      'Constraints have more operators than `==` and `!=`, so some expressions that Docker cannot parse are valid, or are rejected for another reason.',
     here: /^400 .*constraint '.*': /,
     cases: ['service create: constraints ["node.labels.a>=b"]'],
   },
@@ -75,17 +74,17 @@ export const differences: readonly Difference[] = [
     cases: ['service create: labels'],
   },
   {
-    reason: 'A placeholder that does not exist is refused with those that do.',
+    reason: 'An unknown template placeholder is rejected with a list of the valid ones.',
     here: /^400 .*unknown placeholder field '\.?Bogus'; valid placeholders are/,
     cases: ['service create: template bad'],
   },
   {
-    reason: 'A template driver that does not exist is refused. Docker takes it, and every task fails.',
+    reason: 'An unknown template driver is rejected. Docker accepts it, and every task fails.',
     here: /^400 .*template driver bogus is not known/,
     cases: ['secrets templating bogus', 'configs templating bogus'],
   },
   {
-    reason: 'Messages, statuses and checks are those of API 1.50, whatever version the client speaks.',
+    reason: 'Messages, statuses and validation are those of API 1.50, whichever version the client requests.',
     here: /^400 (?:invalid JSON: |invalid filter|invalid Role|mismatched Runtime|unsupported Content-Type|mounts of type)/,
     cases: [
       'service create: broken json',

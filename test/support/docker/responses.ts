@@ -18,19 +18,19 @@ export async function clientVersion(command: string): Promise<string> {
 /** Differences that are meant, by where they are found; docs/DOCKER-COMPATIBILITY.md holds every reason. */
 export const meantDifferences: readonly (readonly [reason: string, found: RegExp])[] = [
   [
-    'Nodes give a sign of life every second (Docker: every five), and traffic between tasks uses port 4790 (Docker: 4789).',
+    'Nodes send a heartbeat every second (Docker: every five), and traffic between tasks uses port 4790 (Docker: 4789).',
     /Cluster\.(Spec\.Dispatcher\.HeartbeatPeriod|DataPathPort): /,
   ],
   [
-    'The address pool is returned only where it was set, or is not the whole default one.',
+    'The address pool is returned only if it was set, or is not the whole default one.',
     /Cluster\.DefaultAddrPool: /,
   ],
   [
-    'Refusals name objects where Docker gives their ids, and add what to do.',
+    'Errors name objects where Docker gives their ids, and add advice.',
     /stderr: "Error response from daemon: .*(in use|already exists|last manager)/,
   ],
   [
-    'Messages, statuses and checks are those of API 1.50, whatever version the client speaks.',
+    'Messages, statuses and validation are those of API 1.50, whichever version the client requests.',
     /EnableIPv4: absent/,
   ],
   ['The restart policy is always returned.', /PreviousSpec\.TaskTemplate\.RestartPolicy: absent/],

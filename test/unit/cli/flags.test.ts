@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { allCommands, refusedFlagsPage } from '../../support/refused-flags.ts';
+import { allCommands } from '../../../tools/docs/commands.ts';
 import { readData } from '../../support/shared-data.ts';
 
 const table = readData('cli-flags.tsv');
@@ -21,9 +21,4 @@ it('knows every flag of docker’s commands', { skip: table === null }, () => {
   });
   assert.ok(rows.length > 300, `only ${rows.length} flags were compared`);
   assert.deepEqual(missing, []);
-});
-
-it('lists in docs/CLI.md what it refuses; node test/support/refused-flags.ts writes it', () => {
-  const { now, wanted } = refusedFlagsPage();
-  assert.equal(now, wanted);
 });

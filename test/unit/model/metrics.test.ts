@@ -7,7 +7,6 @@ import { DurationHistogram } from '../../../src/base/duration-stats.ts';
 import { metricsText } from '../../../src/model/metrics-text.ts';
 import { metricDefinitions } from '../../../src/model/metrics.ts';
 import { projectRoot } from '../../../tools/imports/check.ts';
-import { metricsPage } from '../../../tools/docs/metrics-table.ts';
 import { readLabels, readMetrics } from '../../support/metrics-text.ts';
 
 describe('the table of metrics', () => {
@@ -20,11 +19,6 @@ describe('the table of metrics', () => {
       if (type === 'histogram') assert.match(name, /_seconds$/);
       if (!name.startsWith('swarm_')) assert.equal(name.endsWith('_total'), type === 'counter', name);
     }
-  });
-
-  it('is what docs/METRICS.md shows', () => {
-    const { now, wanted } = metricsPage();
-    assert.equal(now, wanted, 'run: node tools/docs/metrics-table.ts');
   });
 });
 

@@ -1,19 +1,153 @@
+/** Compares the hand-written values of docs/LIMITS.md with the constants in the code. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { it } from 'node:test';
-import { limitsPage, limitsTable } from '../../../tools/docs/limits-table.ts';
+import { REVISIONS_MAX, STACK_NAME_MAX } from '../../../src/cli/commands/package/revisions.ts';
+import { PACKAGE_BYTES_MAX } from '../../../src/compose/package/package.ts';
+import { YAML_NODES_MAX, YAML_TEXT_MAX } from '../../../src/compose/yaml/tree.ts';
+import { RUNTIME_GRACE_MS } from '../../../src/daemon/describe.ts';
+import { WAITING_CLIENTS_MAX } from '../../../src/dns/forwarder.ts';
+import { REQUEST_BYTES_MAX } from '../../../src/http/wire.ts';
+import { SUBNET_PREFIX_MAX } from '../../../src/manager/allocator/network-allocation.ts';
+import { MEASURED_SERVICES_MAX } from '../../../src/manager/cluster-metrics.ts';
+import {
+  RESTART_PERIODS_MAX,
+  unreachableManagerMs,
+} from '../../../src/manager/dispatcher/core/grace-period.ts';
+import {
+  HEARTBEATS_PER_SECOND,
+  HEARTBEAT_PERIODS_MAX,
+  keepaliveExtraSilenceMs,
+} from '../../../src/manager/dispatcher/core/heartbeat-period.ts';
+import { CALL_RETRY_MS, LEADER_WAIT_MS } from '../../../src/manager/leader-forwarder.ts';
+import { CHECKPOINT_BYTES_MAX } from '../../../src/manager/state-machine.ts';
+import { BATCH_ACTIONS_MAX, BATCH_BYTES_MAX } from '../../../src/manager/state/actions.ts';
+import { OUTCOMES_MAX, OUTCOME_TTL_MS } from '../../../src/manager/state/idempotency-keys.ts';
+import {
+  CERTIFICATE_LIFETIME_MS_MAX,
+  CERTIFICATE_LIFETIME_MS_MIN,
+  CONFIG_BYTES_MAX,
+  DYNAMIC_PORT_FIRST,
+  DYNAMIC_PORT_LAST,
+  HEARTBEATS_MISSED_MAX,
+  HEARTBEAT_MS_MAX,
+  HEARTBEAT_MS_MIN,
+  MEMORY_BYTES_MIN,
+  NANO_CPUS_MIN,
+  PAYLOADS_BYTES_MAX,
+  SECRET_BYTES_MAX,
+  STOP_WAIT_MS,
+  UPDATE_START_DEADLINE_MS,
+  WINDOW_RESTARTS_MAX,
+  defaultClusterSpec,
+  defaultContainerSpec,
+  defaultRestartPolicy,
+  defaultUpdateConfig,
+} from '../../../src/model/defaults.ts';
+import { DOCTOR_NODES_MAX } from '../../../src/model/doctor.ts';
+import { REPORTED_VOLUMES_MAX, VOLUME_WAIT_MS } from '../../../src/model/placement/local-volumes.ts';
+import { POD_CONTAINERS_MAX } from '../../../src/model/pod.ts';
+import { reconnectBoundMs } from '../../../src/model/session/reconnect.ts';
+import { FILE_OBJECT_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../../src/model/validation/names.ts';
+import { REPLICAS_MAX } from '../../../src/model/validation/service-schema.ts';
+import {
+  backdateMs,
+  nodeCertificateLifetimeMs,
+  rootLifetimeMs,
+} from '../../../src/pki/certificate-authority.ts';
+import { defaultLimits } from '../../../src/rpc/limits.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../../src/worker/core/probes.ts';
+import { PULL_SILENCE_MS } from '../../../src/worker/runtime/docker/image.ts';
+import { LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
+import { PROCESS_LOG_BYTES_MAX } from '../../../src/worker/runtime/process/logs.ts';
+import { PROCESS_PORT_FIRST, PROCESS_PORT_LAST } from '../../../src/worker/runtime/process/ports.ts';
+import { LISTEN_WAIT_MS } from '../../../src/worker/tasks/listening-sockets.ts';
+import { MEASURED_TASKS_MAX } from '../../../src/worker/tasks/stats.ts';
 
-it('docs/LIMITS.md has every bound of the code with its value', async () => {
-  const { now, wanted } = await limitsPage();
-  assert.equal(now, wanted, 'run: node tools/docs/limits-table.ts');
-});
+const count = (value: number): string => value.toLocaleString('en-US');
+const size = (bytes: number): string =>
+  bytes >= 2 ** 20 ? `${count(bytes / 2 ** 20)} MiB` : `${count(bytes / 1024)} KiB`;
 
-it('the table sees the bounds', async () => {
-  const table = (await limitsTable()).join('\n');
-  for (const name of [
-    'BATCH_ACTIONS_MAX` | 10000',
-    'REQUEST_BYTES_MAX` | 8388608 (8 Mi)',
-    'defaultLimits.messageBytesMax`',
-  ]) {
-    assert.ok(table.includes(name), name);
-  }
+const DAY_MS = 86_400_000;
+
+function time(ms: number): string {
+  if (ms >= 365 * DAY_MS) return `${ms / (365 * DAY_MS)} years`;
+  if (ms > DAY_MS) return `${ms / DAY_MS} days`;
+  if (ms >= 3_600_000) return `${ms / 3_600_000} h`;
+  if (ms >= 60_000) return `${ms / 60_000} min`;
+  return ms >= 1_000 ? `${ms / 1_000} s` : `${ms} ms`;
+}
+
+/** The second cell of every table row, by the first. */
+function statedValues(): Record<string, string> {
+  const page = readFileSync(new URL('../../../docs/LIMITS.md', import.meta.url), 'utf8');
+  const rows = page.matchAll(/^\| (.+?) \| (.+?) \|.*\n(?!\|-)/gm);
+  return Object.fromEntries([...rows].map(([, what = '', value = '']) => [what, value]));
+}
+
+it('every row of docs/LIMITS.md states the value that the code uses', () => {
+  const { heartbeatMs } = defaultClusterSpec;
+  const update = defaultUpdateConfig;
+  const grace = (periodsApart: number): string =>
+    time(reconnectBoundMs({ heartbeatMs, periodsApart, dialsConcurrently: true, managers: 3 }));
+  assert.deepEqual(statedValues(), {
+    'restart policy': `\`${defaultRestartPolicy.condition}\`, after ${time(defaultRestartPolicy.delayMs)}`,
+    update: `${update.parallelism} at a time, \`${update.order}\`, monitored for ${time(update.monitorMs)}, \`${update.failureAction}\` on failure`,
+    'stop grace period': time(defaultContainerSpec.stopGraceMs),
+    probe: `every ${time(PROBE_INTERVAL_MS)}, timeout ${time(PROBE_TIMEOUT_MS)}`,
+    'tasks kept per slot, including the live one': count(defaultClusterSpec.taskHistoryLimit),
+    'heartbeat period': time(heartbeatMs),
+    'node certificate lifetime': time(nodeCertificateLifetimeMs),
+    'address pool': `${defaultClusterSpec.defaultAddressPool.join(', ')}, in /${defaultClusterSpec.subnetSize} subnets`,
+    'name of a service or network': `${NAME_LENGTH_MAX} characters`,
+    'name of a secret or config': `${FILE_OBJECT_NAME_LENGTH_MAX} characters`,
+    'replicas of a service': count(REPLICAS_MAX),
+    'smallest reservation or limit': `${NANO_CPUS_MIN / 1e9} CPU, ${size(MEMORY_BYTES_MIN)}`,
+    'a secret': size(SECRET_BYTES_MAX),
+    'a config': size(CONFIG_BYTES_MAX),
+    'all secrets and configs': size(PAYLOADS_BYTES_MAX),
+    'secrets and configs in `snapshot save`': size(CHECKPOINT_BYTES_MAX),
+    'init containers and sidecars of a task': count(POD_CONTAINERS_MAX),
+    'restarts counted in a restart window': count(WINDOW_RESTARTS_MAX),
+    'smallest subnet': `/${SUBNET_PREFIX_MAX}`,
+    'a compose file': `${size(YAML_TEXT_MAX)}, ${count(YAML_NODES_MAX)} YAML nodes with aliases expanded`,
+    'a package': size(PACKAGE_BYTES_MAX),
+    'revisions of an installed package': count(REVISIONS_MAX),
+    'name of an installed package': `${STACK_NAME_MAX} characters`,
+    'heartbeat period range': `${time(HEARTBEAT_MS_MIN)} to ${time(HEARTBEAT_MS_MAX)}`,
+    'certificate lifetime range': `${time(CERTIFICATE_LIFETIME_MS_MIN)} to ${time(CERTIFICATE_LIFETIME_MS_MAX)}`,
+    'root certificate lifetime': time(rootLifetimeMs),
+    'clock skew between nodes': time(backdateMs),
+    'one Raft entry': `${BATCH_BYTES_MAX / 1e6} MB, ${count(BATCH_ACTIONS_MAX)} actions`,
+    'an API request body': size(REQUEST_BYTES_MAX),
+    'a message between nodes': size(defaultLimits.messageBytesMax),
+    'idempotency keys': `${count(OUTCOMES_MAX)}, for ${time(OUTCOME_TTL_MS)}`,
+    'heartbeats that the leader aims for': `${HEARTBEATS_PER_SECOND} per second`,
+    "interval between a worker's heartbeats": `${HEARTBEAT_PERIODS_MAX} periods`,
+    'services with their own metrics': count(MEASURED_SERVICES_MAX),
+    'tasks of a node with their own metrics': count(MEASURED_TASKS_MAX),
+    'nodes in one `swarmd doctor` run': count(DOCTOR_NODES_MAX),
+    'a silent node': time(HEARTBEATS_MISSED_MAX * heartbeatMs),
+    'a silent daemon on a responsive machine': time(
+      keepaliveExtraSilenceMs(heartbeatMs) + HEARTBEATS_MISSED_MAX * heartbeatMs,
+    ),
+    'a new leader, for a node': `${grace(1)}, or ${grace(HEARTBEAT_PERIODS_MAX)} in the largest clusters`,
+    'a new leader, for an unreachable manager': time(unreachableManagerMs(heartbeatMs)),
+    'an announced restart': time(RESTART_PERIODS_MAX * heartbeatMs),
+    'a node that stays down': time(defaultClusterSpec.orphanAfterMs),
+    'an unreachable engine': time(RUNTIME_GRACE_MS),
+    "the node that has a task's volume": time(VOLUME_WAIT_MS),
+    'a task that is being replaced': time(STOP_WAIT_MS),
+    'a new task in an update': time(UPDATE_START_DEADLINE_MS),
+    "a task's published ports to open": time(LISTEN_WAIT_MS),
+    'an image pull without progress': time(PULL_SILENCE_MS),
+    'an API call, for a leader': time(LEADER_WAIT_MS),
+    'an API call whose leader was lost': time(CALL_RETRY_MS),
+    'automatically assigned published ports': `${DYNAMIC_PORT_FIRST}-${DYNAMIC_PORT_LAST}`,
+    'ports of process tasks': `${PROCESS_PORT_FIRST}-${PROCESS_PORT_LAST}`,
+    'log of a process task, per stream': `${size(PROCESS_LOG_BYTES_MAX)} to ${size(2 * PROCESS_LOG_BYTES_MAX)}`,
+    'a log line': size(LOG_LINE_BYTES_MAX),
+    'local volumes that a node reports': count(REPORTED_VOLUMES_MAX),
+    'DNS queries waiting for upstream servers': count(WAITING_CLIENTS_MAX),
+  });
 });

@@ -1,0 +1,37 @@
+/** `npm run docs`: rewrites the generated part of each page. test/unit/repo/docs.test.ts fails while one is out of date. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { commandReference, refusedFlags } from './commands.ts';
+import { ignoredComposeKeys } from './compose-keys.ts';
+import { metricReference } from './metrics.ts';
+
+/** The generator of each page, by the page's path in the repository. */
+const generators: Readonly<Record<string, () => string>> = {
+  'docs/CLI.md': refusedFlags,
+  'docs/CONTAINER-SETTINGS.md': ignoredComposeKeys,
+  'docs/METRICS.md': metricReference,
+  'docs/reference/COMMANDS.md': commandReference,
+};
+
+/** A generated part; the groups are its two marker lines. */
+export const GENERATED_PART = /(<!-- BEGIN generated .*-->)[^]*?(<!-- END generated -->)/;
+
+export interface GeneratedPage {
+  readonly file: URL;
+  readonly current: string;
+  readonly expected: string;
+}
+
+export function generatedPages(): GeneratedPage[] {
+  return Object.entries(generators).map(([path, generate]) => {
+    const file = new URL(`../../${path}`, import.meta.url);
+    const current = readFileSync(file, 'utf8');
+    if (!GENERATED_PART.test(current)) throw new Error(`${path} has no markers for its generated part`);
+    const expected = current.replace(
+      GENERATED_PART,
+      (_part, begin: string, end: string) => `${begin}\n\n${generate()}\n\n${end}`,
+    );
+    return { file, current, expected };
+  });
+}
+
+if (import.meta.main) for (const { file, expected } of generatedPages()) writeFileSync(file, expected);
