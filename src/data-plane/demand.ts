@@ -1,4 +1,4 @@
-/** PURE: whether a node needs a data-plane process. */
+/** Decides whether a node needs a data-plane process. */
 import { allPorts } from '../model/network/port-addresses.ts';
 import type { RoutingState } from '../worker/types.ts';
 import type { PlaneSettings } from './protocol.ts';

@@ -10,7 +10,7 @@ export const FIRST_INHERITED_FD = 3;
 
 /** Time that a data-plane process has to start, milliseconds. */
 export const LAUNCH_TIMEOUT_MS = 60_000;
-/** Characters of its error output that are kept for the message. */
+/** Characters of the process's error output that are kept for the error message. */
 const OUTPUT_KEPT = 1_000;
 
 /** Resolves with the process id once the process listens on its initial socket, which it reports on standard output. */

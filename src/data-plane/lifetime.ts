@@ -1,4 +1,4 @@
-/** PURE: when the data-plane process ends by itself. */
+/** Decides when the data-plane process retires or exits on its own. */
 
 /** Time that a replaced data-plane process keeps answering the queries that it has forwarded, milliseconds. */
 export const DRAIN_MIN_MS = 10_000;
@@ -9,7 +9,7 @@ export const UNCLAIMED_MS = 60_000;
 /** Time after the removal of the executable at which a data plane without a daemon exits, milliseconds. */
 export const UNINSTALLED_MS = 3_000;
 
-/** What the process knows of itself and its data directory. Times are milliseconds. */
+/** The state of the process and its data directory. Times are milliseconds. */
 export interface LifetimeFacts {
   readonly phase: 'new' | 'serving' | 'retired';
   readonly inPhaseMs: number;

@@ -23,7 +23,7 @@ import { splitDiff } from './routing-diff.ts';
 
 /** Time between two health checks of the data-plane process, milliseconds. */
 export const HEALTH_INTERVAL_MS = 1_000;
-/** Intervals in a row without a response after which it is killed. A pause of the daemon itself counts as one. */
+/** Consecutive intervals without a response after which the process is killed. A pause of the daemon counts as one. */
 export const SILENT_INTERVALS_MAX = 10;
 /** Keeps lines short, and with them the memory that the process needs to read a complete state. */
 const CHANGES_PER_MESSAGE = 200;
@@ -103,7 +103,7 @@ export class PlaneLink {
     sendLine(this.#socket, message);
   }
 
-  /** Resolves once the process serves the update. One at a time. */
+  /** Resolves once the process serves the update. Calls must not overlap. */
   async update({ routing, ...others }: PlaneUpdate): Promise<void> {
     const parts = routing === undefined ? [] : splitDiff(routing, CHANGES_PER_MESSAGE);
     const last = parts.pop();
@@ -112,7 +112,7 @@ export class PlaneLink {
     await this.#expect('applied');
   }
 
-  /** Has the process start its successor; resolves with the successor's process id. */
+  /** Makes the process start its successor; resolves with the successor's process id. */
   async spawn(command: PlaneCommand): Promise<number> {
     this.send({ kind: 'spawn', command });
     const { pid, error } = await this.#expect('spawned');

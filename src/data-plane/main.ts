@@ -16,7 +16,7 @@ export async function main(argv: readonly string[]): Promise<number> {
   }
   // The parent closes both pipes once it has the first line.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {});
-  // Signals that are meant for the daemon, and sent by name, must not end this process.
+  // Signals that are meant for the daemon, but sent by process name, must not stop this process.
   for (const signal of ['SIGHUP', 'SIGUSR2']) process.on(signal, () => {});
   setInherited(JSON.parse(inherited) as string[], FIRST_INHERITED_FD);
   try {

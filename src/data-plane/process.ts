@@ -1,8 +1,8 @@
 /**
- * The data-plane process: its control socket, and its life from the first update to the exit.
+ * The data-plane process: its control socket, and its lifecycle from the first update to the exit.
  *
- * Invariants: at most one daemon is connected, the newest; messages are handled in order; a lost
- * daemon changes nothing that is served.
+ * At most one daemon is connected, the newest. Messages are handled in order. Losing the daemon changes nothing that is
+ * served.
  */
 import { once } from 'node:events';
 import { existsSync, renameSync, rmSync, statSync, watch, writeFileSync } from 'node:fs';

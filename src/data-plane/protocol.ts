@@ -22,7 +22,7 @@ export interface PlaneSettings {
 
 /** Opaque labels that a daemon gives to its process, and that the next daemon compares with its own. */
 export interface PlaneLabels {
-  /** If it differs, the process serves nothing that the daemon wants, and is stopped. */
+  /** If it differs, the process serves nothing that the daemon needs, and is stopped. */
   readonly owner: string;
   /** If it differs, the process serves until a successor has taken over. */
   readonly build: string;
@@ -45,18 +45,18 @@ export interface PlaneStatus {
   readonly ports: ListenerCounts;
   /** Open TCP connections and UDP sessions of the proxy. */
   readonly connections: number;
-  /** Published ports that another program has, as `tcp/80`. */
+  /** Published ports, such as `tcp/80`, that another program has bound. */
   readonly foreignPorts: readonly string[];
   /** Why listeners failed; `protocol` is that of a published port. */
   readonly failures: readonly { readonly error: string; readonly protocol?: string }[];
   readonly residentBytes: number;
 }
 
-/** Changes of what is served. An absent member stays as it is. */
+/** A change to what is served. Absent fields keep their values. */
 export interface PlaneUpdate {
   readonly routing?: RoutingDiff;
   readonly dns?: DnsSettings;
-  /** Whether the node has lost its managers. Absent for long, it counts as true. */
+  /** Whether the node is partitioned from the managers. If no update sets it for a while, the process assumes true. */
   readonly isPartitioned?: boolean;
 }
 

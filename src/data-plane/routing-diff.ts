@@ -1,5 +1,5 @@
 /**
- * PURE: differences between routing states.
+ * Computes and applies differences between routing states.
  *
  * Records are compared by identity, so only changed ones are serialised. Applying a difference keeps the identity of
  * every unchanged record and table, on which the name table's incremental indexes rely.
@@ -19,7 +19,7 @@ export interface RoutingDiff {
 
 export const NO_ROUTING: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
 
-/** What leads from `before` to `after`; `before` is null if the receiver's state is unknown. */
+/** The difference from `before` to `after`; `before` is null if the receiver's state is unknown. */
 export function diffRouting(before: RoutingState | null, after: RoutingState): RoutingDiff {
   const changes: Change[] = [];
   for (const table of TABLES) {

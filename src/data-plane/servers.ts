@@ -52,7 +52,7 @@ export class Servers {
     });
   }
 
-  /** Whether anything would be missed if the process exited. */
+  /** Whether the process has anything to serve. */
   get hasWork(): boolean {
     return hasWork(this.#settings, this.#routing);
   }
@@ -74,7 +74,7 @@ export class Servers {
     // Only now: an inherited socket receives queries at once, and they need the names.
     if (!this.#isStarted) await this.#dns.start();
     this.#isStarted = true;
-    // New ports are bound within this turn of the event loop.
+    // New ports are bound within this iteration of the event loop.
     await setImmediate();
   }
 

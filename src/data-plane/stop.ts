@@ -1,4 +1,4 @@
-/** Ends data-plane processes from outside, whatever state they are in. */
+/** Kills data-plane processes from outside, whatever state they are in. */
 import { setTimeout } from 'node:timers/promises';
 import { isPlaneOf, readOrEmpty, recordedPid, removeFiles } from './files.ts';
 
@@ -23,7 +23,10 @@ export async function killPlane(dataDir: string, pid: number | null): Promise<vo
   }
 }
 
-/** Ends the directory's data plane while no daemon runs. Replaced processes that still drain follow within a second. */
+/**
+ * Stops the directory's data plane while no daemon runs. Replaced processes that are still draining exit within a
+ * second.
+ */
 export async function stopDataPlane(dataDir: string): Promise<void> {
   await killPlane(dataDir, recordedPid(dataDir));
   removeFiles(dataDir);

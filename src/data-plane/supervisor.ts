@@ -24,7 +24,7 @@ import { hasWork } from './demand.ts';
 /** Longest wait between attempts to start the data-plane process, milliseconds. The first restart is immediate. */
 export const RESTART_DELAY_MAX_MS = 5_000;
 const RESTART_DELAY_FIRST_MS = 100;
-/** A process that has run this long did not fail because of its start. */
+/** Uptime after which a crash resets the restart backoff. */
 const STABLE_MS = 10_000;
 
 const NO_LISTENERS = { listening: 0, starting: 0, failed: 0 };
@@ -147,7 +147,7 @@ export class DataPlane {
     this.#attached?.link.close();
   }
 
-  /** Ends the process and removes its files. */
+  /** Stops the process and removes its files. */
   async stop(): Promise<void> {
     await this.#close();
     const link = this.#attached?.link;
@@ -187,7 +187,7 @@ export class DataPlane {
   }
 
   async #send(attached: Attached): Promise<void> {
-    // What an adopted process serves is newer than what the disk had.
+    // An adopted process has newer records than those read from disk.
     const isHeld = attached.isAdopted && !this.#isCurrent;
     const dns = isHeld || attached.isOutdated ? null : this.#dns;
     const hasRouting = !isHeld && attached.routing !== this.#routing;

@@ -1,27 +1,25 @@
 /**
- * Whether addresses of tasks still answer, for a node that hears nothing of the managers: their records would outlive
- * the tasks.
+ * Checks whether task addresses still respond, for a node that is partitioned from the managers and so has stale
+ * records.
  *
- * A connection is begun and given up at once; a refusal counts as an answer, silence and "no route" do not. Invariants:
- * an address is asked at most once in {@link CHECK_TTL_MS}, whoever wants to know; a check ends within
- * {@link CHECK_WAIT_MS}; at most {@link CHECKS_MAX} results are kept, and at most that many checks run at a time.
+ * A check opens a TCP connection and closes it at once. Results are shared for {@link CHECK_TTL_MS}, a check takes at
+ * most {@link CHECK_WAIT_MS}, and at most {@link CHECKS_MAX} checks are running or cached.
  */
 import { connect } from 'node:net';
 import type { Clock } from '../base/clock.ts';
 import { systemErrorCode } from '../base/errors.ts';
 
-/** Where a task is asked: a port nobody listens on does for a task with an address of its own. */
+/** Where to probe a task. For a task with its own address, a closed port is enough. */
 export interface CheckTarget {
   readonly address: string;
   readonly port: number;
 }
 
-/** A result is used this long, milliseconds. */
+/** How long the result of an address check is cached, milliseconds. */
 export const CHECK_TTL_MS = 500;
-/** Time an address has to answer, milliseconds. */
+/** Timeout of an address check, milliseconds. */
 export const CHECK_WAIT_MS = 400;
 export const CHECKS_MAX = 1_024;
-/** Refusals by the task's own host: it is there. A process that is gone refuses, too. */
 const REFUSED = 'ECONNREFUSED';
 
 interface Check {
@@ -29,7 +27,7 @@ interface Check {
   readonly startedMs: number;
 }
 
-/** Asks a task's address; `isOwn`: the port is the task's own, so that a refusal means that it is gone. */
+/** Tries to connect. `silent` covers both a timeout and an unreachable host. */
 export type Probe = (target: CheckTarget, waitMs: number) => Promise<'connected' | 'refused' | 'silent'>;
 
 export const tcpProbe: Probe = ({ address, port }, waitMs) =>
@@ -44,7 +42,7 @@ export const tcpProbe: Probe = ({ address, port }, waitMs) =>
     socket.once('error', (error) => finish(systemErrorCode(error) === REFUSED ? 'refused' : 'silent'));
   });
 
-/** Results of checks. */
+/** A cache of check results. */
 export class AddressChecks {
   readonly #clock: Clock;
   readonly #probe: Probe;
@@ -55,7 +53,10 @@ export class AddressChecks {
     this.#probe = probe;
   }
 
-  /** Whether the task at `target` is there; `isOwnPort`: where it listens itself. */
+  /**
+   * Whether the task at `target` is alive. A refused connection proves that its address exists, unless the task itself
+   * should be listening on that port (`isOwnPort`).
+   */
   answers(target: CheckTarget, isOwnPort: boolean): Promise<boolean> {
     const key = `${target.address} ${target.port}`;
     const nowMs = this.#clock.monotonicMs();
@@ -65,7 +66,7 @@ export class AddressChecks {
       if (nowMs - startedMs < CHECK_TTL_MS) break;
       this.#checks.delete(old);
     }
-    // Too many to look at: what the managers said last has to do.
+    // At the limit, trust the last known records.
     if (this.#checks.size >= CHECKS_MAX) return Promise.resolve(true);
     const result = this.#probe(target, CHECK_WAIT_MS).then(
       (outcome) => outcome === 'connected' || (outcome === 'refused' && !isOwnPort),

@@ -18,7 +18,7 @@ export interface DnsListenerStatus {
   readonly port: number;
   /** Null: the host's own listener. */
   readonly networkId: string | null;
-  /** `starting` includes waiting for the address, which comes with its network. */
+  /** `starting` includes waiting for the gateway address to be created with its network. */
   readonly state: 'listening' | 'failed' | 'starting';
   /** Why the last attempt failed; empty once it listens. */
   readonly error: string;
@@ -82,7 +82,7 @@ export class Binding {
     return this.#attempt;
   }
 
-  /** Keeps what is open, and opens nothing any more. */
+  /** Keeps the open listener, but stops retrying and reopening. */
   freeze(): void {
     this.#isFrozen = true;
   }

@@ -1,9 +1,9 @@
 /**
  * A private network namespace that is plugged into a task network's bridge, like a container.
  *
- * It accepts packets for the gateway's address but never claims that address in ARP, so it receives only the frames that
- * the node's rules redirect to its hardware address (`network/plan/dns.ts`). Sockets in it are out of reach of the host's
- * INPUT chain, of other machines and of the host's own port 53.
+ * It accepts packets for the gateway's address but never claims that address in ARP, so it receives only the frames
+ * that the node's rules redirect to its MAC address (`network/plan/dns.ts`). Its sockets are isolated from the host's
+ * INPUT chain, from other machines and from the host's own port 53.
  */
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ const PATH = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin';
 const COMMAND_TIMEOUT_MS = 60_000;
 /** For the bridge's end of the veth pair: a bridge takes the smallest MTU of its ports. */
 const MTU_MAX = 65_535;
-/** Never reply to ARP, and send requests from 0.0.0.0: tasks must keep the bridge's hardware address for the gateway. */
+/** Never reply to ARP, and send requests from 0.0.0.0: tasks must keep the bridge's MAC address for the gateway. */
 const ARP_SETTINGS = { arp_ignore: '8', arp_announce: '2' };
 
 function runBatch(tool: 'ip' | 'bridge', lines: readonly string[]): Promise<void> {

@@ -1,8 +1,8 @@
 /**
- * DNS messages as bytes. The only importer of `dns2`, of which it uses the message codec: its servers neither bound
- * connections nor take listeners that come and go.
+ * Encodes and decodes DNS messages. No input makes `readQuery` throw.
  *
- * Invariant: no message, whatever it holds, makes `readQuery` throw.
+ * This is the only importer of `dns2`, and uses only its codec: its servers neither limit connections nor support
+ * adding and removing listeners.
  */
 import { Packet } from 'dns2';
 import type { Transport } from './listener.ts';
@@ -10,14 +10,14 @@ import { MessageWriter } from './message-writer.ts';
 import { type AnswerRecord, ANSWER_TTL_S, type Question, recordTypes } from './resolve.ts';
 
 const HEADER_BYTES = 12;
-/** Largest answer over UDP, bytes: without EDNS, and the most that is never fragmented. */
+/** Largest UDP response without EDNS, and the largest with EDNS that is never fragmented; bytes. */
 const UDP_BYTES = 512;
 const UDP_BYTES_MAX = 1_232;
 const TCP_BYTES_MAX = 65_535;
-/** Fewest bytes a record takes: a pointer to the name, type, class, TTL, length and an IPv4 address. */
+/** Size of the smallest record: a name pointer, type, class, TTL, length and an IPv4 address. */
 const RECORD_BYTES_MIN = 16;
 
-// The codec would compress the target of a SRV record, which RFC 2782 forbids; resolvers refuse such an answer.
+// The codec would compress the target of an SRV record, which RFC 2782 forbids; resolvers reject such a response.
 const codecs = Packet.Resource as unknown as Record<
   'SRV',
   { encode(record: object, writer: MessageWriter): void }
@@ -27,13 +27,13 @@ codecs.SRV.encode = (record, writer) => writer.uncompressed(() => encodeSrv(reco
 
 export type Rcode = 'NOERROR' | 'FORMERR' | 'SERVFAIL' | 'NXDOMAIN' | 'NOTIMP' | 'REFUSED';
 
-/** One question as it came, with what an answer to it needs. */
+/** A decoded query: its single question, and the packet that the response is built from. */
 export interface Query {
   readonly question: Question;
   readonly packet: Packet;
 }
 
-/** Reads a question; `ignore`: nothing is said; a code: that is the answer. */
+/** Decodes a query. Returns `ignore` if the message gets no response, or the error code to respond with. */
 export function readQuery(message: Buffer): Query | 'ignore' | Rcode {
   const refusal = screen(message);
   if (refusal !== null) return refusal;
@@ -49,13 +49,13 @@ export function readQuery(message: Buffer): Query | 'ignore' | Rcode {
 }
 
 /**
- * Judges a message by its header before anything is decoded: one question and at most two additional records, so
- * that decoding is short whatever the rest says. Null: it may be decoded.
+ * Validates the header before decoding: one question and at most two additional records, which bounds the decoding
+ * work. Returns null if the message may be decoded.
  */
 function screen(message: Buffer): 'ignore' | Rcode | null {
   if (message.length < HEADER_BYTES) return 'ignore';
   const flags = message.readUInt8(2);
-  // An answer that is answered could go to and fro for ever.
+  // Responding to a response could cause an endless loop.
   if ((flags & 0x80) !== 0) return 'ignore';
   if ((flags & 0x78) !== 0) return 'NOTIMP';
   const [questions, answers, authorities, additionals] = [4, 6, 8, 10].map((at) => message.readUInt16BE(at));
@@ -63,7 +63,7 @@ function screen(message: Buffer): 'ignore' | Rcode | null {
   return null;
 }
 
-/** An answer that holds nothing but the code; it carries the question back when that is plain. */
+/** A response with only a response code. It echoes the question if that is well-formed and uncompressed. */
 export function emptyResponse(message: Buffer, rcode: Rcode): Buffer {
   const question = rcode === 'FORMERR' || rcode === 'NOTIMP' ? null : questionBytes(message);
   const answer = Buffer.concat([Buffer.alloc(HEADER_BYTES), question ?? Buffer.alloc(0)]);
@@ -75,7 +75,7 @@ export function emptyResponse(message: Buffer, rcode: Rcode): Buffer {
   return answer;
 }
 
-/** The first question as it came, null when its name is compressed or cut short. */
+/** The raw bytes of the first question; null if its name is compressed or truncated. */
 function questionBytes(message: Buffer): Buffer | null {
   let at = HEADER_BYTES;
   for (;;) {
@@ -87,7 +87,7 @@ function questionBytes(message: Buffer): Buffer | null {
   return at + 4 <= message.length ? message.subarray(HEADER_BYTES, at + 4) : null;
 }
 
-/** Encodes an answer within the size the client takes; where records had to go, the truncation bit says so. */
+/** Encodes a response within the client's size limit, and sets the TC bit if answer records had to be omitted. */
 export function encodeResponse(
   { packet: query }: Query,
   rcode: Rcode,

@@ -1,9 +1,10 @@
 /**
- * Forwards queries for names outside the cluster to other name servers, as raw messages.
+ * Forwards queries for names outside the cluster to upstream servers as raw messages, and caches the responses.
  *
- * Owns one socket a question and the answers kept. Invariants: at most `inFlightMax` questions at a time, each bounded in
- * time, for at most {@link WAITING_CLIENTS_MAX} askers; a question that is asked already is not asked twice; an answer counts only from the asked server, with the random
- * id that was sent; the client's own id is put back.
+ * - Identical concurrent queries share one upstream query.
+ * - At most `inFlightMax` upstream queries and {@link WAITING_CLIENTS_MAX} clients wait at a time, each with a timeout.
+ * - Every attempt has its own socket, and accepts only a response from the queried server with the random id that was
+ *   sent.
  */
 import { createSocket } from 'node:dgram';
 import { setMaxListeners } from 'node:events';
@@ -21,15 +22,14 @@ export interface Upstream {
   readonly namespace?: string;
 }
 
-/** Options of {@link DnsForwarder}. */
 export interface ForwarderOptions {
   /** Time until the next server is tried as well, milliseconds; a query fails after three times that. Default 1,500. */
   readonly timeoutMs?: number;
-  /** Questions under way; more are refused with SERVFAIL. Default 512. */
+  /** Upstream queries in flight; further ones get SERVFAIL. Default 512. */
   readonly inFlightMax?: number;
 }
 
-/** Askers that wait for other servers; more are refused with SERVFAIL, as are those of too many questions. */
+/** Clients waiting for upstream DNS servers; further ones get SERVFAIL. */
 export const WAITING_CLIENTS_MAX = 8_192;
 const HEADER_BYTES = 12;
 /** Servers that are tried, as in stub resolvers. */
@@ -42,7 +42,6 @@ export function upstreamsAt(addresses: readonly string[]): Upstream[] {
   return addresses.slice(0, UPSTREAMS_MAX).map((host) => ({ host, port: 53 }));
 }
 
-/** Forwards raw DNS messages. */
 export class DnsForwarder {
   readonly #timeoutMs: number;
   readonly #inFlightMax: number;
@@ -50,7 +49,7 @@ export class DnsForwarder {
   readonly #random: Random;
   readonly #closing = new AbortController();
   readonly #cache = new UpstreamCache();
-  /** Questions under way, by what is asked. */
+  /** Upstream queries in flight, by cache key. */
   readonly #asking = new Map<string, Promise<Buffer | null>>();
   #askers = 0;
 
@@ -62,7 +61,7 @@ export class DnsForwarder {
     setMaxListeners(this.#inFlightMax, this.#closing.signal);
   }
 
-  /** What is known of the answer, at once; null: nothing. */
+  /** The cached response, with the query's id; null on a miss. */
   kept(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Buffer | null {
     const answer = this.#cache.find(keyOf(query, transport, upstreams), this.#clock.monotonicMs());
     if (answer !== null) query.copy(answer, 0, 0, 2);
@@ -140,13 +139,13 @@ export class DnsForwarder {
     return promise;
   }
 
-  /** Ends every question under way. */
+  /** Cancels all queries in flight. */
   close(): void {
     this.#closing.abort();
   }
 }
 
-/** Everything but the id: an answer depends on the servers, flags and extensions, and repeats the name's case. */
+/** Everything but the id: a response depends on the servers, flags and extensions, and repeats the name's case. */
 function keyOf(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): string {
   return `${transport} ${upstreams.map(({ host, namespace }) => namespace ?? host).join()} ${query.toString('latin1', 2)}`;
 }
@@ -158,7 +157,7 @@ function answers(query: Buffer, answer: Buffer): boolean {
 
 type Finish = (answer: Buffer | null) => void;
 
-/** Asks once; calls `finish` later with the answer or null. Returns how to end it. */
+/** Sends one query and later calls `finish` with the response or null. Returns a function that cancels it. */
 function ask(transport: Transport, message: Buffer, upstream: Upstream, finish: Finish): () => void {
   if (upstream.namespace === undefined)
     return transport === 'udp'

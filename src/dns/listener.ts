@@ -1,8 +1,8 @@
 /**
- * Sockets of the DNS server on one address: UDP and TCP on the same port, raw messages in and out.
+ * The DNS server's UDP and TCP sockets on one address and port, which exchange raw messages with a handler.
  *
- * Owns the sockets and the TCP connections. Invariants: at most {@link CONNECTIONS_MAX} connections, each with a
- * bounded number of questions in flight and an idle limit; a message that is too long ends its connection.
+ * There are at most {@link CONNECTIONS_MAX} TCP connections, each with an idle timeout and a limit on queries in
+ * flight. An oversized message closes its connection.
  */
 import { once } from 'node:events';
 import { createServer, isIPv6, type Server, type Socket } from 'node:net';
@@ -20,15 +20,15 @@ export interface MessageOrigin {
 }
 
 /**
- * Answers one message, at once or later; null: nothing is said. `message` is valid during the call only. It must neither
- * throw nor reject.
+ * Returns the response to a message, or null for none. `message` is valid only during the call. It must neither throw
+ * nor reject.
  */
 export type MessageHandler = (
   message: Buffer,
   origin: MessageOrigin,
 ) => Buffer | null | Promise<Buffer | null>;
 
-/** Longest question accepted, bytes. */
+/** Largest DNS query accepted, bytes. */
 export const QUERY_BYTES_MAX = 4_096;
 /** TCP connections of one listener; more are closed at once. */
 export const CONNECTIONS_MAX = 256;
@@ -76,7 +76,7 @@ export class DnsListener {
         return new DnsListener(host, udp, tcp, handler);
       } catch (cause) {
         if (tcp.listening) tcp.close();
-        // With port 0 the other protocol may have the port that one was given.
+        // With port 0, the port chosen for TCP may be taken for UDP.
         if (port === 0 && systemErrorCode(cause) === 'EADDRINUSE' && tries < PORT_TRIES) continue;
         throw listenError(host, port, cause);
       }
@@ -153,7 +153,7 @@ export class DnsListener {
   }
 }
 
-/** A message with the two-byte length that TCP needs before it. */
+/** Prefixes a message with its two-byte length, for TCP. */
 export function frame(message: Buffer): Buffer {
   const length = Buffer.alloc(2);
   length.writeUInt16BE(message.length);
@@ -178,7 +178,7 @@ function listenError(host: string, port: number, cause: unknown): SwarmdError {
     case 'EACCES':
       return new SwarmdError(
         'PERMISSION_DENIED',
-        `the DNS address ${where} may not be taken without root; choose a port above 1023`,
+        `the DNS address ${where} requires root; choose a port above 1023`,
         { cause, details },
       );
     default:

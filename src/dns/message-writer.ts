@@ -1,8 +1,8 @@
 /**
- * A byte buffer with the shape of the codec's writer. The codec's own keeps an array element a bit and copies all of
- * it after every record, which makes answers with hundreds of records slow.
+ * A byte buffer that replaces the writer of `dns2`. That writer keeps one array element per bit and copies the array
+ * after every record, which makes responses with hundreds of records slow.
  *
- * Invariant: `toBuffer` is a view, not a copy; it is valid until the next write.
+ * `toBuffer` returns a view that is valid until the next write.
  */
 
 /** Writes big-endian values of 1 to 32 bits. */

@@ -1,12 +1,8 @@
-/**
- * PURE: records found by their keys, in time that grows with what changes.
- *
- * Invariant: a record is under each of its keys exactly while it is in; its keys depend on nothing but itself.
- */
+/** An incrementally updated multi-key index. A record's keys must depend only on the record. */
 
 const NONE: ReadonlySet<never> = new Set();
 
-/** One index; a record may have several keys, or one that others have. */
+/** A record may have several keys, and a key several records. */
 export class RecordIndex<Value> {
   readonly #keysOf: (value: Value) => readonly string[];
   readonly #values = new Map<string, Set<Value>>();
@@ -36,7 +32,7 @@ export class RecordIndex<Value> {
   }
 }
 
-/** Brings `indexes` from the records of `before` to those of `after`; what is the same object in both costs a look. */
+/** Updates `indexes` from the records of `before` to those of `after`. Records that are the same object are skipped. */
 export function followRecords<Value>(
   before: ReadonlyMap<string, Value>,
   after: ReadonlyMap<string, Value>,

@@ -1,16 +1,18 @@
 /**
- * PURE: the answer to one question, within the scope of whoever asks.
+ * Resolves one question within the client's scope.
  *
- * Invariants: a name that does not exist in the client's scope is forwarded; a name that exists without an address of the
- * requested family gives an empty NOERROR (an NXDOMAIN for AAAA would make resolvers give up on A); where several services have a name, those of
- * the asker's stack go first; answers come in random order.
+ * - A name that does not exist in the client's scope is forwarded.
+ * - A name without an address of the requested family gets an empty NOERROR, because NXDOMAIN for AAAA would make
+ *   resolvers give up on A.
+ * - If several services share a name, those in the client's stack take precedence.
+ * - Records are returned in random order.
  */
 import { isIP } from 'node:net';
 import { type Random, randomBelow } from '../base/random.ts';
 import { formatIpAddress, parseIpAddress, prefixContains } from '../model/network/ip-address.ts';
 import { canonicalName, type KnownClient, type NameScope, type Names, type NameTarget } from './table.ts';
 
-/** Seconds a client may keep an answer: short, because an address is gone as soon as its task is. */
+/** TTL of cluster DNS records, seconds. It is short because an address disappears with its task. */
 export const ANSWER_TTL_S = 1;
 
 export const recordTypes = { A: 1, PTR: 12, MX: 15, AAAA: 28, SRV: 33, ANY: 255 } as const;
@@ -23,12 +25,12 @@ export interface Question {
   readonly type: number;
 }
 
-/** Who asks: a container, seen on the gateway address of a network, or a program on the host. */
+/** The source of a query: a container that used a network's gateway, or a program on the host. */
 export type QueryClient =
   | { readonly kind: 'host' }
   | {
       readonly kind: 'container';
-      /** Network of the listener it asked. */
+      /** The network of the listener that received the query. */
       readonly networkId: string;
       readonly address: string;
       /** The local task or container with that address; null if the node does not know it. */
@@ -40,7 +42,7 @@ export type AnswerRecord =
   | { readonly type: 'PTR'; readonly name: string; readonly target: string }
   | { readonly type: 'SRV'; readonly name: string; readonly target: string; readonly port: number };
 
-/** What to say. `forward`: the name is not ours. */
+/** The outcome of a lookup. `forward`: the name is outside the cluster. */
 export type Resolution =
   | {
       readonly kind: 'answer';
@@ -53,14 +55,14 @@ export type Resolution =
 const EMPTY: Resolution = { kind: 'answer', records: [], extra: [] };
 const FORWARD: Resolution = { kind: 'forward' };
 
-/** What the name of a question leads to for `asker`, the port of a SRV question left out. */
+/** The targets of `name` for `client`. For an SRV name, the port and protocol are ignored. */
 export function queriedTargets(names: Names, asker: QueryClient, name: string): readonly NameTarget[] {
   const canonical = canonicalName(name);
   const service = serviceQuestion(canonical);
   return service === null ? targetsOf(names, asker, canonical) : tasksOf(names, asker, service.base);
 }
 
-/** Answers `question` for `asker`; targets that are gone are left out. */
+/** Resolves `question` for `client`, omitting the targets for which `isGone` is true. */
 export function resolveName(
   names: Names,
   asker: QueryClient,
@@ -98,7 +100,7 @@ function serviceQuestion(name: string): ServiceQuestion | null {
   return port === undefined || protocol === undefined || base === undefined ? null : { port, protocol, base };
 }
 
-/** A node may be known by an IPv6 address; by a name it cannot be answered. */
+/** A node's address may be IPv4, IPv6, or a host name, which yields no record. */
 function addressRecord(name: string, address: string): AnswerRecord[] {
   const version = isIP(address);
   return version === 0 ? [] : [{ type: version === 4 ? 'A' : 'AAAA', name, address }];
@@ -121,7 +123,7 @@ function targetsOf(names: Names, asker: QueryClient, name: string): readonly Nam
   return own.length > 0 ? own : found;
 }
 
-/** The tasks behind a name, also where the name itself leads to a virtual address. */
+/** The tasks behind a name, even if the name itself resolves to a virtual IP. */
 function tasksOf(names: Names, asker: QueryClient, base: string): readonly NameTarget[] {
   const tasks = targetsOf(names, asker, `tasks.${base}`);
   return tasks.length > 0 ? tasks : targetsOf(names, asker, base);
@@ -130,7 +132,7 @@ function tasksOf(names: Names, asker: QueryClient, base: string): readonly NameT
 /** The response for a name without a target in the client's scope. */
 function resolveMissing(names: Names, asker: QueryClient, name: string): Resolution {
   const state = names.serviceState(name.replace(/^tasks\./, ''));
-  // A service without tasks exists all the same.
+  // A service without tasks still exists.
   if (state === 'empty') return EMPTY;
   // No top-level domain looks like a slot or a node id.
   const [, ofTask] = /^(.+)\.(?:\d+|[0-9a-z]{25})$/.exec(name) ?? [];
@@ -158,14 +160,14 @@ function resolveService(
     if (config === undefined || endpoint === null) continue;
     const suffix = endpoint.slot > 0 ? String(endpoint.slot) : endpoint.nodeId;
     const target = `${asked.base}.${suffix}`;
-    // A task that is reached at its node is reached at the port the node has for it.
+    // A task that is reached at its node's address uses the mapped host port.
     const mapped = addresses.includes(endpoint.nodeAddress)
       ? endpoint.ports.find(
           (port) => port.targetPort === config.targetPort && port.protocol === config.protocol,
         )
       : undefined;
     const port = mapped?.hostPort ?? config.targetPort;
-    // While a task is replaced its slot has two, under one name: that is said once.
+    // During a replacement a slot has two tasks with one name; return one record for both.
     const place = `${target} ${port}`;
     if (!places.has(place)) records.push({ type: 'SRV', name: question.name, target, port });
     places.add(place);
@@ -179,7 +181,7 @@ function resolveService(
 const REVERSE_4 = '.in-addr.arpa';
 const REVERSE_6 = '.ip6.arpa';
 
-/** The address a reverse name asks about; '' for a part of one or nonsense; null: no reverse name. */
+/** The address in a reverse lookup name; null for other names. A partial or malformed name yields no valid address. */
 function reverseAddress(name: string): string | null {
   if (name.endsWith(REVERSE_4)) {
     return name.slice(0, -REVERSE_4.length).split('.').toReversed().join('.');

@@ -1,16 +1,16 @@
 /**
- * Answers about names of ours as they were sent: clients repeat themselves, and copying a message costs a tenth of making
- * it.
+ * Caches encoded responses for cluster names: clients repeat their queries, and copying a response costs a tenth of
+ * building it.
  *
- * Invariants: nothing is kept over a change of the names (`clear`) or longer than a client may keep it; an answer of
- * several records is kept in several orders, so that clients go on spreading over them.
+ * Entries last no longer than the records' TTL, and `clear` drops them when names change. A response with several
+ * records is cached in several orders, so that clients still spread their load.
  */
 import type { Clock } from '../base/clock.ts';
 import { type Random, randomBelow } from '../base/random.ts';
 import { copyForCache } from './upstream-cache.ts';
 import { ANSWER_TTL_S } from './resolve.ts';
 
-/** Questions remembered; when there are more, all are forgotten. */
+/** Cached DNS responses for cluster names; the cache is emptied when it is full. */
 export const CACHED_RESPONSES_MAX = 8_192;
 const ORDERS = 8;
 const QUESTION_BYTES_MAX = 300;
@@ -20,7 +20,6 @@ interface Recent {
   readonly untilMs: number;
 }
 
-/** The answers of one server. */
 export class ResponseCache {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -35,7 +34,7 @@ export class ResponseCache {
     this.#answers.clear();
   }
 
-  /** The answer to a question like `message` asked from `scope`, or null. */
+  /** The cached response to an identical query from `scope`, with the id of `message`; null on a miss. */
   find(scope: string, message: Buffer): Buffer | null {
     const recent = this.#answers.get(scope + message.toString('latin1', 2));
     if (recent === undefined || this.#clock.monotonicMs() >= recent.untilMs) return null;

@@ -1,10 +1,11 @@
 /**
- * The DNS server of a node: listens on the gateway of every task network and, optionally, on one address for the host;
- * answers the cluster's names from the routing state and forwards the rest. See docs/DNS.md.
+ * A node's DNS server. It listens on the gateway of every task network and optionally on a host address, answers
+ * cluster names from the routing state, and forwards the rest.
  *
- * Owns the listeners and the name table. Invariants: no message, whatever it holds, makes the server throw; a gateway
- * answers only its own subnet; answers follow the last `update`; while no manager is reachable, a task is in an answer
- * only if its address responds now.
+ * - No message makes the server throw.
+ * - A gateway answers only its own subnet.
+ * - Responses reflect the last `update`.
+ * - While no manager is reachable, a task is returned only if its address responds to a probe.
  */
 import { lstatSync } from 'node:fs';
 import { BlockList } from 'node:net';
@@ -24,7 +25,6 @@ import { ResponseCache } from './response-cache.ts';
 import { ANSWER_TTL_S, type QueryClient, resolveName, queriedTargets } from './resolve.ts';
 import { NameTable, type NameTarget } from './table.ts';
 
-/** Options of {@link DnsServer}. Times are milliseconds. */
 export interface DnsOptions {
   /** Address for programs on the host, besides the networks' gateways; null: none. Port 0: any free one. */
   readonly host: { readonly host: string; readonly port: number } | null;
@@ -37,7 +37,6 @@ export interface DnsOptions {
   readonly retryMs?: number;
 }
 
-/** What {@link DnsServer} works with. */
 export interface DnsDependencies {
   readonly clock: Clock;
   readonly random: Random;
@@ -46,7 +45,7 @@ export interface DnsDependencies {
   readonly probe?: Probe;
 }
 
-/** A port nobody listens on: an address that refuses it is there. */
+/** A port that is normally closed: a refused connection proves that the address exists. */
 const CLOSED_PORT = 1;
 const HOST_KEY = 'host';
 /** Longer than a forwarded query can take. */
@@ -54,7 +53,7 @@ const RETIRE_MS = 5_000;
 
 type Answer = Buffer | null;
 
-/** Where a listener is; null for the host's own. */
+/** The gateway that a listener serves; null for the host's listener. */
 type Site = { readonly gateway: DnsGateway; readonly subnet: BlockList } | null;
 
 /** A query that is being answered. */
@@ -67,7 +66,7 @@ interface Request {
   readonly namespaceLink?: string | undefined;
 }
 
-/** The DNS server. `start` it, give it every routing state, `close` it. */
+/** Call `start`, then `update` with every routing state, then `close`. */
 export class DnsServer {
   readonly #options: DnsOptions;
   readonly #deps: DnsDependencies;
@@ -80,7 +79,7 @@ export class DnsServer {
   /** Resolves once the listeners of removed gateways are closed. */
   #removals: Promise<unknown> = Promise.resolve();
   readonly #table = new NameTable();
-  /** The state that the table has yet to apply: it does at the next query, for all changes until then. */
+  /** The routing state that the name table has not indexed yet. It is applied lazily, at the next query. */
   #pending: RoutingState | null = null;
   #facts: DnsSettings = NO_DNS_SETTINGS;
   #clients = new Map<string, DnsClient>();
@@ -131,13 +130,13 @@ export class DnsServer {
     return [...this.#bindings.values()].map(({ status }) => status);
   }
 
-  /** A successor serves now: closes once the queries in flight have had their time. */
+  /** Hands over to a successor: closes after the queries in flight have had time to finish. */
   retire(): void {
     for (const binding of this.#bindings.values()) binding.freeze();
     this.#deps.clock.setTimer(RETIRE_MS, () => void this.close());
   }
 
-  /** Closes every listener and cancels what is being forwarded. */
+  /** Closes every listener and cancels forwarded queries. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#forwarder.close();
@@ -168,7 +167,7 @@ export class DnsServer {
     const recent = isCutOff ? null : this.#recent.find(scope, received);
     if (recent !== null) return recent;
     if (site !== null && !site.subnet.check(origin.address)) return null;
-    // It is needed for longer than this call.
+    // The receive buffer is reused after this call.
     const message = Buffer.from(received);
     const query = readQuery(message);
     if (query === 'ignore') return null;
@@ -201,8 +200,9 @@ export class DnsServer {
   }
 
   /**
-   * The answer about a name of ours; null: it is none. `gone`: what did not answer where all was checked. Clients must not
-   * keep such an answer, since nobody will tell this node when it is no longer true.
+   * The response for a cluster name; null if the query must be forwarded. `gone` holds the targets that failed their
+   * probe, or is null if none were probed. Probed responses have a TTL of 0, since this node will not learn when they
+   * become wrong.
    */
   #answer({ query, asker, origin: { transport } }: Request, gone: ReadonlySet<string> | null): Answer {
     const isGone = (target: NameTarget): boolean => gone?.has(placeOf(target)) ?? false;
@@ -236,7 +236,7 @@ export class DnsServer {
       : this.#checks.answers({ address, port: CLOSED_PORT }, false);
   }
 
-  /** What other servers respond; synchronously if that is cached. */
+  /** The upstream response; synchronous if it is cached. */
   #forward(request: Request): Answer | Promise<Answer> {
     const { message, query, upstreams: policy, namespaceLink: namespace } = request;
     const { transport } = request.origin;
@@ -281,7 +281,7 @@ function siteOf(gateway: DnsGateway): Site {
   return { gateway, subnet };
 }
 
-/** A task at one of its addresses. */
+/** Identifies a task at one of its addresses. */
 function placeOf({ endpoint, addresses }: NameTarget): string {
   return `${endpoint?.taskId ?? ''} ${addresses[0] ?? ''}`;
 }

@@ -3,7 +3,7 @@
 /** The DNS server's own port on a network's bridge. */
 export interface BridgePortSpec {
   readonly bridge: string;
-  /** The hardware address to which the node's rules redirect queries. */
+  /** The MAC address to which the node's rules redirect queries. */
   readonly mac: string;
   readonly mtu: number;
 }
@@ -15,7 +15,7 @@ export interface DnsGateway {
   readonly address: string;
   /** Queries from other addresses are dropped. */
   readonly subnet: string;
-  /** Applies to unknown clients: their queries are not forwarded. */
+  /** If true, queries of unknown clients are not forwarded. */
   readonly internal: boolean;
   /** Absent: listen in the host's network namespace. */
   readonly port?: BridgePortSpec;
@@ -45,5 +45,5 @@ export interface DnsSettings {
   readonly clients: readonly DnsClient[];
 }
 
-/** The facts of a node without task networks. */
+/** The settings of a node without task networks. */
 export const NO_DNS_SETTINGS: DnsSettings = { hasVirtualIps: true, gateways: [], clients: [] };

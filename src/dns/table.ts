@@ -1,11 +1,11 @@
 /**
- * The names of the cluster as one node serves them, looked up in the records of its routing state.
+ * The cluster's names as one node serves them. Records of the routing state are indexed incrementally, and names are
+ * resolved on demand.
  *
- * Owns indexes of these records, which follow a new state by what differs from the last one; what a name stands for is
- * found when it is asked. Invariants: a name has a task's address exactly while an endpoint record with that address
- * exists; where a service has a virtual address, its names and aliases lead there, and `tasks.` names to its tasks; names
- * are lower case without a trailing dot; every question is answered within a scope: a network, or the whole cluster for
- * the host's own listener.
+ * - A name has a task's address exactly while an endpoint record with that address exists.
+ * - If a service has a virtual IP, its names and aliases resolve to it, and `tasks.` names resolve to its tasks.
+ * - Names are lower case, without a trailing dot.
+ * - Every lookup has a scope: one network, or the whole cluster for the host's listener.
  */
 import {
   formatIpAddress,
@@ -24,9 +24,9 @@ import type {
 import type { RoutingState } from '../worker/types.ts';
 import { followRecords, RecordIndex } from './record-index.ts';
 
-/** What a name stands for: a task, or a service by its virtual address. */
+/** What a name resolves to: a task, a container, or a service's virtual IP. */
 export interface NameTarget {
-  /** One of each family at most. */
+  /** At most one per address family. */
   readonly addresses: readonly string[];
   /** Null: a virtual IP, or a container that is not a task. */
   readonly endpoint: EndpointRecord | null;
@@ -35,7 +35,7 @@ export interface NameTarget {
   readonly stack: string;
 }
 
-/** Who asks from an address. */
+/** The networks and stack of a task or container that sends queries. */
 export interface KnownClient {
   readonly networkIds: readonly string[];
   readonly stack: string;
@@ -43,23 +43,23 @@ export interface KnownClient {
 
 /** Names within one network, or those that the host sees. */
 export interface NameScope {
-  /** In no particular order. */
+  /** The targets of `name`, in no particular order. */
   targets(name: string): readonly NameTarget[];
   /** The name for a PTR record: `web.1.<task id>.<network>` in a network, `web.1` for the host, `web` for a virtual IP. */
   nameOf(address: string): string | undefined;
 }
 
-/** All names. */
+/** Read access to the name table. */
 export interface Names {
   /** Undefined for unknown networks, and for the ingress network, which has no names of its own. */
   scope(networkId: string): NameScope | undefined;
-  /** What the host's own listener answers. */
+  /** The scope of the host's listener. */
   readonly host: NameScope;
-  /** Whether services with that name have an endpoint somewhere; undefined: none has that name. */
+  /** Whether any service with this name has an endpoint; undefined if there is no such service. */
   serviceState(name: string): 'reachable' | 'empty' | undefined;
-  /** The task with that address. */
+  /** The networks and stack of the task with this address. */
   asker(address: string): KnownClient | undefined;
-  /** Blocks that only tasks and services have addresses of. */
+  /** The overlay subnets, whose reverse lookups are never forwarded. */
   readonly subnets: readonly IpPrefix[];
 }
 
@@ -69,14 +69,14 @@ export function canonicalName(name: string): string {
   return lower.endsWith('.') ? lower.slice(0, -1) : lower;
 }
 
-/** An address as the table has it: without prefix length, IPv6 in its shortest form; '' when the text is none. */
+/** An address without its prefix length, with IPv6 in its shortest form; '' if it is invalid. */
 export function canonicalAddress(address: string): string {
   const parsed = parseIpAddress(address.split('/', 1)[0] as string);
   return parsed === null ? '' : formatIpAddress(parsed);
 }
 
 function addressesOf({ address, address6 = '' }: Pick<NetworkAttachment, 'address' | 'address6'>): string[] {
-  // IPv4 texts are as they should be, and there are many.
+  // IPv4 addresses are already canonical, and too numerous to parse needlessly.
   const four = address.split('/', 1)[0] as string;
   return [four, address6 === '' ? '' : canonicalAddress(address6)].filter((one) => one !== '');
 }
@@ -93,13 +93,13 @@ function taskSuffix(endpoint: EndpointRecord): string {
   return endpoint.slot > 0 ? String(endpoint.slot) : endpoint.nodeId;
 }
 
-/** A name as one of a service (`tasks`: ''), of all its tasks ('tasks') or of one of them (its suffix). */
+/** One interpretation of a name: a service (`tasks` is ''), all its tasks ('tasks'), or one task (its suffix). */
 interface Reading {
   readonly base: string;
   readonly tasks: string;
 }
 
-/** What `name` may mean: `tasks.web` and `web.1` could each be an alias as well. */
+/** All interpretations of `name`: `tasks.web` and `web.1` could also be aliases. */
 function readingsOf(name: string): Reading[] {
   const readings = [{ base: name, tasks: '' }];
   const dot = name.lastIndexOf('.');
@@ -112,7 +112,7 @@ function isMeant(endpoint: EndpointRecord, tasks: string): boolean {
   return tasks === '' || tasks === 'tasks' || tasks === taskSuffix(endpoint);
 }
 
-/** Where a task is reached in a network; a task outside every network at its node, from all of them. */
+/** A task's addresses in a network. A task without networks, or without an address there, uses its node's address. */
 function placeOf(endpoint: EndpointRecord, networkId: string): readonly string[] {
   if (endpoint.networks.length === 0) return [endpoint.nodeAddress];
   const attachment = endpoint.networks.find((one) => one.networkId === networkId);
@@ -155,7 +155,7 @@ function containersOn(network: AssignedNetwork): RecordIndex<ContainerRecord> {
   return index;
 }
 
-/** Its own name first. */
+/** A container's names, with its primary name first. */
 function containerNames({ container, names = [] }: ContainerRecord): string[] {
   return [...names.map((name) => canonicalName(name)), container.slice(0, 12)];
 }
@@ -164,7 +164,7 @@ function least(names: readonly string[]): string | undefined {
   return names.reduce<string | undefined>((a, b) => (a === undefined || b < a ? b : a), undefined);
 }
 
-/** The names of one node; give it every routing state that counts. */
+/** The name table of one node. */
 export class NameTable implements Names {
   readonly host: NameScope = {
     targets: (name) => readingsOf(name).flatMap((reading) => this.#hostTargets(reading)),
@@ -187,8 +187,8 @@ export class NameTable implements Names {
   ]);
 
   /**
-   * Takes a new state. Records must be the same objects where they did not change: only others cost time, however many
-   * states came in between. Without `hasVirtualIps` services have none, and their names lead to tasks.
+   * Switches to a new routing state, reindexing only the records that are not the same objects as before. Without
+   * `hasVirtualIps`, service names resolve to task addresses.
    */
   follow(routing: RoutingState, hasVirtualIps = true): void {
     const { services, endpoints } = this.#routing;
@@ -224,7 +224,7 @@ export class NameTable implements Names {
 
   asker(address: string): KnownClient | undefined {
     for (const { networks, serviceId } of this.#endpointsByAddress.get(address)) {
-      // Others are on the node with that address.
+      // The index also lists tasks under their node's address.
       if (!networks.some((attachment) => addressesOf(attachment).includes(address))) continue;
       const stack = this.#routing.services.get(serviceId)?.stack.toLowerCase() ?? '';
       return { networkIds: networks.map(({ networkId }) => networkId), stack };
@@ -288,7 +288,7 @@ export class NameTable implements Names {
       if (addresses.length > 0) found.push({ addresses, endpoint, ports, stack: stack.toLowerCase() });
     };
     const known = new Set<ServiceRecord>();
-    /** Whether the name leads to the service's virtual address, once however many tasks have it. */
+    /** Adds the service's virtual IP once, and returns whether the name resolves to it. */
     const leadsToVirtual = (service: ServiceRecord): boolean => {
       const virtual = tasks === '' ? this.#virtualIp(service, networkId) : undefined;
       if (virtual === undefined) return false;
@@ -313,12 +313,12 @@ export class NameTable implements Names {
     return found;
   }
 
-  /** Every service under its name; an alias or short name only where one service alone has it. */
+  /** A service's full name always resolves; an alias or short name only if exactly one service has it. */
   #hostTargets({ base, tasks }: Reading): NameTarget[] {
     const endpoints = [...this.#hostEndpoints(base)].filter((endpoint) => isMeant(endpoint, tasks));
     return endpoints.flatMap((endpoint) => {
       const service = this.#routing.services.get(endpoint.serviceId);
-      // The host asks for no stack.
+      // Stack precedence does not apply to the host.
       return service === undefined
         ? []
         : [{ addresses: this.#hostPlace(endpoint), endpoint, ports: service.ports, stack: '' }];
@@ -337,7 +337,9 @@ export class NameTable implements Names {
     return named.length > 0 ? this.#endpointsByService.get(owner) : aliased;
   }
 
-  /** Where the host itself reaches the task: on a network the node has, else the task's node. */
+  /**
+   * The addresses at which the host reaches a task: on an overlay network that this node has, else its node's address.
+   */
   #hostPlace(endpoint: EndpointRecord): readonly string[] {
     const { networks } = this.#routing;
     const here = endpoint.networks.filter(
@@ -360,7 +362,7 @@ export class NameTable implements Names {
     return least(services.map(({ name }) => name.toLowerCase()));
   }
 
-  /** Of several tasks at one address, as at that of a node, the first by name. */
+  /** If several tasks share the address, as they do a node's, the first by name. */
   #hostNameAt(address: string): string | undefined {
     const endpoints = [...this.#endpointsByAddress.get(address)].filter((endpoint) =>
       this.#hostPlace(endpoint).includes(address),

@@ -1,15 +1,15 @@
 /**
- * PURE: answers of other servers, kept as whole messages for as long as their records allow.
+ * An LRU cache of upstream DNS responses, stored as whole messages.
  *
- * Invariants: a kept answer is given with its TTLs counted down, never longer than the shortest of them; what does not
- * exist is kept as RFC 2308 says; at most {@link CACHED_ANSWERS_MAX} answers and {@link CACHED_BYTES_MAX} bytes, the
- * longest unasked go first; a message that cannot be read to its end is not kept.
+ * A response expires with its shortest TTL, and is returned with its TTLs counted down. Negative responses are cached
+ * according to RFC 2308; malformed ones are not cached. The cache holds at most {@link CACHED_ANSWERS_MAX} responses
+ * and {@link CACHED_BYTES_MAX} bytes.
  */
 import { Buffer } from 'node:buffer';
 
 export const CACHED_ANSWERS_MAX = 4_096;
 export const CACHED_BYTES_MAX = 4 * 1024 * 1024;
-/** Longest time an answer is kept, and one that says that there is nothing; seconds. */
+/** Maximum cache time of positive and of negative responses, seconds. */
 const TTL_MAX_S = 3_600;
 const NEGATIVE_TTL_MAX_S = 300;
 
@@ -26,14 +26,14 @@ interface Kept {
   readonly untilMs: number;
 }
 
-/** A copy with memory of its own: small buffers share 64 KiB, all of which would be kept for each of them. */
+/** An unpooled copy: small buffers share a 64 KiB slab, which each cached one would keep alive. */
 export function copyForCache(message: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(message.length);
   message.copy(copy);
   return copy;
 }
 
-/** Behind the name at `at`; NaN when the message ends before it does. */
+/** The offset after the name at `at`; NaN if the message is truncated. */
 function afterName(message: Buffer, at: number): number {
   for (let end = at; end < message.length; ) {
     const length = message.readUInt8(end);
@@ -44,7 +44,7 @@ function afterName(message: Buffer, at: number): number {
   return Number.NaN;
 }
 
-/** How long an answer may be kept, in seconds, and where its TTLs are; null: not at all. */
+/** How long a response may be cached, in seconds, and the offsets of its TTLs; null if it is not cacheable. */
 export function ttlOf(message: Buffer): { readonly ttlS: number; readonly ttlsAt: readonly number[] } | null {
   if (message.length < HEADER_BYTES) return null;
   const flags = message.readUInt16BE(2);
@@ -69,7 +69,7 @@ export function ttlOf(message: Buffer): { readonly ttlS: number; readonly ttlsAt
       ttlsAt.push(at + 4);
       const own = message.readUInt32BE(at + 4);
       ttlS = Math.min(ttlS, own);
-      // The last field of a start of authority is the life of "there is nothing".
+      // The last field of an SOA record is the negative TTL.
       if (type === TYPE_SOA && end - at >= 14) negativeS = Math.min(own, message.readUInt32BE(end - 4));
     }
     at = end;
@@ -79,7 +79,6 @@ export function ttlOf(message: Buffer): { readonly ttlS: number; readonly ttlsAt
   return { ttlS: Math.min(negativeS, ttlS, NEGATIVE_TTL_MAX_S), ttlsAt };
 }
 
-/** Answers by question. */
 export class UpstreamCache {
   readonly #kept = new Map<string, Kept>();
   #bytes = 0;
@@ -88,7 +87,7 @@ export class UpstreamCache {
     return this.#kept.size;
   }
 
-  /** A copy of the answer with what is left of its TTLs, or null. */
+  /** A copy of the cached response with its remaining TTLs; null on a miss. */
   find(key: string, nowMs: number): Buffer | null {
     const kept = this.#kept.get(key);
     if (kept === undefined) return null;

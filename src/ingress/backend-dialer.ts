@@ -1,8 +1,8 @@
 /**
- * Finds a task that answers for one connection of a client.
+ * Connects one client to a backend, with hedged attempts and retries.
  *
- * Invariants: it ends once, with a connection or with null; null only after every backend was tried and the wait for
- * another one is over, or when this node itself cannot connect; whatever else was being connected then is given up.
+ * It finishes exactly once, and then cancels its other attempts. It fails only if every backend was tried and `waitMs`
+ * has passed, if the port is closed, or if this node lacks the resources to connect.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { backendKey } from './balancer.ts';
@@ -10,37 +10,34 @@ import type { PortBackends } from './backends.ts';
 import type { Backend } from './table.ts';
 import type { DialOutcome, TcpSocket, TcpSockets } from './tcp-sockets.ts';
 
-/** Times are milliseconds. */
 export interface BackendDialerOptions {
-  /** Time a backend has to accept a connection. */
+  /** Connect timeout for one backend. */
   readonly connectMs: number;
-  /** Time a connection waits for a backend that answers. */
+  /** How long a client waits for a reachable backend. */
   readonly waitMs: number;
 }
 
-/** What {@link BackendDialer} works with. */
 export interface BackendDialerDependencies {
   readonly backends: PortBackends;
   readonly clock: Clock;
   readonly sockets: TcpSockets;
-  /** Whether the port was closed: nothing more is tried then. */
+  /** Whether the port was closed, which stops further attempts. */
   readonly isClosed: () => boolean;
 }
 
-/** Time after which the next backend is tried beside one that has not answered, milliseconds. */
+/** Delay after which the next backend is tried in parallel with a pending attempt. */
 const HEDGE_MS = 250;
-/** Time between tries when every backend refused, milliseconds. */
+/** Delay between rounds when every backend has failed. */
 const RETRY_MS = 100;
 const NONE: ReadonlySet<string> = new Set();
 
-/** A connection being made. */
+/** A pending connection attempt. */
 interface Dial {
   readonly backend: Backend;
   readonly socket: TcpSocket;
   readonly startedMs: number;
 }
 
-/** The search for one client. */
 export class BackendDialer {
   readonly #client: TcpSocket;
   readonly #options: BackendDialerOptions;
@@ -65,7 +62,7 @@ export class BackendDialer {
     this.#startedMs = deps.clock.monotonicMs();
   }
 
-  /** Tries the next backend; to be called once from outside. */
+  /** Tries the next backend. The owner calls it once, to start. */
   next(): void {
     if (this.#ended) return;
     const { backends, isClosed } = this.#deps;
@@ -77,20 +74,20 @@ export class BackendDialer {
     else void this.#awaitBackends();
   }
 
-  /** Gives up, without a word to who asked. */
+  /** Cancels all attempts without calling `onEnd`. */
   stop(): void {
     if (this.#ended) return;
     this.#ended = true;
     this.#timer?.cancel();
     const nowMs = this.#deps.clock.monotonicMs();
     for (const { backend, socket, startedMs } of this.#dials) {
-      // Given up for another one that was quicker: what took so long is not asked first again.
+      // A backend that was this slow is ejected, so that the next client does not try it first.
       if (nowMs - startedMs >= HEDGE_MS) this.#deps.backends.failed(backend);
       socket.reset();
     }
   }
 
-  /** One that does not answer at once is given company, not time: its node may be dead. */
+  /** Schedules a hedged attempt instead of waiting for the timeout, since the slow backend's node may be down. */
   #lookAgain(): void {
     this.#timer?.cancel();
     const { clock, backends } = this.#deps;

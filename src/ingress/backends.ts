@@ -1,8 +1,6 @@
 /**
- * The backends of one published port, shared by its connections or sessions: whose turn it is, who failed, and how
- * to wait for the first one to appear.
- *
- * Owns the turn. Invariant: waiting is bounded and ends at once when the port closes.
+ * The backends and balancer state of one published port, shared by its connections or sessions. A client can wait for
+ * the backends to change; the wait has a timeout, and ends when the port closes.
  */
 import type { Clock } from '../base/clock.ts';
 import {
@@ -18,7 +16,6 @@ import {
 import type { SocketEndpoint } from './proxy-protocol.ts';
 import type { Backend } from './table.ts';
 
-/** Mutable view of one port's backends. */
 export class PortBackends {
   readonly #clock: Clock;
   readonly #restMs: number;
@@ -36,7 +33,7 @@ export class PortBackends {
     return this.#backends;
   }
 
-  /** Replaces the backends and wakes those who wait for one. */
+  /** Replaces the backends and wakes the waiting clients. */
   set(backends: readonly Backend[], sticky = false): void {
     this.#backends = backends;
     this.#sticky = sticky;
@@ -44,14 +41,15 @@ export class PortBackends {
     this.wakeWaiting();
   }
 
-  /** The next backend for a connection from `client` that tried `tried`; null: none left. */
+  /** The next backend for `client` whose key is not in `tried`; null if none is left. */
   choose(tried: ReadonlySet<string>, client: { readonly remote: SocketEndpoint }): Backend | null {
     const nowMs = this.#clock.monotonicMs();
     const { backend, turn } = this.#sticky
       ? chooseSticky(this.#turn, this.#backends, tried, nowMs, client.remote.address)
       : chooseBackend(this.#turn, this.#backends, tried, nowMs);
     const isTrial = backend !== null && turn.restingUntilMs.has(backendKey(backend));
-    // One connection tries a backend that failed before; the others go on without it until that one is answered.
+    // Half-open circuit: one connection tests a backend that failed before, and the others avoid it until that
+    // succeeds.
     this.#turn = isTrial ? ejectBackend(turn, backend, nowMs + this.#restMs) : turn;
     return backend;
   }

@@ -1,29 +1,28 @@
 /**
- * PURE: whose turn it is. Round robin over the backends of a port, leaving out for a while those that failed.
+ * Round-robin and sticky load balancing over a port's backends, with temporary ejection of those that fail.
  *
- * Invariants: with no failures every backend gets each n-th connection; a backend that failed is chosen before its
- * time is up only when all others failed too, the one whose failure is oldest first; none is chosen twice for one
- * connection.
+ * - Without failures, round robin gives each of n backends every n-th connection.
+ * - An ejected backend is chosen only if no other is left; round robin then takes the oldest failure first.
+ * - No backend is chosen twice for one connection.
  */
 import type { Backend } from './table.ts';
 
-/** State of one port. Treat as a value: the functions here return a new one. */
+/** The immutable balancer state of one port. */
 export interface BalancerState {
   /** Index at which the next search starts. */
   readonly next: number;
-  /** When each backend that failed may be chosen again, by its key; monotonic milliseconds. */
+  /** Monotonic time at which each ejected backend may be chosen again, by backend key. */
   readonly restingUntilMs: ReadonlyMap<string, number>;
 }
 
-/** Nothing chosen, nothing failed. */
 export const initialBalancer: BalancerState = { next: 0, restingUntilMs: new Map() };
 
-/** Identity of a way to a task: a task that changes its port is another backend. */
+/** Identifies a backend. A task whose address or port changes becomes a new backend. */
 export function backendKey(backend: Backend): string {
   return `${backend.taskId} ${backend.host} ${backend.port}`;
 }
 
-/** The backend for the next try of a connection that has tried `tried` (keys), or null when all were tried. */
+/** The next backend whose key is not in `tried`; null if all were tried. */
 export function chooseBackend(
   turn: BalancerState,
   backends: readonly Backend[],
@@ -34,7 +33,7 @@ export function chooseBackend(
   for (let offset = 0; offset < backends.length; offset++) {
     const index = (turn.next + offset) % backends.length;
     const backend = backends[index] as Backend;
-    // Keys are made only where they matter: the usual connection finds nothing tried and nothing resting.
+    // Fast path without building keys: usually nothing was tried and nothing is ejected.
     if (tried.size === 0 && turn.restingUntilMs.size === 0) return chosen(turn, backend, index);
     const key = backendKey(backend);
     if (tried.has(key)) continue;
@@ -46,8 +45,8 @@ export function chooseBackend(
 }
 
 /**
- * The backend of a client that always gets the same one: the highest of the scores that client and task make together
- * (rendezvous hashing), so that every node chooses alike, and a task that comes or goes moves only its own clients.
+ * Chooses a backend by rendezvous hashing of the client address and task id, so that every node chooses the same one,
+ * and adding or removing a task moves only that task's clients.
  */
 export function chooseSticky(
   turn: BalancerState,
@@ -66,7 +65,7 @@ export function chooseSticky(
   return { backend: best?.backend ?? null, turn };
 }
 
-/** 32 bits of FNV-1a, mixed once more: its last characters alone move too few of the high bits. */
+/** 32-bit FNV-1a with a final mix, without which the last characters would barely affect the high bits. */
 function scoreOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
@@ -82,12 +81,12 @@ function chosen(
   return { backend, turn: { ...turn, next: index + 1 } };
 }
 
-/** Notes that `backend` failed: it rests until `untilMs`. */
+/** Ejects a failed backend until `untilMs`. */
 export function ejectBackend(turn: BalancerState, backend: Backend, untilMs: number): BalancerState {
   return { ...turn, restingUntilMs: new Map(turn.restingUntilMs).set(backendKey(backend), untilMs) };
 }
 
-/** Notes that `backend` answered. */
+/** Ends the ejection of a backend that responded. */
 export function restoreBackend(turn: BalancerState, backend: Backend): BalancerState {
   const key = backendKey(backend);
   if (!turn.restingUntilMs.has(key)) return turn;
@@ -96,7 +95,7 @@ export function restoreBackend(turn: BalancerState, backend: Backend): BalancerS
   return { ...turn, restingUntilMs };
 }
 
-/** Forgets failures of backends that are gone. */
+/** Forgets the ejections of removed backends. */
 export function retainBackends(turn: BalancerState, backends: readonly Backend[]): BalancerState {
   if (turn.restingUntilMs.size === 0) return turn;
   const keys = new Set(backends.map(backendKey));

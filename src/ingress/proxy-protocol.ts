@@ -1,7 +1,8 @@
 /**
- * PURE: the header by which a proxy tells a task who connected, in the text (v1) and binary (v2) form.
+ * Encodes PROXY protocol headers, v1 (text) and v2 (binary), which give a task the client's address.
  *
- * Invariant: both addresses are of one family; an IPv4 client on an IPv6 socket is told of as IPv4.
+ * Both addresses have the same family; an IPv4 client on an IPv6 socket is reported as IPv4.
+ *
  * @see https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt
  */
 import { Buffer } from 'node:buffer';

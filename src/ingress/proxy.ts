@@ -1,9 +1,9 @@
 /**
- * The user-space ingress proxy: every published port answers on this node and leads to a running task on any node.
+ * The user-space ingress proxy: listens on every published port and forwards to a running task on any node.
  *
- * Owns one listener a published port. Invariants: a port that cannot be taken is reported by `status`, logged once
- * and tried again, and never stops the others; removing a port or backend leaves established TCP connections to
- * finish; nothing waits without a bound.
+ * - A port that cannot be bound is reported by `status`, logged once and retried; it never affects the others.
+ * - Established TCP connections survive the removal of their port or backend.
+ * - Every wait has a timeout.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import { SwarmdError, systemErrorCode } from '../base/errors.ts';
@@ -19,34 +19,32 @@ import { TcpPort } from './tcp-port.ts';
 import { nodeSockets, type TcpSockets } from './tcp-sockets.ts';
 import { UdpPort } from './udp-port.ts';
 
-/** Options of {@link IngressProxy}. Times are milliseconds. */
 export interface IngressOptions {
   readonly nodeId: string;
-  /** Whether this node reaches addresses of task networks (the overlay rung). */
+  /** Whether this node can reach task network addresses (overlay mode). */
   readonly overlay: boolean;
-  /** TCP connections at a time for each port; one more is closed at once. Default 10,000. */
+  /** Concurrent TCP connections per port; further ones are reset. Default 10,000. */
   readonly connectionsMax?: number;
-  /** UDP sessions at a time for each port; the longest idle makes room. Default 4,096. */
+  /** Concurrent UDP sessions per port; the least recently used is evicted. Default 4,096. */
   readonly sessionsMax?: number;
-  /** Time a backend has to accept. Default 2,000. */
+  /** Connect timeout for one backend. Default 2,000. */
   readonly connectMs?: number;
-  /** Time a connection waits for a backend that answers before it is reset. Default 5,000. */
+  /** How long a client waits for a reachable backend before it is reset. Default 5,000. */
   readonly waitMs?: number;
-  /** Time a backend that failed is left out. Default 2,000. */
+  /** How long a failed backend is ejected. Default 2,000. */
   readonly restMs?: number;
-  /** Life of an idle UDP session. Default 60,000. */
+  /** Idle timeout of a UDP session. Default 60,000. */
   readonly sessionIdleMs?: number;
-  /** Time between tries to take a port. Default 2,000. */
+  /** Interval between attempts to bind a port. Default 2,000. */
   readonly retryMs?: number;
 }
 
-/** What {@link IngressProxy} works with. */
 export interface IngressDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** What TCP ports are made of; by default the quicker way that this machine has. */
+  /** The TCP implementation. Default: the native relay if it is available, otherwise Node's sockets. */
   readonly sockets?: TcpSockets;
-  /** Called when another program turns out to have a published port, and when it is free again. */
+  /** Called when a published port is found to be bound by another program, and when it becomes free. */
   readonly onForeignPort?: () => void;
 }
 
@@ -56,7 +54,7 @@ export interface IngressPortStatus {
   readonly protocol: PortProtocol;
   readonly serviceName: string;
   readonly state: 'listening' | 'failed' | 'starting';
-  /** Why it failed, with what to do; empty otherwise. */
+  /** Why it failed, with advice; otherwise empty. */
   readonly error: string;
   readonly backends: number;
   /** Open TCP connections or UDP sessions. */
@@ -67,7 +65,7 @@ interface OpenPort {
   readonly protocol: PortProtocol;
   readonly port: number;
   readonly address: string | undefined;
-  /** This node does not have the address, which is no failure: it may be another node's, or appear later. */
+  /** This node does not have the address. That is not an error: it may be another node's, or appear later. */
   isAbsent: boolean;
   serviceName: string;
   readonly backends: PortBackends;
@@ -81,13 +79,13 @@ interface OpenPort {
 
 const ADDRESS_ABSENT: readonly string[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 
-/** The ingress proxy. Give it every routing state; `close` it. */
+/** Call `update` with every routing state, and finally `close`. */
 export class IngressProxy {
   readonly #options: IngressOptions;
   readonly #deps: IngressDependencies;
-  /** By `protocol/port`. */
+  /** By {@link portKey}. */
   readonly #ports = new Map<string, OpenPort>();
-  /** Listeners of removed ports whose last connections have not ended. */
+  /** Listeners of removed ports that still have connections. */
   readonly #draining = new Set<TcpPort>();
   readonly #closings = new Set<Promise<void>>();
   readonly #sockets: TcpSockets;
@@ -99,7 +97,7 @@ export class IngressProxy {
     this.#sockets = deps.sockets ?? quickestSockets(deps.clock);
   }
 
-  /** Takes the new routing state: ports are opened and closed, new connections follow it at once. */
+  /** Opens and closes ports for a new routing state. New connections use it at once. */
   update(routing: RoutingState): void {
     if (this.#closed) return;
     const table = buildIngressTable(routing, this.#options);
@@ -127,7 +125,7 @@ export class IngressProxy {
       .toSorted((a, b) => a.protocol.localeCompare(b.protocol) || a.port - b.port);
   }
 
-  /** Published ports that another program has, by key. */
+  /** Keys of the published ports that another program has bound. */
   foreignPorts(): ReadonlySet<string> {
     return new Set(
       [...this.#ports].flatMap(([key, { error }]) => (error?.code === 'PORT_IN_USE' ? [key] : [])),
@@ -141,7 +139,7 @@ export class IngressProxy {
     );
   }
 
-  /** Ignores further updates and stops retrying ports: they are a successor's now. */
+  /** Hands over to a successor: ignores further updates and stops retrying ports. */
   retire(): void {
     this.#closed = true;
     for (const open of this.#ports.values()) this.#cancel(open);
@@ -254,7 +252,7 @@ export class IngressProxy {
     const error = portError(open, cause);
     open.isAbsent = open.address !== undefined && ADDRESS_ABSENT.includes(systemErrorCode(cause) ?? '');
     if (!open.isAbsent && open.error?.message !== error.message) {
-      this.#deps.logger.warn('published port cannot be taken on this node', {
+      this.#deps.logger.warn('cannot bind a published port on this node', {
         port: open.port,
         protocol: open.protocol,
         service: open.serviceName,
@@ -266,7 +264,7 @@ export class IngressProxy {
     open.error = error;
     if (isNews) this.#deps.onForeignPort?.();
     if (open.closed) return;
-    // A port this proxy is itself letting go of is free in a moment.
+    // Retry sooner if this proxy may itself still be releasing the port.
     const delayMs = this.#closings.size > 0 ? 50 : (this.#options.retryMs ?? 2_000);
     open.timer = this.#deps.clock.setTimer(delayMs, () => this.#open(open));
   }
@@ -321,11 +319,11 @@ function portError({ protocol, port, serviceName }: OpenPort, cause: unknown): S
     case 'EACCES':
       return new SwarmdError(
         'PERMISSION_DENIED',
-        `${where} may not be taken without root; publish a port above 1023`,
+        `${where} requires root; publish a port above 1023`,
         { cause, details },
       );
     default:
-      return new SwarmdError('INTERNAL', `${where} cannot be listened on`, {
+      return new SwarmdError('INTERNAL', `cannot listen on ${where}`, {
         cause,
         details,
       });

@@ -1,15 +1,15 @@
 /**
- * PURE: which published ports a node answers, and the tasks behind each, from its routing state.
+ * Derives a node's published ports and their backends from the routing state.
  *
- * Invariants: a task is behind a port exactly while it has an endpoint record; ports in host mode are the runtime's
- * own and never appear; of two services with the same port the one with the smaller id has it.
+ * A task is a backend exactly while it has an endpoint record. Host-mode ports belong to the runtime and are omitted.
+ * If two services publish the same port, the one with the smaller id gets it.
  */
 import { allPorts, isBound, mappingOf } from '../model/network/port-addresses.ts';
 import type { EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
 import type { PortConfig, PortProtocol } from '../model/spec.ts';
 import type { RoutingState } from '../worker/types.ts';
 
-/** One way to a task. */
+/** The address at which this node reaches a task's port. */
 export interface Backend {
   readonly taskId: string;
   readonly nodeId: string;
@@ -30,14 +30,14 @@ export interface PublishedPort {
   readonly backends: readonly Backend[];
   /** Connections of one client address go to the same task while it runs. */
   readonly sticky: boolean;
-  /** The task is told who connected. */
+  /** The PROXY protocol version with which tasks get the client's address; null for none. */
   readonly proxyProtocol: 'v1' | 'v2' | null;
 }
 
-/** Facts of the node that looks for backends. */
+/** The node for which the table is built. */
 export interface IngressView {
   readonly nodeId: string;
-  /** Whether this node reaches addresses of task networks. Without, a task's own node passes connections on. */
+  /** Whether this node can reach task network addresses. If not, it forwards connections to the task's node. */
   readonly overlay: boolean;
 }
 
@@ -54,7 +54,7 @@ export function buildIngressTable(
   const services = [...routing.services.values()]
     .filter((service) => allPorts(service).length > 0)
     .toSorted((a, b) => (a.id < b.id ? -1 : 1));
-  // Most services of a cluster publish nothing: their tasks are not looked at twice.
+  // Most services publish nothing, so their endpoints are not collected.
   const endpoints = new Map<string, EndpointRecord[]>(services.map(({ id }) => [id, []]));
   if (services.length > 0) {
     for (const endpoint of routing.endpoints.values()) endpoints.get(endpoint.serviceId)?.push(endpoint);
@@ -88,7 +88,7 @@ export function buildIngressTable(
   return table;
 }
 
-/** The way to a task's port: its node's port where there is one, else its address on the ingress network. */
+/** A task's backend: the mapped port on its node if there is one, otherwise its address on the ingress network. */
 function backendOf(
   service: ServiceRecord,
   endpoint: EndpointRecord,
@@ -102,10 +102,10 @@ function backendOf(
   if (mapped !== undefined) {
     return [{ ...base, host: local ? '127.0.0.1' : endpoint.nodeAddress, port: mapped.hostPort }];
   }
-  // A node without the overlay, or off it while its engine is away, hands over to the task's own node: one more hop, never two.
+  // Without the overlay, as while the engine is unavailable, forward to the task's node. That adds one hop, never two.
   const isOnOverlay = view.overlay && ingressIds.size > 0;
   if (!isOnOverlay && !local) {
-    // A port that is bound to an address does not answer on the other node's.
+    // A port that is bound to specific addresses is not reachable at the other node's address.
     return isBound(config) ? [] : [{ ...base, host: endpoint.nodeAddress, port: config.publishedPort }];
   }
   const attachment = endpoint.networks.find(({ networkId }) => ingressIds.has(networkId));

@@ -1,8 +1,6 @@
 /**
- * One published TCP port: accepts, finds a task that answers, and has the bytes carried both ways.
- *
- * Owns the listener and its clients. Invariants: a client sees an error only after every backend was tried and the wait
- * for another one is over; established connections outlive the removal of their backend.
+ * One published TCP port: accepts clients, dials a backend for each, and joins the two sockets. Established connections
+ * survive the removal of their backend.
  */
 import type { Clock } from '../base/clock.ts';
 import { systemErrorCode } from '../base/errors.ts';
@@ -12,23 +10,20 @@ import { proxyHeader } from './proxy-protocol.ts';
 import { BackendDialer, type BackendDialerOptions } from './backend-dialer.ts';
 import type { TcpListener, TcpSocket, TcpSockets } from './tcp-sockets.ts';
 
-/** Bounds of one TCP port. */
 export interface TcpPortOptions extends BackendDialerOptions {
   readonly port: number;
   /** The only address to listen on. Default: all of them. */
   readonly address?: string | undefined;
-  /** Connections at a time; one more is closed as soon as it is accepted. */
+  /** Concurrent connections; further ones are reset as soon as they are accepted. */
   readonly connectionsMax: number;
 }
 
-/** What {@link TcpPort} works with. */
 export interface TcpPortDependencies {
   readonly backends: PortBackends;
   readonly clock: Clock;
   readonly sockets: TcpSockets;
 }
 
-/** A published TCP port. */
 export class TcpPort {
   readonly #options: TcpPortOptions;
   readonly #deps: TcpPortDependencies;
@@ -37,9 +32,9 @@ export class TcpPort {
   #listener: TcpListener | null = null;
   #closed = false;
   readonly #drained = Promise.withResolvers<void>();
-  /** How tasks are told who connected; null: they are not. */
+  /** The PROXY protocol version to send to backends; null for none. */
   proxyProtocol: 'v1' | 'v2' | null = null;
-  /** Connections turned away because of the bound. */
+  /** Connections rejected because of `connectionsMax`. */
   refused = 0;
   /** Connections that found no backend. */
   unserved = 0;
@@ -53,7 +48,7 @@ export class TcpPort {
     return this.#clients.size;
   }
 
-  /** The bound port, or the one asked for. */
+  /** The bound port, or the requested one before `open`. */
   get port(): number {
     return this.#listener?.port ?? this.#options.port;
   }
@@ -69,7 +64,7 @@ export class TcpPort {
     }
   }
 
-  /** Stops accepting. Established connections go on; resolves when the last has ended. */
+  /** Stops accepting, and resolves when the last established connection has closed. */
   async stopAccepting(): Promise<void> {
     this.#closed = true;
     this.#deps.backends.wakeWaiting();
@@ -77,7 +72,7 @@ export class TcpPort {
     if (this.#clients.size > 0) await this.#drained.promise;
   }
 
-  /** Stops accepting and ends every connection. */
+  /** Stops accepting and resets every connection. */
   async close(): Promise<void> {
     const closed = this.stopAccepting();
     for (const client of this.#clients.all()) client.reset();
@@ -122,7 +117,7 @@ export class TcpPort {
   }
 }
 
-/** Whether the error says that this machine has no IPv6. */
+/** Whether the error means that this host has no IPv6. */
 export function isWithoutIpv6(error: unknown): boolean {
   const code = systemErrorCode(error);
   return code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL' || code === 'EINVAL';

@@ -1,26 +1,27 @@
 /**
- * What a published TCP port needs of sockets, and Node's own as one way to have it; the others are {@link Relay}.
+ * The socket interface that published TCP ports use, and its implementation on Node's sockets. The other implementation
+ * is `relay/`.
  *
- * Invariants of every way: once joined, each direction ends on its own (half-close) and is read no faster than the other
- * side takes it; a reset on one side is a reset on the other, so that a cut body never looks complete.
+ * In both, each direction of a joined pair has backpressure and half-closes independently. A reset on one side resets
+ * the other, so that a truncated body never looks complete.
  */
 import { connect, createServer, type Socket } from 'node:net';
 import { systemErrorCode } from '../base/errors.ts';
 import { listenTcp } from '../system/listeners.ts';
 import type { SocketEndpoint } from './proxy-protocol.ts';
 
-/** How a try to connect ended; a failure of this node's own says nothing about the other side. */
+/** The result of a connect. `own-failure` is a resource shortage on this node, and says nothing about the backend. */
 export type DialOutcome = 'connected' | 'failed' | 'own-failure';
 
-/** A connection: a client's, or one to a task. Whoever gets it joins or resets it. */
+/** A connection from a client or to a backend. Its owner must join or reset it. */
 export interface TcpSocket {
   readonly remote: SocketEndpoint;
   readonly local: SocketEndpoint;
-  /** Called once, when the connection is gone. */
+  /** Called once, when the connection is closed. */
   onGone: (() => void) | null;
-  /** Carries bytes both ways from now on, `first` before all others to `upstream`, until both sides are done. */
+  /** Relays data in both directions until both have ended. `first` is sent to `upstream` before any other data. */
   join(upstream: TcpSocket, first: Buffer | null): void;
-  /** Ends it, and what it is joined with, at once. */
+  /** Resets this connection and the one it is joined with. */
   reset(): void;
 }
 
@@ -30,30 +31,29 @@ export interface Target {
   readonly port: number;
 }
 
-/** Where clients come in. */
 export interface TcpListener {
   readonly port: number;
-  /** Lets go of the port at once; connections go on. Resolves, at the latest, when the last of them has ended. */
+  /** Releases the port at once; connections continue. Resolves no later than when the last of them has closed. */
   close(): Promise<void>;
 }
 
-/** Makes sockets. */
+/** A factory for listeners and outgoing connections. */
 export interface TcpSockets {
   /** Rejects with the system's error. */
   listen(at: SocketEndpoint, onClient: (client: TcpSocket) => void): Promise<TcpListener>;
-  /** Connects to `to`; `onOutcome` is called once, in a later turn, unless the socket is reset before. */
+  /** Connects to `to`. `onOutcome` is called once, asynchronously, unless the socket is reset first. */
   connect(to: Target, onOutcome: (outcome: DialOutcome) => void): TcpSocket;
-  /** Ends everything that is left. */
+  /** Releases all remaining resources. */
   close(): void;
 }
 
-/** Connections that wait to be accepted. */
+/** Listen backlog of a published TCP port. */
 export const BACKLOG = 4_096;
-/** Time after which a connection that says nothing is asked whether it is there, seconds. */
+/** Idle time before TCP keepalive probes start on a proxied connection, seconds. */
 export const KEEP_ALIVE_S = 60;
 const OWN_FAILURES = new Set(['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM', 'EADDRNOTAVAIL', 'EAGAIN']);
 
-/** What a failure to connect with this code of the system says. */
+/** Classifies a connect error by its system code. */
 export function outcomeOf(code: string | undefined): DialOutcome {
   return OWN_FAILURES.has(code ?? '') ? 'own-failure' : 'failed';
 }
@@ -63,13 +63,12 @@ export function listenerName({ address, port }: SocketEndpoint): string {
   return `ingress/tcp/${address}/${port}`;
 }
 
-/** Node's sockets. */
 export const nodeSockets: TcpSockets = {
   async listen(at, onClient) {
     const server = createServer({ allowHalfOpen: true, noDelay: true, pauseOnConnect: true });
     server.on('connection', (client) => onClient(new NodeSocket(client)));
     await listenTcp(server, { host: at.address, port: at.port, backlog: BACKLOG }, listenerName(at));
-    // Failing to accept one connection (no file descriptor left) must not end the port.
+    // A failed accept, as with EMFILE, must not close the port.
     server.on('error', () => {});
     const bound = server.address();
     return {
@@ -123,13 +122,13 @@ class NodeSocket implements TcpSocket {
   }
 
   reset(): void {
-    // One that is not connected yet would first wait for that.
+    // A reset would first wait for the connect to finish.
     if (this.#socket.connecting) this.#socket.destroy();
     else this.#socket.resetAndDestroy();
   }
 }
 
-/** When `from` is gone before it had said and heard everything, `to` is reset. Else `to` ends by itself, flushed. */
+/** Resets `to` if `from` closes before both its directions have ended. Otherwise `to` flushes and closes by itself. */
 function linkClose(from: Socket, to: Socket): void {
   from.once('close', (hadError) => {
     if (to.destroyed || (!hadError && from.readableEnded && from.writableFinished)) return;

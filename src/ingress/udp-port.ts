@@ -1,10 +1,9 @@
 /**
- * One published UDP port: each client address and port is a session with one backend.
+ * One published UDP port. Each client address and port is a session, with its own socket to one backend.
  *
- * Owns the listening socket and a socket a session. Invariants: at most `sessionsMax` sessions, the longest idle
- * goes when one more comes; a session ends when it is idle, when its backend is removed and when the backend
- * refuses: the client's next datagram starts another one elsewhere. Answers leave from the address the system picks,
- * which on a host with several addresses may not be the one the client called.
+ * At `sessionsMax` the least recently used session is evicted. A session also ends when it is idle, or its backend is
+ * removed or unreachable; the client's next datagram starts a new one. The kernel chooses the source address of
+ * replies, which on a host with several addresses may not be the one that the client used.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import type { Clock, Timer } from '../base/clock.ts';
@@ -14,13 +13,12 @@ import type { PortBackends } from './backends.ts';
 import type { Backend } from './table.ts';
 import { isWithoutIpv6 } from './tcp-port.ts';
 
-/** Bounds of one UDP port. Times are milliseconds. */
 export interface UdpPortOptions {
   readonly port: number;
   /** The only address to listen on. Default: all of them. */
   readonly address?: string | undefined;
   readonly sessionsMax: number;
-  /** A session without a datagram either way for this long ends. */
+  /** A session expires after this long without a datagram in either direction. */
   readonly idleMs: number;
 }
 
@@ -42,7 +40,7 @@ export class UdpPort {
   readonly #options: UdpPortOptions;
   readonly #backends: PortBackends;
   readonly #clock: Clock;
-  /** By client `address port`, the longest idle first. */
+  /** By client `address port`, least recently used first. */
   readonly #sessions = new Map<string, Session>();
   #socket: Socket | null = null;
   #sweep: Timer | null = null;
@@ -59,7 +57,7 @@ export class UdpPort {
     return this.#sessions.size;
   }
 
-  /** The bound port, or the one asked for. */
+  /** The bound port, or the requested one before `open`. */
   get port(): number {
     return this.#socket?.address().port ?? this.#options.port;
   }
@@ -76,7 +74,7 @@ export class UdpPort {
     this.#scheduleSweep();
   }
 
-  /** Ends the sessions of backends that are no longer there. */
+  /** Closes the sessions of removed backends. */
   dropRemoved(): void {
     const keys = new Set(this.#backends.all.map(backendKey));
     for (const [client, session] of this.#sessions) {
@@ -139,7 +137,7 @@ export class UdpPort {
     const socket = createSocket(backend.host.includes(':') ? 'udp6' : 'udp4');
     const session: Session = { backend, socket, early: [], lastUsedMs: 0, closed: false };
     socket.on('error', () => {
-      // The backend's host refused: its port is closed.
+      // Usually ICMP port unreachable from the backend.
       this.#backends.failed(backend);
       this.#end(client, session);
     });
@@ -149,7 +147,7 @@ export class UdpPort {
       try {
         this.#socket?.send(answer, from.port, from.address, () => {});
       } catch {
-        // The client's address cannot be sent to: UDP may lose datagrams.
+        // The client's address is unusable; drop the datagram.
       }
     });
     socket.connect(backend.port, backend.host, () => {
@@ -184,7 +182,7 @@ export class UdpPort {
   }
 }
 
-/** Sends; a datagram that cannot be sent is lost, as UDP allows. */
+/** Sends a datagram, or drops it on an error. */
 function send(socket: Socket, datagram: Buffer): void {
   try {
     socket.send(datagram, () => {});

@@ -1,8 +1,8 @@
 /**
- * Containers that are no tasks on the networks of the cluster: put there and taken off as the managers say.
+ * Connects standalone containers (not tasks) to cluster networks and disconnects them, as assigned by the managers.
  *
- * Invariants: only what was put there is taken off; a container that could not join is tried again at every check; one
- * that is gone stays gone, because ids do not return, and the managers take it off.
+ * Only containers that this class connected are disconnected. A failed connect is retried on every pass. A container
+ * that no longer exists is not retried, because ids are never reused; the managers then remove its attachment.
  */
 import { toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -19,17 +19,17 @@ interface Attached {
   readonly gateway: string;
 }
 
-/** Of one node. Calls must not overlap. */
+/** The standalone containers of one node. Calls must not overlap. */
 export class AttachedContainers {
   readonly #engine: EngineNetworks;
   readonly #logger: Logger;
-  /** By network, container and address. */
+  /** Current attachments, keyed by network, container and address. */
   readonly #attached = new Map<string, Attached>();
-  /** Ids of containers that the engine does not have any more, by the same key. */
+  /** Ids of containers that no longer exist in the engine, by attachment key. */
   readonly #gone = new Map<string, string>();
-  /** Why some are not on their network yet, by the same key. */
+  /** The last connect or disconnect error, by attachment key. */
   readonly #failures = new Map<string, string>();
-  /** By container. */
+  /** By container id. */
   readonly #resolvers = new Map<string, ContainerResolver>();
   readonly #redirectsDns: boolean;
 
@@ -39,17 +39,20 @@ export class AttachedContainers {
     this.#logger = logger;
   }
 
-  /** Ids of containers that should be on networks and do not exist any more. */
+  /** Ids of assigned containers that no longer exist. */
   get gone(): readonly string[] {
     return [...new Set(this.#gone.values())].sort();
   }
 
-  /** Why containers are not where they should be, in words. */
+  /** Messages for the attachments that currently fail. */
   get errors(): readonly string[] {
     return [...this.#failures.values()];
   }
 
-  /** Follows `networks`, all of which are made. With `check`, those that are on already are connected again. */
+  /**
+   * Applies the attachments of `networks`, which must all exist. With `check`, existing attachments are connected
+   * again.
+   */
   async follow(networks: Iterable<AssignedNetwork>, check: boolean, signal: AbortSignal): Promise<void> {
     const wanted = new Map<string, Attached>();
     for (const network of networks) {
@@ -137,7 +140,7 @@ export class AttachedContainers {
     } catch (error) {
       const failure = toSwarmdError(error, 'RUNTIME');
       if (this.#failures.get(key) !== failure.message) {
-        this.#logger.warn('a container cannot join or leave a network', {
+        this.#logger.warn('failed to connect or disconnect a container', {
           code: failure.code,
           error: failure,
         });

@@ -1,11 +1,12 @@
 /**
- * Which way of building task networks this node can take: the network rung, and what the kernel does for services on it.
+ * Detects the node's network mode and the kernel features available for service rules.
  *
- * Each thing that is missing costs one step, never the whole: without bridged packets in the rules, or without routing
- * by mark, callers are seen under a node's address; without nftables names lead to tasks and published ports go through
- * the proxy; without VXLAN tasks are published on their node.
+ * Each missing feature has its own fallback:
+ * - Without bridge netfilter or policy routing, tasks see a node's address instead of the client's.
+ * - Without nftables, names resolve to task addresses and published ports use the user-space proxy.
+ * - Without VXLAN, tasks are published on their node's ports.
  *
- * Invariant: the probes leave nothing behind, except that bridged packets pass the rules from then on.
+ * The probes leave nothing behind, except that bridge netfilter stays enabled.
  */
 import { errorMessage, SwarmdError } from '../base/errors.ts';
 import type { NodeDescription } from '../model/objects.ts';
@@ -18,38 +19,38 @@ import { markRule } from './plan/routes.ts';
 import { planRules } from './plan/services.ts';
 import type { KernelFeatures } from './plan/types.ts';
 
-/** The rung, and for `host-ports` what is missing for `overlay`. */
+/** The network mode and kernel features of a node. */
 export interface NetworkCapabilities {
   readonly rung: NodeDescription['networkRung'];
-  /** Empty on the overlay rung. */
+  /** Why overlay mode is unavailable; empty in overlay mode. */
   readonly reason: string;
-  /** Null: no rules for services. */
+  /** Null if service rules cannot be used at all. */
   readonly features: KernelFeatures | null;
-  /** What is missing for all features, in words. */
+  /** One message for each missing feature. */
   readonly missing: readonly string[];
-  /** Largest packet of the device that leads to the other nodes, bytes. */
+  /** MTU of the device that has the node's address. */
   readonly pathMtu: number;
 }
 
 /** Facts of the node that only the caller knows. */
 export interface CapabilityFacts {
   readonly isRoot: boolean;
-  /** Whether a container engine makes the networks. */
+  /** Whether a container engine creates the networks. */
   readonly hasEngine: boolean;
-  /** Address of the node as others know it. */
+  /** The node's advertised address. */
   readonly address: string;
   readonly vxlanPort: number;
 }
 
 const ETHERNET_MTU = 1500;
 const PROBE_DEVICE = 'swprobe0';
-/** The highest identifier a VXLAN can have: none that is allocated. */
+/** The highest possible VNI, which is never allocated. */
 const PROBE_VNI = 16_777_215;
 const PROBE_ATTEMPTS_MAX = 3;
 
 /**
- * Finds the rung by trying to create a VXLAN device. The result holds until the daemon stops, so the probes are repeated
- * if a command timed out: on a busy host at boot that says nothing about the kernel.
+ * Detects the network mode by creating a VXLAN device. The result holds until the daemon stops, so the probes are
+ * repeated if a command timed out: on a busy host at boot, a timeout says nothing about the kernel.
  */
 export async function detectCapabilities(
   facts: CapabilityFacts,
@@ -87,8 +88,8 @@ async function probeRung(
     pathMtu: ETHERNET_MTU,
   });
   const isLoopback = facts.address.startsWith('127.');
-  if (!facts.isRoot) return hostPorts('making network devices needs root');
-  // Nodes that share a machine would share its bridges; an engine of its own keeps them apart.
+  if (!facts.isRoot) return hostPorts('creating network devices requires root');
+  // Nodes on one host would share its bridges, unless each has its own engine.
   if (!facts.hasEngine && isLoopback) return hostPorts('the node has a loopback address');
   const remove = ['ip', 'link', 'del', 'dev', PROBE_DEVICE];
   const type = ['type', 'vxlan', 'id', String(PROBE_VNI), 'dstport', String(facts.vxlanPort), 'nolearning'];
@@ -96,7 +97,7 @@ async function probeRung(
     for (const tool of ['ip', 'bridge']) await commands([tool, '-V'], { signal });
     await commands(remove, { signal });
     const made = await commands(['ip', 'link', 'add', PROBE_DEVICE, ...type], { signal });
-    if (made.exitCode !== 0) return hostPorts(`a VXLAN device cannot be made: ${made.stderr}`);
+    if (made.exitCode !== 0) return hostPorts(`cannot create a VXLAN device: ${made.stderr}`);
     await commands(remove, { signal });
   } catch (error) {
     if (error instanceof SwarmdError && error.code === 'CANCELLED') throw error;
@@ -110,11 +111,10 @@ async function probeRung(
   return { rung: 'overlay', reason: '', pathMtu, ...(await detectFeatures(commands, signal)) };
 }
 
-/** The size of packets on the device that has the node's address. */
 async function readPathMtu(address: string, commands: CommandRunner, signal: AbortSignal): Promise<number> {
   const { stdout } = await commands(['ip', '-j', 'addr', 'show', 'to', address], { signal }).catch(
     (error: unknown) => {
-      // A slow command must not end the daemon. The caller repeats the probes before it accepts the default.
+      // A slow command must not stop the daemon. The caller repeats the probes before it accepts the default.
       if (error instanceof SwarmdError && error.code === 'TIMEOUT') return { stdout: '[]' };
       throw error;
     },
@@ -147,27 +147,27 @@ async function detectFeatures(
     return { features: null, missing };
   }
   const connectionTimes = await works(
-    'closed connections are remembered as long as others',
+    'closed connections keep the default conntrack timeouts',
     check,
     sampleRules(true),
   );
-  // Loaded on demand by engines, and absent where it is built in.
+  // Engines load this module only on demand. The command fails harmlessly if it is built in.
   await commands(['modprobe', 'br_netfilter'], { signal }).catch(() => null);
-  const bridgeNetfilter = await works('services see callers of their network under the address of a node', [
+  const bridgeNetfilter = await works("services see a node's address instead of the caller's", [
     'sysctl',
     '-qw',
     'net.bridge.bridge-nf-call-iptables=1',
   ]);
   const entry = markRule('ip', PROBE_VNI, PROBE_VNI);
   const policyRouting = await works(
-    'published ports show clients under the address of a node',
+    "published ports see a node's address instead of the client's",
     ['ip', '-batch', '-'],
     `${batchLine({ kind: 'add-entry', entry })}\n${batchLine({ kind: 'delete-entry', entry })}\n`,
   );
   return { features: { bridgeNetfilter, policyRouting, connectionTimes }, missing };
 }
 
-/** Rules with every kind of expression that the plan uses. They are checked by the kernel and not loaded. */
+/** A rule set with every kind of expression that the plan uses, for a dry run with `nft -c`. */
 function sampleRules(connectionTimes: boolean): string {
   const network = (id: string, vni: number): AssignedNetwork =>
     ({

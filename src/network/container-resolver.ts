@@ -28,7 +28,7 @@ import { namespaceLink } from './plan/resolvers.ts';
 const FILE_BYTES_MAX = 16_384;
 
 export interface ContainerResolverDependencies {
-  /** Null: the container is gone. Waits for a start that is in progress. */
+  /** Resolves with null if the container no longer exists. Waits for a start that is in progress. */
   readonly inspect: () => Promise<ContainerDns | null>;
   readonly onError: (error: unknown) => void;
   /** Whether the DNS server can enter the container's network namespace. */
@@ -41,7 +41,7 @@ export class ContainerResolver {
   readonly #fd: number;
   readonly #watcher: FSWatcher;
   #dns: ContainerDns;
-  /** Null until they are known: a previous daemon's edits stay. */
+  /** Null until the first update, so that a previous daemon's edits stay. */
   #gateways: readonly string[] | null = null;
   /** The file's content after the last edit. */
   #text: string | null = null;
@@ -54,7 +54,7 @@ export class ContainerResolver {
     this.#link = namespaceLink(container);
     this.#dns = dns;
     this.#deps = deps;
-    // It does not exist before the first start. The engine writes it in place, because it is bind-mounted.
+    // The file does not exist before the first start. The engine writes it in place, because it is bind-mounted.
     this.#fd = openSync(dns.resolvConfPath, constants.O_RDWR | constants.O_CREAT, 0o644);
     try {
       this.#watcher = watch(dns.resolvConfPath, { persistent: false }, () => this.#onWrite());
@@ -65,14 +65,14 @@ export class ContainerResolver {
     this.#watcher.on('error', deps.onError);
   }
 
-  /** Takes the gateways of the cluster networks that the container is on. Without any, the edit is undone. */
+  /** Sets the gateways of the container's cluster networks. An empty list reverts the edit. */
   follow(gateways: readonly string[]): void {
     if (gateways.join() === this.#gateways?.join()) return;
     this.#gateways = gateways;
     this.#apply();
   }
 
-  /** Leaves the file as it is. */
+  /** Stops watching and leaves the file unchanged. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

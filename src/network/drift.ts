@@ -1,26 +1,23 @@
 /**
- * Decides when what the kernel tells of losses is looked after.
- *
- * Invariants: what went by our own hand is no loss; losses come in groups, and each group is mended once; whoever goes on
- * undoing our work makes us look once a second, not more.
+ * Debounces kernel events and triggers at most one repair per second, even if another program keeps undoing swarmd's
+ * changes. Deletions by swarmd itself trigger no repair.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 import type { KernelEvent } from './kernel/monitor.ts';
 import { entryId } from './plan/operations.ts';
 
-/** Time between the first loss of a group and the look at it, milliseconds. */
+/** Debounce delay, from the first event of a burst. */
 const GROUP_MS = 200;
-/** Least time between two times of mending, milliseconds. */
+/** Minimum time between two repairs. */
 const PAUSE_MS = 1_000;
 
 export interface DriftRepairDependencies {
   readonly clock: Clock;
-  /** Whether one of these lines of a batch would remove something that should be there. */
+  /** Whether any of these entries (see `entryId`) should still exist. */
   isAnyDesired(deletedIds: ReadonlySet<string>): Promise<boolean>;
   repair(): void;
 }
 
-/** Until `close`. */
 export class DriftRepair {
   readonly #deps: DriftRepairDependencies;
   #timer: Timer | null = null;

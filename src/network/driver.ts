@@ -1,9 +1,11 @@
 /**
- * Keeps the node's task networks as the cluster wants them: observes, plans, applies, one pass at a time.
+ * Reconciles the node's task networks with the routing state: each pass observes, plans and applies.
  *
- * Owns the engine networks labelled with this node's id, the VXLAN devices with its alias and swarmd's
- * firewall rules. Invariants: passes never overlap; a pass that fails for one network goes on with the others; what
- * an engine restart or a hand undid is put back by the next pass; nothing that swarmd did not make is removed.
+ * Owns the engine networks labelled with this node's id, the VXLAN devices with its alias, and swarmd's firewall rules.
+ * - Passes never overlap.
+ * - A failure in one network does not stop the others.
+ * - The next full pass repairs what an engine restart or an administrator undid.
+ * - Nothing that swarmd did not create is removed.
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Clock, Timer } from '../base/clock.ts';
@@ -33,62 +35,64 @@ import { ServiceRules } from './service-rules.ts';
 import { taskNetworking } from './task-networking.ts';
 import type { TunnelPeer, Wireguard } from './wireguard.ts';
 
-/** Options of {@link OverlayNetworks}. Times are milliseconds. */
 export interface OverlayOptions {
   readonly nodeId: string;
-  /** This node's data-path address: IPv4 text. */
+  /** This node's IPv4 data-path address. */
   readonly address: string;
   readonly rung: NetworkCapabilities;
   /** Default {@link DATA_PATH_PORT}. */
   readonly vxlanPort?: number;
-  /** Time between passes that only check. Default 10,000. */
+  /** Interval between periodic full checks. Default 10,000. */
   readonly checkMs?: number;
-  /** A network a task asked for is kept at least this long, whatever the routing state says. Default 60,000. */
+  /**
+   * A network prepared for a task is kept at least this long, even if it is not in the routing state. Default 60,000.
+   */
   readonly preparedKeepMs?: number;
-  /** Whether tasks are told to ask the DNS server on their gateway. Default: on the overlay rung. */
+  /** Whether tasks use the DNS server on their gateway. Default: true in overlay mode. */
   readonly gatewayDns?: boolean;
-  /** The bridges are made by `kernel/bridges.ts`, not by an engine. Default false. */
+  /** Whether `kernel/iproute/bridges.ts` creates the bridges instead of an engine. Default false. */
   readonly ownBridges?: boolean;
   /** Whether queries to the gateways are redirected to the DNS server's bridge ports. Default false. */
   readonly redirectsDns?: boolean;
 }
 
-/** What {@link OverlayNetworks} works with. */
 export interface OverlayDependencies {
-  /** Null: no engine; then there is nothing to make. */
+  /** Null if the node creates no networks. */
   readonly engine: EngineNetworks | null;
   readonly commands: CommandRunner;
   readonly executor: KernelExecutor;
   readonly view: KernelView;
-  /** Null: encrypted networks are refused. */
+  /** Null if WireGuard is unavailable; encrypted networks then fail. */
   readonly wireguard: Wireguard | null;
-  /** Null: no rules for services, whatever the rung says. */
+  /** Null disables service rules, whatever the capabilities. */
   readonly nft: NftSession | null;
-  /** Tells of what other programs do to the kernel, until it is closed. Null: only the periodic check finds it. */
+  /** Starts a kernel monitor. If null, only the periodic check detects drift. */
   readonly watch: ((listener: (event: KernelEvent) => void) => KernelMonitor) | null;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Published ports, as `tcp/80`, that another program of the node has. `refresh` follows a change. */
+  /** Published ports, such as `tcp/80`, that another program has bound. Call `refresh` when they change. */
   readonly foreignPorts?: () => ReadonlySet<string>;
-  /** Called after a pass that changed something: addresses of the node may have come or gone, or what they do. */
+  /** Called after a pass that may have changed the node's addresses or whether virtual IPs work. */
   readonly onChange?: () => void;
 }
 
 /** State of one network on the node. */
 export interface NetworkStatus {
   readonly networkId: string;
-  /** `leaving`: no longer wanted, but a container still uses it. */
+  /** `leaving`: no longer desired, but a container still uses it. */
   readonly state: 'ready' | 'pending' | 'failed' | 'leaving';
-  /** Why it failed or has not left, with what to do; empty otherwise. */
+  /** Why the network failed or cannot be removed, with advice; otherwise empty. */
   readonly error: string;
 }
 
-/** Time between two looks at everything, while things change; milliseconds. */
+/** Default interval between periodic full checks. */
 const CHECK_MS = 10_000;
-/** After so many looks that nothing new came before, they are made a third as often: most losses are told by the kernel. */
+/** After this many checks without a change the interval triples, since kernel events report most drift. */
 const CHECKS_SOON = 6;
 
-/** The node's task networks. Start it with the first `update`; end it with `close` (or `removeAll` and `close`). */
+/**
+ * The node's task networks. The first `update` starts the reconciler; `close` stops it, optionally after `removeAll`.
+ */
 export class OverlayNetworks implements TaskNetworkProvider {
   readonly #settings: OverlaySettings;
   readonly #options: OverlayOptions;
@@ -103,18 +107,18 @@ export class OverlayNetworks implements TaskNetworkProvider {
   readonly #firewall: HostFirewall | null;
   /** Separate from the passes, which wait for an engine that is starting while it rearranges the firewall. */
   readonly #firewallChanges: DriftRepair;
-  /** Looks at everything since the last change or loss. */
+  /** Periodic checks since the last update or drift. */
   #calmChecks = 0;
-  /** Networks that tasks asked for, by network id. */
+  /** Networks that tasks have requested, by network id. */
   readonly #prepared = new Map<string, { readonly network: AssignedNetwork; keepUntilMs: number }>();
-  /** Outcome of the last pass by network id; null: it is as wanted. */
+  /** Outcome of the last full pass by network id; null means success. */
   #outcomes: ReadonlyMap<string, SwarmdError | null> = new Map();
-  /** Networks that should go and could not, by id. */
+  /** Networks whose removal failed, by id. */
   #leaving: ReadonlyMap<string, SwarmdError> = new Map();
   #failure: SwarmdError | null = null;
-  /** What was made last. It stands, and tasks use it, while the engine is away. */
+  /** The last state that was applied completely. Tasks keep using it while the engine is unavailable. */
   #built: DesiredNetworks | null = null;
-  /** What the last pass made, or this one makes, when all of it works; null: look before the next one. */
+  /** The state that the last or current pass applies, assuming success. Null makes the next pass a full one. */
   #applied: DesiredNetworks | null = null;
   #running: Promise<void> | null = null;
   #next: Promise<void> | null = null;
@@ -158,20 +162,20 @@ export class OverlayNetworks implements TaskNetworkProvider {
         : new ServiceRules({ nodeId, address, features, redirectsDns }, { ...deps, nft: deps.nft });
   }
 
-  /** Whether virtual addresses of services lead to their tasks on this node. */
+  /** Whether virtual IPs work on this node. */
   get virtualIps(): boolean {
     return this.#services?.working ?? false;
   }
 
-  /** What else does not work now, in words. */
+  /** Current errors of the service rules, the firewall and standalone containers. */
   get problems(): readonly string[] {
     const rules = this.#services === null ? [] : [this.#services.error, this.#firewall?.error ?? ''];
     return [...rules, ...(this.containers?.errors ?? [])].filter((text) => text !== '');
   }
 
-  /** Takes the new routing state and brings the networks up to it in the background. */
+  /** Sets the routing state and applies it in the background. */
   update(routing: RoutingState): void {
-    // Known and now gone: no task of this node needs it any more, and its subnet may be given to another network.
+    // A network that left the routing state is no longer needed here, and its subnet may be reallocated.
     for (const id of this.#prepared.keys()) {
       if (this.#routing.networks.has(id) && !routing.networks.has(id)) this.#prepared.delete(id);
     }
@@ -183,12 +187,12 @@ export class OverlayNetworks implements TaskNetworkProvider {
     this.#followed = this.#request();
   }
 
-  /** Resolves once this node's kernel follows the last `update`, as far as it could be made to. */
+  /** Resolves when the pass for the last `update` has finished, successfully or not. */
   get followed(): Promise<void> {
     return this.#followed;
   }
 
-  /** Makes the networks of `task` and says how to attach it. Rejects with the reason when one cannot be made. */
+  /** Creates the networks of `task` and returns how to attach it. Rejects with the error of a network that failed. */
   async prepare(
     task: Task,
     networks: ReadonlyMap<string, AssignedNetwork>,
@@ -223,18 +227,18 @@ export class OverlayNetworks implements TaskNetworkProvider {
     return answer;
   }
 
-  /** Takes up what the dependencies say now. */
+  /** Requests a pass, to pick up a change in the dependencies. */
   refresh(): void {
     void this.#request();
   }
 
-  /** Looks at everything there is and mends what differs, as after a restart of the engine. Never rejects. */
+  /** Runs a full pass that observes everything and repairs drift, as needed after an engine restart. Never rejects. */
   reconcile(): Promise<void> {
     this.#applied = null;
     return this.#request();
   }
 
-  /** One pass, shared by callers that come while one waits. */
+  /** Starts a pass, or queues one behind the running pass. Callers share the queued pass. */
   #request(): Promise<void> {
     if (this.#closing.signal.aborted) return Promise.resolve();
     if (this.#running === null) {
@@ -250,7 +254,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     return this.#next;
   }
 
-  /** State of every network the node should have, and of those it should not have any more. */
+  /** The state of every desired network, and of those whose removal failed. */
   status(): NetworkStatus[] {
     if (this.#deps.engine === null) return [];
     const wanted = [...this.#wanted()].map(({ id }): NetworkStatus => {
@@ -264,7 +268,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     return [...wanted, ...leaving];
   }
 
-  /** Removes everything of this node. Returns the names of engine networks that containers still use. */
+  /** Removes all of this node's networks and rules. Returns the names of engine networks that containers still use. */
   async removeAll(signal: AbortSignal): Promise<string[]> {
     this.#routing = { networks: new Map(), services: new Map(), endpoints: new Map() };
     this.#prepared.clear();
@@ -276,7 +280,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     return left.filter((network) => network.nodeId === this.#options.nodeId).map((network) => network.name);
   }
 
-  /** Ends the passes and awaits the one under way. The networks stay: running tasks use them. */
+  /** Stops reconciling and awaits the current pass. The networks stay, because running tasks use them. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#running;
@@ -296,7 +300,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     for (const network of networks) this.#prepared.set(network.id, { network, keepUntilMs });
   }
 
-  /** Networks of the routing state, and those that tasks being made need. The former describe them best. */
+  /** The networks of the routing state, which take precedence, and those prepared for starting tasks. */
   #wanted(): Iterable<AssignedNetwork> {
     const now = this.#deps.clock.monotonicMs();
     const wanted = new Map<string, AssignedNetwork>();
@@ -311,7 +315,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   async #pass(): Promise<void> {
     let desired = this.#desired();
     const applied = this.#applied;
-    // Who doubts it before the end of this pass has the next one look.
+    // Set before the work, so that a `reconcile` during this pass can reset it and force another full pass.
     this.#applied = desired;
     await this.#followTunnel();
     const moves = applied === null ? null : planForwarding(applied, desired);
@@ -344,7 +348,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     });
   }
 
-  /** Observes, plans and applies; whether everything is as desired now. */
+  /** Observes, plans and applies. Returns whether every step succeeded. */
   async #wholePass(desired: DesiredNetworks, listing?: Promise<EngineNetwork[]>): Promise<boolean> {
     const { view, logger } = this.#deps;
     const signal = this.#closing.signal;
@@ -368,7 +372,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       if (signal.aborted) return false;
       const failure = toSwarmdError(error, 'UNAVAILABLE');
       if (this.#failure?.message !== failure.message) {
-        logger.warn('task networks could not be checked', { code: failure.code, error: failure });
+        logger.warn('failed to check task networks', { code: failure.code, error: failure });
       }
       this.#failure = failure;
       await this.#followBuilt(desired);
@@ -376,13 +380,13 @@ export class OverlayNetworks implements TaskNetworkProvider {
     }
   }
 
-  /** Without a look: what was made last learns where tasks are now. */
+  /** Updates the forwarding entries of the networks that are already built, without observing. */
   async #followBuilt(desired: DesiredNetworks): Promise<void> {
     const moves = this.#built === null ? null : planForwarding(this.#built, desired);
     if (moves !== null && (await this.#apply(moves)).size === 0) this.#built = desired;
   }
 
-  /** The way to the other nodes under encrypted networks; it is there before they need it. */
+  /** Configures the WireGuard tunnel, before the encrypted networks that need it. */
   async #followTunnel(): Promise<void> {
     const { wireguard, logger } = this.#deps;
     const { signal } = this.#closing;
@@ -398,12 +402,12 @@ export class OverlayNetworks implements TaskNetworkProvider {
       if (encrypted.length > 0) await wireguard.follow(tunnelAddress(nodeId), pathMtu, sorted, signal);
       else await wireguard.remove(signal);
     } catch (error) {
-      if (!signal.aborted) logger.warn('encrypted networks do not reach other nodes', { error });
+      if (!signal.aborted) logger.warn('failed to configure WireGuard; encrypted networks cannot reach other nodes', { error });
     }
   }
 
   async #followFirewall(check: boolean): Promise<void> {
-    // Nodes without rules for services may share a kernel, and its INPUT chain.
+    // Nodes without service rules may share a kernel, and its INPUT chain.
     const services = this.#services === null ? [] : this.#routing.services.values();
     const needs = firewallNeeds(this.#wanted(), services, this.#deps.foreignPorts?.() ?? new Set());
     await this.#firewall?.follow(needs, check, this.#closing.signal);
@@ -439,7 +443,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     (event.kind === 'firewall' ? this.#firewallChanges : this.#losses).add(event);
   }
 
-  /** Whether one of these lines would remove what should be there, once passes under way have ended. */
+  /** Whether any of these entries should exist, once the running passes have finished. */
   async #isAnyDesired(entryIds: ReadonlySet<string>): Promise<boolean> {
     while (this.#running !== null) await this.#running;
     return (
@@ -474,12 +478,12 @@ export class OverlayNetworks implements TaskNetworkProvider {
     for (const [networkId, error] of outcomes) {
       const before = this.#outcomes.get(networkId);
       if (error === null || before?.message === error.message) continue;
-      this.#deps.logger.warn('a task network could not be made', { networkId, code: error.code, error });
+      this.#deps.logger.warn('failed to create a task network', { networkId, code: error.code, error });
     }
   }
 }
 
-/** `work`, or a rejection as soon as `signal` aborts. The work itself goes on. */
+/** Awaits `work`, but rejects as soon as `signal` aborts. The work itself continues. */
 async function abortable(work: Promise<void>, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   const { promise, reject } = Promise.withResolvers<never>();

@@ -1,13 +1,14 @@
 /**
- * The port to whatever makes a network's bridge: the container engine, or `kernel/bridges.ts` on a node without one.
+ * The interface to whatever creates a network's bridge: the container engine, or `kernel/iproute/bridges.ts` on a node
+ * without one.
  *
- * Invariants: only networks that carry the label `swarmd.network` are listed or removed; every call is idempotent
- * as far as the engine allows.
+ * Only networks with the label `swarmd.network` are listed or removed. Calls are idempotent as far as the engine
+ * allows.
  */
 
-/** A bridge network as swarmd wants it. Addresses are IPv4 text; sizes are bytes. */
+/** The desired configuration of an engine network. Addresses are IPv4 unless their name ends in 6. */
 export interface EngineNetworkSpec {
-  /** Name on the engine, unique there. */
+  /** The network's unique name in the engine. */
   readonly name: string;
   /** Cluster id of the network, kept in the label `swarmd.network`. */
   readonly networkId: string;
@@ -26,12 +27,15 @@ export interface EngineNetworkSpec {
   readonly internal: boolean;
   /** The engine is to forward connections to any port, where it supports that: swarmd filters them. Not reported back. */
   readonly unprotected?: boolean;
-  /** Absent: a bridge that swarmd joins to an overlay. Others have no bridge here; '' leaves an address to the engine. */
+  /**
+   * Absent for a bridge that swarmd connects to an overlay. With a driver, `bridge` is '', and an address of '' lets
+   * the engine choose.
+   */
   readonly driver?: string;
   readonly options?: Readonly<Record<string, string>>;
 }
 
-/** A bridge network as the engine has it. */
+/** A network as the engine reports it. */
 export interface EngineNetwork extends EngineNetworkSpec {
   /** The engine's own id. */
   readonly engineId: string;
@@ -41,21 +45,21 @@ export interface EngineNetwork extends EngineNetworkSpec {
 export interface ContainerDns {
   /** The engine's file on the host. */
   readonly resolvConfPath: string;
-  /** Those that it was created with. */
+  /** The name servers that the container was created with. */
   readonly nameservers: readonly string[];
   /** The option that swarmd withheld from the engine. */
   readonly ndots: number | null;
-  /** 0 while it is not running. */
+  /** 0 while the container is not running. */
   readonly pid: number;
 }
 
 /** Networks of one container engine. Errors are SwarmdErrors: UNAVAILABLE when it cannot be reached, else RUNTIME. */
 export interface EngineNetworks {
-  /** Makes the network. Rejects with RUNTIME when its name, subnet or bridge is taken. */
+  /** Creates the network. Rejects with RUNTIME if its name, subnet or bridge is taken. */
   create(spec: EngineNetworkSpec, signal: AbortSignal): Promise<void>;
   /** Every network with the label `swarmd.network`. */
   list(signal: AbortSignal): Promise<EngineNetwork[]>;
-  /** Puts a container on the network of that name; one that is on it already stays. `gone`: there is no such container. */
+  /** Connects a container to the named network, unless it is already connected. `gone`: there is no such container. */
   connect(
     network: string,
     endpoint: { readonly container: string; readonly address: string; readonly mac: string },
@@ -63,8 +67,8 @@ export interface EngineNetworks {
   ): Promise<'connected' | 'gone'>;
   /** Null: there is no such container. Absent without an engine. */
   containerDns?(container: string, signal: AbortSignal): Promise<ContainerDns | null>;
-  /** Takes a container off; one that is gone or not on it counts as taken off. */
+  /** Disconnects a container. Succeeds if it does not exist or is not connected. */
   disconnect(network: string, container: string, signal: AbortSignal): Promise<void>;
-  /** Removes the network by the engine's id; one that is gone counts as removed. */
+  /** Removes the network by the engine's id. Succeeds if it does not exist. */
   remove(engineId: string, signal: AbortSignal): Promise<'removed' | 'in-use'>;
 }

@@ -29,10 +29,9 @@ type Family = (typeof FAMILIES)[number];
 /** The table of the engine's nftables backend, and that of firewalld. */
 export const ENGINE_TABLE = 'docker-bridges';
 export const FIREWALLD_TABLE = 'firewalld';
-/** An engine that does not answer within this time is starting, and writes its rules itself; milliseconds. */
+/** An engine that does not respond within this time is starting, and will write its rules itself. */
 const ENGINE_WAIT_MS = 5_000;
 
-/** The host's firewall as one node needs it. */
 export class HostFirewall {
   readonly #deps: HostFirewallDependencies;
   #needs: FirewallNeeds | null = null;
@@ -40,7 +39,10 @@ export class HostFirewall {
   /** The engine's rules as last seen, by tool and table. */
   readonly #saved = new Map<string, readonly string[]>();
   readonly #translated = { ip: [] as readonly string[], ip6: [] as readonly string[] };
-  /** Such an engine restores its rules itself after a reload of firewalld; only the periodic check helps it. */
+  /**
+   * Whether the engine restores its rules itself after a firewalld reload. If so, only the periodic check restores
+   * them.
+   */
   #engineFollowsReloads = false;
   #failures = 0;
   #error = '';
@@ -59,7 +61,7 @@ export class HostFirewall {
     return this.#failures > 1 ? this.#error : '';
   }
 
-  /** Applies `needs` if they have changed, or with `check` in any case. */
+  /** Applies `needs` if they have changed, or always with `check`. */
   follow(needs: FirewallNeeds, check: boolean, signal: AbortSignal): Promise<void> {
     if (!check && JSON.stringify(needs) === JSON.stringify(this.#needs)) return Promise.resolve();
     this.#needs = needs;

@@ -1,8 +1,7 @@
 /**
- * Lets packets of the loopback address onto the bridge of the ingress network and back, so that published ports answer there
- * without the proxy.
+ * Enables `route_localnet` on the ingress bridge, so that published ports work on 127.0.0.1 without the proxy.
  *
- * Invariant: open only while the rules are loaded that keep others from sending to the loopback address.
+ * It must be enabled only while the rules that protect the loopback address (`loopbackGuard`) are loaded.
  */
 import type { KernelExecutor } from './kernel/executor.ts';
 import type { KernelView } from './kernel/view.ts';
@@ -10,7 +9,7 @@ import type { KernelView } from './kernel/view.ts';
 export class LoopbackRoute {
   readonly #executor: KernelExecutor;
   readonly #view: KernelView;
-  /** '': there is none. */
+  /** The ingress bridge; '' if there is none. */
   #bridge = '';
   #isOpen = false;
 
@@ -23,7 +22,10 @@ export class LoopbackRoute {
     return this.#isOpen;
   }
 
-  /** Turns to `bridge`, '' for none. Looks how it is where that is not known, as a former process left it, and with `check`. */
+  /**
+   * Selects `bridge` ('' for none). Reads the setting for a new bridge, where a previous daemon may have set it, and
+   * with `check`.
+   */
   async turnTo(bridge: string, check: boolean, signal: AbortSignal): Promise<void> {
     if (bridge === this.#bridge && !check) return;
     if (bridge !== this.#bridge) await this.close(signal);
@@ -33,14 +35,14 @@ export class LoopbackRoute {
     this.#isOpen = (await this.#view.settings([key], signal)).get(key) === '1';
   }
 
-  /** Once the rules are loaded. Whether that changed anything. */
+  /** Enables the setting; call it after loading the rules. Returns whether the setting changed. */
   async open(signal: AbortSignal): Promise<boolean> {
     if (this.#isOpen || this.#bridge === '') return false;
     this.#isOpen = await this.#set('1', signal);
     return this.#isOpen;
   }
 
-  /** Before the rules go. */
+  /** Disables the setting; call it before removing the rules. */
   async close(signal: AbortSignal): Promise<void> {
     if (this.#isOpen) await this.#set('0', signal);
     this.#isOpen = false;

@@ -1,4 +1,4 @@
-/** Looks at all that the plan of task networks is compared with. */
+/** Collects the observed state that the network plan is compared with. */
 import type { Clock } from '../base/clock.ts';
 import type { EngineNetwork } from './engine-networks.ts';
 import type { KernelView } from './kernel/view.ts';
@@ -25,7 +25,7 @@ export async function whilePending(
 }
 
 /**
- * What `desired` has to be compared with. `listing` is the engine's networks, undefined without an engine. Rejects when
+ * Observes what is relevant to `desired`. `listing` is the engine's networks, undefined without an engine. Rejects if
  * the engine or the kernel cannot be read.
  */
 export async function observeNetworks(

@@ -1,9 +1,10 @@
 /**
- * Virtual addresses and published ports of one node: planned from the routing state and kept in the kernel.
+ * Keeps the kernel rules for one node's virtual IPs and published ports in sync with the routing state.
  *
- * Invariants: a failure here never stops task networks: names then lead to tasks and ports through the proxy, and the
- * next pass tries again; tracked connections to a task that is no target any more are dropped where they would go on
- * to it: datagrams at once, streams only when the task's node is lost, since they may still be finishing.
+ * - A failure never stops task networks: names resolve to task addresses and ports use the proxy until a later pass
+ *   succeeds.
+ * - Conntrack entries of a removed backend are deleted at once for UDP. Other connections may still be finishing, so
+ *   theirs are deleted only if the backend's node is down.
  */
 import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
@@ -31,13 +32,13 @@ export interface ServiceRulesDependencies {
   readonly logger: Logger;
 }
 
-/** Calls must not overlap, except of the getters. */
+/** Calls must not overlap, except for the getters. */
 export class ServiceRules {
   readonly #settings: RuleSettings;
   readonly #deps: ServiceRulesDependencies;
   readonly #rules: KernelRules;
   #tasks: TaskGroups = new Map();
-  /** Devices of tasks that send packets back where they came from, with their bridges. */
+  /** Task devices with hairpin mode enabled, and their bridges. */
   readonly #welcomed = new Map<string, string>();
   readonly #connections: TrackedConnections;
   readonly #loopback: LoopbackRoute;
@@ -51,22 +52,22 @@ export class ServiceRules {
     this.#loopback = new LoopbackRoute(deps.executor, deps.view);
   }
 
-  /** Whether virtual addresses lead to tasks on this node. */
+  /** Whether virtual IPs work on this node. */
   get working(): boolean {
     return this.#state === 'working';
   }
 
-  /** Why not, '' when they do. */
+  /** Why the rules failed to load; '' otherwise. */
   get error(): string {
     return this.#state instanceof SwarmdError ? this.#state.message : '';
   }
 
-  /** Whether one of these lines of a batch would remove an entry of ours that should be there. */
+  /** Whether any of these entries (see `entryId`) belongs to the applied plan. */
   isAnyDesired(entryIds: ReadonlySet<string>): boolean {
     return this.#rules.routes.some((entry) => entryIds.has(entryId(entry)));
   }
 
-  /** Brings the kernel up to `routing`. With `check`, what other programs undid is put back too. */
+  /** Applies the rules for `routing`. With `check`, also repairs drift. */
   async follow(
     routing: RoutingState,
     host: Pick<RuleSettings, 'foreignPorts' | 'translated'>,
@@ -82,7 +83,7 @@ export class ServiceRules {
         planRules(routing, { ...this.#settings, ...host, loopback: this.#loopback.isOpen }, this.#tasks);
       const plan = planned();
       if (check && this.working && !(await this.#rules.verify(plan, signal))) {
-        logger.warn('rules of services were changed by another program; they are put back');
+        logger.warn('service rules were changed by another program; restoring them');
       }
       if (check) await this.#welcomeAll(signal);
       const gone = await this.#rules.apply(plan, signal);
@@ -93,7 +94,7 @@ export class ServiceRules {
       if (signal.aborted) return;
       const failure = toSwarmdError(error, 'RUNTIME');
       if (failure.message !== this.error) {
-        logger.warn('rules of services could not be loaded; names lead to tasks meanwhile', {
+        logger.warn('failed to load service rules; names resolve to task addresses meanwhile', {
           code: failure.code,
           error: failure,
         });
@@ -102,9 +103,9 @@ export class ServiceRules {
     }
   }
 
-  /** A device joined one of our bridges: a task that calls its own service gets its packets back over it. */
+  /** Enables hairpin mode on a new bridge port, so that a task's connection to its own service can come back to it. */
   welcome(device: string, bridge: string, signal: AbortSignal): void {
-    // Setting it makes another event.
+    // Enabling it causes another event for the same port.
     if (this.#welcomed.has(device)) return;
     this.#welcomed.set(device, bridge);
     this.#setLinks([{ kind: 'enable-hairpin', device }], signal);
@@ -113,17 +114,17 @@ export class ServiceRules {
   #setLinks(operations: readonly BatchOperation[], signal: AbortSignal): void {
     this.#deps.executor.execute(operations, signal).catch((error: unknown) => {
       if (!signal.aborted)
-        this.#deps.logger.debug('a network command failed', { error: errorMessage(error) });
+        this.#deps.logger.debug('failed to configure a bridge port', { error: errorMessage(error) });
     });
   }
 
-  /** Devices that joined unseen, as while the daemon was down. */
+  /** Handles ports whose events were missed, for example while the daemon was down. */
   async #welcomeAll(signal: AbortSignal): Promise<void> {
     const ports = await this.#deps.view.ports(signal);
     const names = new Set(ports.map(({ name }) => name));
     const lost = [...this.#welcomed].filter(([name]) => !names.has(name));
     for (const [name] of lost) this.#welcomed.delete(name);
-    // Most went with their tasks. Those that are there lost their bridge, which was made anew.
+    // Most of these were deleted with their tasks. Any that still exist lost their bridge when it was recreated.
     this.#setLinks(
       lost.map(([device, bridge]) => ({ kind: 'set-master', device, bridge })),
       signal,
@@ -140,18 +141,21 @@ export class ServiceRules {
     await this.#rules.removeAll(signal);
   }
 
-  /** Resolves once no tracked connection leads to a task that is no target any more. */
+  /** Resolves when the queued conntrack deletions are done. */
   async settled(): Promise<void> {
     await this.#connections.settled();
   }
 
-  /** Ends what goes on by itself; the rules stay. */
+  /** Stops the background work; the rules stay. */
   async close(): Promise<void> {
     this.#connections.close();
     await this.settled();
   }
 
-  /** Has connections to `addresses` dropped: all of them where the task's node is lost. */
+  /**
+   * Deletes the conntrack entries of removed backends: all of them if the backend's node is down, otherwise those of
+   * UDP.
+   */
   #dropConnections(addresses: ReadonlyMap<string, string>, routing: RoutingState, signal: AbortSignal): void {
     const targets = (): string[] =>
       [...routing.endpoints.values()].flatMap(({ networks }) =>

@@ -1,4 +1,4 @@
-/** Carries out what the plan of task networks says: with the engine, and by commands. */
+/** Applies the steps of a network plan through the engine and the kernel executor. */
 import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { CommandRunner } from './kernel/commands.ts';
@@ -16,7 +16,10 @@ export interface StepDependencies {
 
 type Step<K extends NetworkStep['kind']> = Extract<NetworkStep, { readonly kind: K }>;
 
-/** Does the steps in order until `signal` aborts; resolves with the first failure by network id. */
+/**
+ * Applies the steps in order until `signal` aborts. Resolves with each network's first failure, which skips its other
+ * steps.
+ */
 export async function applySteps(
   steps: readonly NetworkStep[],
   deps: StepDependencies,
@@ -49,7 +52,7 @@ async function applyStep(step: NetworkStep, deps: StepDependencies, signal: Abor
   }
 }
 
-/** An engine that fails may leave the bridge it made, and its subnet would be taken on this node for ever. */
+/** Deletes the bridge that a failing engine may leave behind, which would block the subnet on this node forever. */
 async function createNetwork(
   { spec, isBridgeNew }: Step<'create-network'>,
   { engine, commands, executor, logger }: StepDependencies,
@@ -66,13 +69,13 @@ async function createNetwork(
       await engine.create(spec, signal);
     });
   } catch (error) {
-    // One that did not answer may be making it still.
+    // After a timeout the engine may still be creating the network.
     const isRefused = error instanceof SwarmdError && error.code === 'RUNTIME';
     if (isRefused && isBridgeNew)
       await executor.execute([{ kind: 'delete-link', device: spec.bridge }], signal);
     throw error;
   }
-  logger.info('task network made', { network: spec.name, subnet: spec.subnet });
+  logger.info('task network created', { network: spec.name, subnet: spec.subnet });
 }
 
 /** For a firewall that was flushed before this daemon could save the engine's rules. A chain that exists is left as it is. */

@@ -1,8 +1,8 @@
 /**
- * How a task is attached to its networks on this node.
+ * Computes how a task is attached to its networks on this node.
  *
- * Invariants: attachments keep the order of the task's networks with the ingress network first, where engines look
- * for the default route; a task outside containers has devices instead.
+ * Attachments keep the task's order, with the ingress network first because engines take the default route from the
+ * first. A process task gets its own network namespace instead.
  */
 import type { Task } from '../model/objects.ts';
 import type { AssignedNetwork } from '../model/session/messages.ts';
@@ -12,16 +12,14 @@ import { bareAddress, bridgeName, taskMac } from './plan/family.ts';
 
 type Attachment = TaskNetworking['attachments'][number];
 
-/** Facts of the node. */
 export interface AttachmentFacts {
   readonly overlay: boolean;
   /** Whether a DNS server answers on this node's gateway address of every network. */
   readonly gatewayDns: boolean;
-  /** Largest packet of a network, bytes. */
   readonly mtuOf: (network: AssignedNetwork) => number;
 }
 
-/** The attachment of `task` to `networks`: those of the task, all of them. */
+/** `networks` must contain all of the task's networks. */
 export function taskNetworking(
   task: Task,
   networks: readonly AssignedNetwork[],
@@ -48,11 +46,11 @@ export function taskNetworking(
       engineNetwork: engineNetworkName(network),
       address: bareAddress(attachment.address),
       ...(attachment.address6 === undefined ? {} : { address6: bareAddress(attachment.address6) }),
-      // Peers have forwarding entries for this hardware address; with another one their frames are flooded.
+      // Peers have FDB entries for this MAC address; frames to any other would be flooded.
       ...(attachment.address === '' || network.driver !== undefined
         ? {}
         : { mac: taskMac(bareAddress(attachment.address)) }),
-      // The engine answers for aliases before it asks our server, and knows only its own containers.
+      // The engine resolves aliases before it queries swarmd's server, and knows only its own containers.
       aliases:
         builtin(network) || (facts.gatewayDns && network.driver === undefined) || network.ingress
           ? []
@@ -64,7 +62,7 @@ export function taskNetworking(
   };
 }
 
-/** Devices of a task without an engine on the cluster's own networks; null: it joins none. */
+/** The namespace of a process task, with a link per overlay network; null if it joins none. */
 function taskNamespace(
   task: Task,
   networks: readonly AssignedNetwork[],
@@ -103,12 +101,12 @@ function driverOptions(task: Task, networkId: string): Pick<Attachment, 'driverO
   return options === undefined ? {} : { driverOptions: options };
 }
 
-/** Networks that every engine has; a container has no names there. */
+/** Whether this is the engine's `host` or `none` network, where a container has no aliases. */
 function builtin({ driver }: AssignedNetwork): boolean {
   return driver === 'host' || driver === 'null';
 }
 
-/** Names for the engine's own DNS where ours cannot be reached: they cover the tasks of this node. */
+/** Aliases for the engine's own DNS, used if swarmd's is unreachable. They resolve only to tasks on this node. */
 function engineAliases(task: Task, aliases: readonly string[]): readonly string[] {
   const names = new Set([task.serviceAnnotations.name, ...aliases]);
   return [...names].flatMap((name) => [name, `tasks.${name}`]);

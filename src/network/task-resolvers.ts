@@ -1,7 +1,8 @@
 /**
- * The daemon's side of name resolution: builds the DNS server's facts, and gives each task its resolver settings.
+ * The daemon's side of name resolution: builds the DNS server's settings, and gives each task its resolver
+ * configuration.
  *
- * Invariant: a task is created only after the DNS server knows it and listens on its gateway, so its first lookup works.
+ * A task is created only after the DNS server knows it and listens on its gateway, so its first lookup works.
  */
 import { readFileSync } from 'node:fs';
 import type { DnsSettings } from '../dns/settings.ts';
@@ -21,7 +22,7 @@ const ENGINE_CONFIG = '/etc/docker/daemon.json';
 export interface TaskResolversDependencies {
   readonly networks: Pick<OverlayNetworks, 'prepare' | 'followed' | 'virtualIps' | 'problems'>;
   readonly tasks: () => readonly Pick<LocalTask, 'task' | 'status'>[];
-  /** Sends the current state and facts to the data plane; resolves once it has applied them. */
+  /** Sends the current state and settings to the data plane; resolves once it has applied them. */
   readonly publish: () => Promise<void>;
 }
 
@@ -56,7 +57,7 @@ export class TaskResolvers implements TaskNetworkProvider {
     const onBridge = this.#isRedirected;
     const hasRulesFailed = !hasVirtualIps && problems.length > 0;
     const settings = { onBridge, onHost: !onBridge || hasRulesFailed, pathMtu: this.#rung.pathMtu };
-    // The addresses of tasks that have ended may belong to others by now.
+    // The addresses of stopped tasks may have been reallocated.
     const live = this.#deps
       .tasks()
       .flatMap(({ task, status }) =>

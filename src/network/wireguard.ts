@@ -1,9 +1,9 @@
 /**
- * One WireGuard device a node, under the VXLAN devices of encrypted networks.
+ * Manages the node's WireGuard device, `swwg`, which carries the VXLAN traffic of encrypted networks.
  *
- * Owns the device `swwg`, which alone holds the node's private key: on a disk it could be stolen. Invariants: the key stays
- * the same as long as the device is there, over restarts of the daemon too, so that peers go on; peers are exchanged as a
- * whole, sessions of those that stay go on.
+ * The private key is never written to disk, where it could be stolen. It stays the same for the device's lifetime, even
+ * across daemon restarts, so peers keep working. The peer list is replaced as a whole, without interrupting the
+ * sessions of peers that remain.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { SwarmdError } from '../base/errors.ts';
@@ -12,28 +12,27 @@ import type { CommandRunner } from './kernel/commands.ts';
 
 /** Another node of an encrypted network. */
 export interface TunnelPeer {
-  /** Where its WireGuard listens. */
+  /** The address on which the peer's WireGuard listens. */
   readonly address: string;
-  /** Its address inside the tunnel. */
+  /** The peer's address inside the tunnel. */
   readonly tunnel: string;
   /** Public key, base64. */
   readonly key: string;
 }
 
 const PROBE_DEVICE = 'swprobe1';
-/** What WireGuard adds to a packet over IPv6. */
+/** WireGuard's per-packet overhead over IPv6. */
 const OVERHEAD_BYTES = 80;
 
-/** The device of this node. */
 export class Wireguard {
   /** Public key, base64. */
   readonly publicKey: string;
   readonly #privateKey: string;
   readonly #maker: readonly string[];
   readonly #commands: CommandRunner;
-  /** What was last applied. */
+  /** The configuration that was last applied. */
   #applied = '';
-  /** Null: a former process may have left the device. */
+  /** Whether the device exists; null at first, since a previous daemon may have left it. */
   #exists: boolean | null = null;
 
   private constructor(
@@ -58,12 +57,13 @@ export class Wireguard {
     if (inKernel) await works('ip', 'link', 'del', 'dev', PROBE_DEVICE);
     else if (!(await works('wireguard-go', '--version'))) return null;
     const maker = inKernel ? ['ip', 'link', 'add', DEVICE, 'type', 'wireguard'] : ['wireguard-go', DEVICE];
-    // A slow command must not end the daemon. Without the device's key the node makes a new one, which its peers learn.
+    // A slow command must not stop the daemon. If the key cannot be read, the node generates a new one, which its peers
+    // learn.
     const shown = await commands(['wg', 'show', DEVICE, 'private-key'], { signal }).catch(() => null);
     return new Wireguard(keysOf(privateKeyOf(shown?.stdout.trim() ?? '')), maker, commands);
   }
 
-  /** Makes the device with `own` as its address, and lets exactly `peers` in. */
+  /** Creates the device with the address `own` if necessary, and sets its peers to exactly `peers`. */
   async follow(
     own: string,
     pathMtu: number,
@@ -87,11 +87,11 @@ export class Wireguard {
     if (exists && config === this.#applied) return;
     if (!exists) {
       await this.#run(signal, this.#maker);
-      // All tunnel addresses are in this block: it is the route to the peers as well.
+      // This prefix contains all tunnel addresses, so it also provides the route to the peers.
       await this.#run(signal, ['ip', '-6', 'addr', 'add', `${own}/16`, 'dev', DEVICE, 'nodad']);
     }
     this.#exists = true;
-    // It opens its input by name, which only a pipe allows.
+    // wg opens /dev/stdin by name, which works for a pipe but not for the socket that Node provides.
     await this.#run(signal, ['sh', '-c', `cat | wg syncconf ${DEVICE} /dev/stdin`], config);
     await this.#run(signal, [
       'ip',
@@ -106,7 +106,7 @@ export class Wireguard {
     this.#applied = config;
   }
 
-  /** Removes the device where there is one. */
+  /** Removes the device if it exists. */
   async remove(signal: AbortSignal): Promise<void> {
     if (this.#exists === false) return;
     this.#exists = false;
@@ -119,15 +119,15 @@ export class Wireguard {
     if (exitCode === 0) return;
     throw new SwarmdError(
       'RUNTIME',
-      `the encrypted way to other nodes cannot be made: ${argv[0]}: ${stderr}`,
+      `cannot configure the WireGuard tunnel: ${argv[0]}: ${stderr}`,
     );
   }
 }
 
-/** Before the 32 bytes of a private key for X25519 (RFC 8410). */
+/** The PKCS #8 prefix of a 32-byte X25519 private key (RFC 8410). */
 const KEY_HEADER = Buffer.from('302e020100300506032b656e04220420', 'hex');
 
-/** The key that `wg` shows, or a new one where it shows none. */
+/** Parses the key printed by `wg`, or generates one if there is none. */
 function privateKeyOf(shown: string): KeyObject {
   const bytes = Buffer.from(shown, 'base64');
   if (bytes.length !== 32) return generateKeyPairSync('x25519').privateKey;

@@ -1,10 +1,10 @@
 /**
- * A UDP socket that answers what it is asked: up to {@link BATCH} datagrams are taken with one system call, and their
- * answers given with another. Where the system's library is missing it is a socket of Node, at two calls a datagram.
+ * A request-response UDP socket that receives up to {@link BATCH} datagrams with one `recvmmsg` and replies with one
+ * `sendmmsg`. Without FFI it is a Node socket, with two system calls per datagram.
  *
- * Invariants: one batch a turn of the event loop, so that a flood does not keep other work waiting; memory is laid out
- * once a thread and used by all sockets in turn, so a message is the handler's during its call only; what goes wrong with
- * one datagram concerns its sender only.
+ * - One batch is handled per event loop iteration, so that a flood cannot starve other work.
+ * - All sockets of a thread share the batch memory, so a message is valid only during the handler's call.
+ * - An error with one datagram affects only its sender.
  */
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
@@ -22,18 +22,17 @@ import {
 } from './libc.ts';
 import { bindUdp } from './listeners.ts';
 
-/** Longest datagram that is taken, bytes; longer ones are dropped. */
+/** Largest datagram accepted, bytes; longer ones are dropped. */
 export const DATAGRAM_BYTES_MAX = 4_096;
-/** Bytes of datagrams, with the kernel's own for each, that wait while the thread is busy; more are lost. */
+/** Receive buffer of a UDP socket, including the kernel's overhead per datagram, bytes. */
 export const WAITING_BYTES_MAX = 1_048_576;
 
 /**
- * Answers a datagram from `address`, at once or later; null: nothing is said. `message` is valid during the call only, an
- * answer must stay as it is. It must neither throw nor reject.
+ * Returns the reply to a datagram from `address`, or null for none. `message` is valid only during the call, and a
+ * reply must not be modified later. It must neither throw nor reject.
  */
 export type DatagramHandler = (message: Buffer, address: string) => Buffer | null | Promise<Buffer | null>;
 
-/** An open socket. */
 export interface DatagramSocket {
   readonly port: number;
   close(): Promise<void>;
@@ -61,7 +60,7 @@ async function openPlain(
   name?: string,
 ): Promise<DatagramSocket> {
   const type = isIPv6(host) ? 'udp6' : 'udp4';
-  // Answers go to addresses: finding that out for each of them took a turn of the event loop.
+  // Replies always go to IP addresses, and the default lookup would cost an event loop iteration for each.
   const socket = createSocket({
     type,
     lookup: (address, _, found) => found(null, address, isIPv6(address) ? 6 : 4),
@@ -75,10 +74,10 @@ async function openPlain(
   const send = (answer: Buffer | null, to: { readonly port: number; readonly address: string }): void => {
     if (answer === null) return;
     try {
-      // Without a callback, which costs a turn.
+      // No callback: it would cost an event loop iteration.
       socket.send(answer, to.port, to.address);
     } catch {
-      // It was closed while the answer was being found.
+      // The socket was closed while the reply was being computed.
     }
   };
   socket.on('message', (message, from) => {
@@ -94,10 +93,10 @@ async function openPlain(
   };
 }
 
-/** Datagrams taken, or given, at once. */
+/** Datagrams per `recvmmsg` or `sendmmsg` call. */
 const BATCH = 64;
 
-// Structures of Linux in words of 32 bits: `mmsghdr` with the `msghdr` it begins with, `iovec`, `sockaddr_in6`.
+// Layouts of `mmsghdr` (which starts with `msghdr`), `iovec` and `sockaddr_in6`, in 32-bit words.
 const HEADER_WORDS = 16;
 const HEADER = { name: 0, nameBytes: 2, parts: 4, partCount: 6, flags: 12, bytes: 14 } as const;
 const PART_WORDS = 4;
@@ -116,7 +115,7 @@ const ADDRESS_TEXT_BYTES = 46;
 
 /** Memory for {@link BATCH} datagrams: headers, and for each an address and {@link DATAGRAM_BYTES_MAX} bytes. */
 class Batch {
-  /** Where the first header is. */
+  /** Address of the first `mmsghdr`. */
   readonly pointer: bigint;
   readonly #words: Uint32Array;
   readonly #bytes: Buffer;
@@ -138,12 +137,12 @@ class Batch {
     }
   }
 
-  /** Makes room for the addresses: the kernel writes over their lengths. */
+  /** Resets the address lengths, which the kernel overwrites on receive. */
   clear(): void {
     for (let i = 0; i < BATCH; i++) this.#words[i * HEADER_WORDS + HEADER.nameBytes] = NAME_BYTES;
   }
 
-  /** The bytes of the datagram taken; null: it was longer than there was room for. */
+  /** The received datagram; null if it was truncated. */
   message(index: number): Buffer | null {
     const header = index * HEADER_WORDS;
     if (((this.#words[header + HEADER.flags] as number) & MSG_TRUNC) !== 0) return null;
@@ -157,7 +156,7 @@ class Batch {
     return this.#bytes.subarray(at, at + (this.#words[index * HEADER_WORDS + HEADER.nameBytes] as number));
   }
 
-  /** Lays out `answer` for whoever sent datagram `from` of `question`. */
+  /** Stores `reply` at `index`, addressed to the sender of datagram `from` in `request`. */
   answer(index: number, answer: Buffer, question: Batch, from: number): void {
     const header = index * HEADER_WORDS;
     const asked = from * HEADER_WORDS;
@@ -185,7 +184,7 @@ function bindSocket(library: Libc, host: string, port: number): number {
     functions.close(fd);
     throw error;
   }
-  // More than an ordinary program may have; without the right to it, what is usual has to do.
+  // Exceeding the system limit needs CAP_NET_ADMIN; without it the default size stays.
   const waiting = Buffer.alloc(4);
   waiting.writeUInt32LE(WAITING_BYTES_MAX);
   functions.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, waiting, waiting.length);
@@ -212,7 +211,7 @@ class BatchSocket implements DatagramSocket {
     this.#handler = handler;
     this.#fd = fd;
     this.#leave = library.onReadable(fd, () => this.#answerBatch());
-    // The descriptor stays open for answers that are still being looked up.
+    // The descriptor stays open for replies that are still pending.
     this.#withdraw = offer(name, fd, this.#leave);
   }
 
@@ -229,7 +228,7 @@ class BatchSocket implements DatagramSocket {
   #answerBatch(): void {
     const { questions, answers } = batches as NonNullable<typeof batches>;
     questions.clear();
-    // Nothing there, or an error of the socket that is over now that it was read: the loop calls again.
+    // -1 means no data, or a socket error that this call has cleared. The event loop calls again when there is more.
     const taken = this.#library.functions.recvmmsg(this.#fd, questions.pointer, BATCH, MSG_DONTWAIT, null);
     let given = 0;
     for (let i = 0; i < taken && !this.#isClosed; i++) {
@@ -253,7 +252,7 @@ class BatchSocket implements DatagramSocket {
     for (let sent = 0; sent < count; ) {
       const from = sent === 0 ? pointer : pointer + BigInt(sent * HEADER_WORDS * 4);
       const now = this.#library.functions.sendmmsg(this.#fd, from, count - sent, MSG_DONTWAIT);
-      // It ends before one that cannot be sent, and fails when that is the first: it is left out.
+      // `sendmmsg` stops before a datagram that cannot be sent, and fails if that is the first; skip it.
       sent += Math.max(now, 1);
     }
   }

@@ -1,14 +1,14 @@
 /**
- * An epoll instance of our own, which the event loop watches: for many descriptors at little cost each.
+ * An epoll instance, nested in the event loop, for handling many descriptors cheaply.
  *
- * Owns what it watches: {@link Epoll.release} alone closes a descriptor, once. Events name a slot and
- * who had it, so one that was on its way when its descriptor was closed, and perhaps opened again for another, finds
- * nobody. One turn takes a bounded number of events.
+ * It owns its descriptors: only {@link Epoll.release} closes one. Each event carries a slot and a generation, so a
+ * stale event for a descriptor that was closed, and perhaps reused, is ignored. Each event loop iteration handles a
+ * bounded number of events.
  */
 import { Slab } from '../base/slab.ts';
 import type { Libc } from './libc.ts';
 
-// Read from the headers of Linux; the same on every processor that the library serves.
+// From the Linux headers; the same on x86-64 and arm64.
 export const EPOLLIN = 0x1;
 export const EPOLLOUT = 0x4;
 export const EPOLLERR = 0x8;
@@ -20,31 +20,30 @@ const EPOLL_CTL_ADD = 1;
 const EPOLL_CTL_DEL = 2;
 const EPOLL_CTL_MOD = 3;
 
-/** `struct epoll_event` in words of 32 bits: what happened, then two of ours. Packed on one processor only. */
+/** `struct epoll_event` in 32-bit words: the flags, then slot and generation. It is packed only on x86-64. */
 const EVENT_WORDS = process.arch === 'x64' ? 3 : 4;
 const SLOT_AT = EVENT_WORDS - 2;
 const NUMBER_AT = EVENT_WORDS - 1;
 const NUMBER_MAX = 2 ** 31 - 1;
-/** Events taken in one turn of the event loop. */
+/** Events handled per event loop iteration. */
 const EVENTS_MAX = 64;
 
-/** A descriptor with who wants to know of it. */
+/** A descriptor and its event handler. */
 export interface EpollTarget {
-  /** -1 once it is closed; only the watcher says so. */
+  /** Set to -1 by {@link Epoll} when it closes the descriptor. */
   fd: number;
-  /** The watcher's own: where it is, and a number that the next one there has not; 0 while it is not watched. */
+  /** Managed by {@link Epoll}: the slot, and a generation that is 0 while the target is not registered. */
   watchSlot: number;
   watchNumber: number;
   onEvent(flags: number): void;
 }
 
-/** Watches descriptors, and closes them. */
 export class Epoll {
   readonly #library: Libc;
   readonly #watched = new Slab<EpollTarget>();
   readonly #events = new Uint32Array(EVENTS_MAX * EVENT_WORDS);
   readonly #eventsAt: bigint;
-  /** For what is said to the kernel. */
+  /** Scratch buffer for `epoll_ctl`. */
   readonly #event = new Uint32Array(EVENT_WORDS);
   readonly #eventAt: bigint;
   #epoll = -1;
@@ -57,7 +56,7 @@ export class Epoll {
     this.#eventAt = library.addressOf(this.#event);
   }
 
-  /** Tells `watched` of events from now on; false where the kernel cannot. */
+  /** Registers `watched` for the events in `flags`. Returns false if the kernel rejects that. */
   add(watched: EpollTarget, flags: number): boolean {
     if (this.#epoll < 0 && !this.#open()) return false;
     this.#lastNumber = (this.#lastNumber % NUMBER_MAX) + 1;
@@ -68,12 +67,12 @@ export class Epoll {
     return false;
   }
 
-  /** Has `flags` told from now on, and once more those that hold already. */
+  /** Replaces the event mask. Conditions that already hold are reported again. */
   again(watched: EpollTarget, flags: number): void {
     this.#control(EPOLL_CTL_MOD, watched, flags);
   }
 
-  /** Closes the descriptor; no event of it is told any more. */
+  /** Closes the descriptor; no further events are delivered for it. */
   release(watched: EpollTarget): void {
     const { fd } = watched;
     if (fd < 0) return;
@@ -88,7 +87,7 @@ export class Epoll {
     this.release(watched);
   }
 
-  /** Closes everything. */
+  /** Closes all descriptors and the epoll instance. */
   close(): void {
     for (const watched of this.#watched.all()) this.release(watched);
     if (this.#epoll < 0) return;

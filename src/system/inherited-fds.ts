@@ -45,7 +45,7 @@ export function offer(name: string | undefined, fd: number, stopReceiving?: () =
   return () => void offers.delete(entry);
 }
 
-/** What is on offer now. */
+/** The descriptors that are currently offered. */
 export function currentOffers(): Offer[] {
   return [...offers];
 }

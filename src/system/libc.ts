@@ -1,13 +1,14 @@
 /**
- * Functions of the system's C library and of libuv, for what Node has no API: messages in batches, netlink.
+ * FFI bindings to the C library and libuv, for what Node has no API for, such as netlink, epoll and batched datagrams.
  *
- * Invariants: where they cannot be had, `loadLibc` gives null, and each caller has another way; every function here
- * returns at once (sockets are opened with {@link SOCK_NONBLOCK}); memory that the kernel is told of is kept by its caller.
+ * - If FFI is unavailable, `loadLibc` returns null and the caller uses its fallback.
+ * - No call may block, so sockets are opened with {@link SOCK_NONBLOCK}.
+ * - The caller keeps alive any memory whose address it passes to the kernel.
  */
 import type * as ForeignFunctions from 'node:ffi';
 import type { DynamicLibrary, WrappedFunctionsFromDefinitions } from 'node:ffi';
 
-/** Read from the headers of Linux; the same on every processor we serve ({@link PROCESSORS}). */
+/** From the Linux headers; the same on all {@link ARCHITECTURES}. */
 export const AF_INET = 2;
 export const AF_INET6 = 10;
 export const SOCK_STREAM = 1;
@@ -24,7 +25,7 @@ export const EINTR = 4;
 export const EAGAIN = 11;
 export const ECONNREFUSED = 111;
 
-/** Of 64 bits and with the low byte first, as all structures here are laid out. */
+/** All structure layouts here assume a 64-bit little-endian CPU. */
 const PROCESSORS: readonly string[] = ['x64', 'arm64'];
 const UV_POLL = 8;
 const UV_READABLE = 1;
@@ -51,8 +52,8 @@ const definitions = {
   fcntl: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
   pipe2: { arguments: ['pointer', 'i32'], return: 'i32' },
   splice: { arguments: ['i32', 'pointer', 'i32', 'pointer', 'u64', 'u32'], return: 'i32' },
-  // For sockets, too: a call costs less with three arguments than with the four of `recv` and `send`. Fewer than 2 ** 31
-  // bytes are asked for, so the lower half of the answer is all of it.
+  // Also used for sockets: an FFI call is cheaper with three arguments than with the four of `recv` and `send`. Lengths
+  // are below 2 ** 31, so the low half of the result is enough.
   read: { arguments: ['i32', 'pointer', 'u64'], return: 'i32' },
   write: { arguments: ['i32', 'pointer', 'u64'], return: 'i32' },
   send: { arguments: ['i32', 'pointer', 'u64', 'i32'], return: 'i64' },
@@ -60,7 +61,7 @@ const definitions = {
   recvmmsg: { arguments: ['i32', 'pointer', 'u32', 'i32', 'pointer'], return: 'i32' },
   sendto: { arguments: ['i32', 'pointer', 'u64', 'i32', 'pointer', 'u32'], return: 'i64' },
   sendmmsg: { arguments: ['i32', 'pointer', 'u32', 'i32'], return: 'i32' },
-  // What the kernel has no function for in older C libraries, with as many arguments as any of it takes.
+  // For system calls that older C libraries have no wrapper for.
   syscall: { arguments: ['i64', 'i64', 'i64', 'i64', 'i64', 'i64', 'i64'], return: 'i64' },
   madvise: { arguments: ['pointer', 'u64', 'i32'], return: 'i32' },
   uv_ip4_addr: { arguments: ['pointer', 'i32', 'pointer'], return: 'i32' },
@@ -73,26 +74,25 @@ const definitions = {
   uv_close: { arguments: ['pointer', 'pointer'], return: 'void' },
 } as const;
 
-/** What {@link loadLibc} gives. */
 export interface Libc {
   readonly functions: WrappedFunctionsFromDefinitions<typeof definitions>;
-  /** The error number of the call before, which must have failed. */
+  /** The errno of the preceding call, which must have failed. */
   errno(): number;
-  /** Where the bytes of `source` are. They stay there as long as something refers to `source`. */
+  /** The address of `source`'s bytes, valid for as long as `source` is reachable. */
   addressOf(source: ArrayBuffer | NodeJS.ArrayBufferView): bigint;
-  /** The `length` bytes of memory at `address`, which must not be used any more once they are unmapped. */
+  /** A view of `length` bytes at `address`. It must not be used after that memory is freed. */
   memoryAt(address: bigint, length: number): ArrayBuffer;
   /**
-   * Calls `listener` in a turn of this thread's event loop whenever `fd` can be read, until the returned function is
-   * called, which must be before `fd` is closed. It does not keep the process running. What `listener` throws, and
-   * promises it settles, are treated as anywhere else. An error of the socket counts as something to read.
+   * Calls `listener` from this thread's event loop whenever `fd` is readable or has an error. Returns a function that
+   * stops polling, which must be called before `fd` is closed. Polling does not keep the process alive. Exceptions and
+   * promises in `listener` behave as in any other callback.
    */
   onReadable(fd: number, listener: () => void): () => void;
 }
 
 let known: Libc | null | undefined;
 
-/** The library of this thread; null where this Node, system or processor does not offer it. */
+/** This thread's bindings; null if the Node version, operating system or CPU does not support them. */
 export function loadLibc(): Libc | null {
   known ??= load();
   return known;
@@ -106,7 +106,7 @@ function load(): Libc | null {
     const library = new ffi.DynamicLibrary(null);
     const functions = library.getFunctions(definitions);
     const errnoAt = functions.__errno_location();
-    // The loop turns once more when the process has ended, and must not call anybody then.
+    // The event loop runs once more after exit, and must not invoke callbacks then.
     process.once('exit', () => {
       for (const leave of listening) leave();
     });
@@ -118,12 +118,12 @@ function load(): Libc | null {
       onReadable: (fd, listener) => poll(library, functions, ffi.getCurrentEventLoop(), fd, listener),
     };
   } catch {
-    // A Node whose functions are of another kind, or a C library without one of these.
+    // Node's FFI API has changed, or the C library lacks one of the functions.
     return null;
   }
 }
 
-/** Loads Node's module without its warning that it is experimental: users could do nothing about it. */
+/** Loads `node:ffi` without its experimental warning, which users can do nothing about. */
 export function foreignFunctions(): typeof ForeignFunctions | undefined {
   const { emitWarning } = process;
   process.emitWarning = () => {};
@@ -134,7 +134,7 @@ export function foreignFunctions(): typeof ForeignFunctions | undefined {
   }
 }
 
-/** How to leave what is listened to, in every thread of its own. */
+/** The stop functions of this thread's active polls. */
 const listening = new Set<() => void>();
 
 function poll(
@@ -153,18 +153,19 @@ function poll(
   const listen = (): void => {
     if (listening.has(leave)) listener();
   };
-  // Straight from the C library an exception would end the process, and promises would wait for some other event.
+  // The listener is deferred: inside an FFI callback an exception would abort the process, and microtasks would not
+  // run.
   const onEvent = library.registerCallback(
     { arguments: ['pointer', 'i32', 'i32'], return: 'void' },
     (_, status) => {
-      // An error that waits at a socket ends the watch; whoever reads the socket takes it away.
+      // libuv stops polling on a socket error, so restart it. The listener's next read clears the error.
       if (status !== 0) functions.uv_poll_start(handle, UV_READABLE, onEvent);
       setImmediate(listen);
     },
   );
   const leave = (): void => {
     if (!listening.delete(leave)) return;
-    // The function of C itself: one of ours could be called when the thread has no JavaScript any more.
+    // The close callback is C's `free`, because it may run after the thread has stopped running JavaScript.
     functions.uv_close(handle, functions.free.pointer);
     library.unregisterCallback(onEvent);
   };

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { ListenOptions, Server } from 'node:net';
 import { inherit, offer } from './inherited-fds.ts';
 
-/** What Node keeps of a socket. It has no public way to the descriptor; without one, the socket is not offered. */
+/** Node's internal socket handle, the only access to the descriptor. Without a descriptor the socket is not offered. */
 interface Handle {
   readonly fd?: number;
 }

@@ -1,39 +1,38 @@
 /**
- * Netlink, the way in which the kernel's network is read and changed: framing of messages and attributes, and a socket.
+ * Netlink message and attribute framing, and a socket.
  *
- * Invariants: a question is answered before it returns, since the kernel does its work while it takes the message; bytes
- * that the kernel sent are copied before the next ones come; what it refuses is an error with its own words.
+ * Requests are synchronous, because the kernel handles a message during `send`. Received bytes are copied out of the
+ * receive buffer. Errors include the kernel's extended ACK message.
  *
  * @see linux/Documentation/userspace-api/netlink/intro.rst
  */
 import { SwarmdError } from '../base/errors.ts';
 import { EAGAIN, EINTR, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW, SOL_SOCKET, type Libc } from './libc.ts';
 
-/** Protocols: routing with links and neighbours, and netfilter. */
 export const NETLINK_ROUTE = 0;
 export const NETLINK_NETFILTER = 12;
 
-/** Flags of requests. */
+/** Request flags. */
 export const NLM_F_REQUEST = 0x1;
 export const NLM_F_ACK = 0x4;
 export const NLM_F_DUMP = 0x300;
-/** Flags of changes. */
+/** Flags of requests that create an object. */
 export const NLM_F_REPLACE = 0x100;
 export const NLM_F_EXCL = 0x200;
 export const NLM_F_CREATE = 0x400;
 export const NLM_F_APPEND = 0x800;
 
 const AF_NETLINK = 16;
-/** More at once needs more room than a socket has by itself. */
+/** A larger send needs more than the default socket buffer. */
 const SEND_BYTES = 100_000;
 const SO_SNDBUFFORCE = 32;
 const SO_RCVBUFFORCE = 33;
 const SO_ATTACH_FILTER = 26;
-/** Of the language of packet filters. */
+/** Classic BPF opcodes. */
 const [LOAD_HALF, JUMP_IF_EQUAL, RETURN] = [0x28, 0x15, 0x06];
-/** Where a message has its type. */
+/** Offset of the type in a message header. */
 const TYPE_AT = 4;
-/** Room for what the kernel tells while the event loop is busy; a table of many services is some thousand messages. */
+/** Receive buffer for notifications while the event loop is busy; loading a large table produces thousands. */
 const HEARD_BYTES = 8 * 1024 * 1024;
 const SOL_NETLINK = 270;
 const NETLINK_ADD_MEMBERSHIP = 1;
@@ -52,10 +51,10 @@ const NLA_TYPE_MASK = 0x3fff;
 const HEADER_BYTES = 16;
 /** The kernel sends dumps in parts of at most 32 KB. */
 const PART_BYTES_MAX = 65_536;
-/** A dump that others changed under way is made again, so many times. */
+/** Attempts for a dump that concurrent changes interrupt. */
 const DUMPS_MAX = 5;
 
-/** What came: its type, and what follows the header. */
+/** A received message: its type, and the bytes after the header. */
 export interface NetlinkMessage {
   readonly type: number;
   readonly body: Buffer;
@@ -63,13 +62,13 @@ export interface NetlinkMessage {
 
 const align = (length: number): number => (length + 3) & ~3;
 
-/** Writes messages one after the other into memory that grows. */
+/** Appends netlink messages to a growing buffer. */
 export class NetlinkWriter {
-  /** Everything begins at a multiple of four bytes; what was not written is zero. */
+  /** Everything is aligned to four bytes, and padding is zero. */
   #words = new Uint32Array(1_024);
   #bytes = Buffer.from(this.#words.buffer);
   #length = 0;
-  /** Where the current message began; -1: there are attributes alone. */
+  /** Offset of the current message; -1 before the first. */
   #message = -1;
 
   /** All messages so far. */
@@ -82,7 +81,7 @@ export class NetlinkWriter {
     return this.#length;
   }
 
-  /** Begins a message with the fixed `header` of its type; it ends where the next one begins. */
+  /** Starts a message with the fixed `header` of its type, and finishes the previous one. */
   message(type: number, flags: number, header: Uint8Array, sequence = 0): this {
     this.#endMessage();
     const start = this.#room(HEADER_BYTES + header.length);
@@ -100,21 +99,21 @@ export class NetlinkWriter {
     return this;
   }
 
-  /** Text with the zero byte that ends it. */
+  /** Appends a NUL-terminated string attribute. */
   text(type: number, value: string): this {
     const start = this.#attribute(type, Buffer.byteLength(value) + 1);
     this.#bytes.write(value, start);
     return this;
   }
 
-  /** In the order of this machine, as routing has its numbers. */
+  /** Appends a 32-bit attribute in host byte order. */
   u32(type: number, value: number): this {
     const start = this.#attribute(type, 4);
     this.#words[start >> 2] = value;
     return this;
   }
 
-  /** An attribute that holds those that `fill` writes. */
+  /** Appends a nested attribute that contains those written by `fill`. */
   nest(type: number, fill: (inner: this) => void): this {
     const start = this.#attribute(type, 0) - 4;
     fill(this);
@@ -122,7 +121,7 @@ export class NetlinkWriter {
     return this;
   }
 
-  /** The place of the value of a new attribute. */
+  /** Appends an attribute header and returns the offset of its value. */
   #attribute(type: number, length: number): number {
     const start = this.#room(4 + length);
     this.#words[start >> 2] = (4 + length) | (type << 16);
@@ -146,7 +145,7 @@ export class NetlinkWriter {
   }
 }
 
-/** The attributes of `bytes` from `offset` on, by type; of several of one type the last. */
+/** The attributes from `offset` on, by type. If a type repeats, the last one wins. */
 export function readAttributes(bytes: Buffer | undefined, offset = 0): ReadonlyMap<number, Buffer> {
   const found = new Map<number, Buffer>();
   if (bytes === undefined) return found;
@@ -159,33 +158,32 @@ export function readAttributes(bytes: Buffer | undefined, offset = 0): ReadonlyM
   return found;
 }
 
-/** The text of an attribute without the zero byte that ends it; '' for none. */
+/** A string attribute without its terminating NUL; '' if it is absent. */
 export function readText(value: Buffer | undefined): string {
   const end = value?.indexOf(0) ?? 0;
   return value?.toString('utf8', 0, end < 0 ? value.length : end) ?? '';
 }
 
-/** An open way to one part of the kernel. */
 export class NetlinkSocket {
   readonly #library: Libc;
   readonly #fd: number;
   readonly #part = Buffer.alloc(PART_BYTES_MAX);
   #sequence = 0;
 
-  /** Throws UNAVAILABLE where the kernel does not let us. */
+  /** Throws UNAVAILABLE if the socket cannot be opened. */
   constructor(library: Libc, protocol: number) {
     const { functions } = library;
     this.#library = library;
     this.#fd = functions.socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol);
-    if (this.#fd < 0) throw this.#failure('netlink cannot be opened');
+    if (this.#fd < 0) throw this.#failure('cannot open a netlink socket');
     const on = Buffer.from([1, 0, 0, 0]);
-    // What an old kernel does not know of these it does without.
+    // Errors are ignored, since old kernels lack some of these options.
     for (const option of [NETLINK_CAP_ACK, NETLINK_EXT_ACK, NETLINK_GET_STRICT_CHK]) {
       functions.setsockopt(this.#fd, SOL_NETLINK, option, on, on.length);
     }
   }
 
-  /** All objects that a request for a list gives. Throws RUNTIME when it is refused. */
+  /** Sends a dump request and returns all objects. Throws RUNTIME if the kernel rejects it. */
   dump(type: number, header: Uint8Array, fill?: (request: NetlinkWriter) => void): NetlinkMessage[] {
     for (let turn = 1; ; turn++) {
       const request = new NetlinkWriter().message(type, NLM_F_DUMP, header, ++this.#sequence);
@@ -196,7 +194,7 @@ export class NetlinkSocket {
     }
   }
 
-  /** Answers to one request, which is acknowledged. Throws RUNTIME when it is refused. */
+  /** Sends one request with NLM_F_ACK and returns its replies. Throws RUNTIME if the kernel rejects it. */
   ask(type: number, header: Uint8Array, fill?: (request: NetlinkWriter) => void): NetlinkMessage[] {
     const request = new NetlinkWriter().message(type, NLM_F_ACK, header, ++this.#sequence);
     fill?.(request);
@@ -204,14 +202,15 @@ export class NetlinkSocket {
     return this.#collect().messages;
   }
 
-  /** Has each message carried out whatever becomes of the others; gives the error numbers of those that were refused. */
+  /** Sends independent messages, without acknowledgements. Returns the errno of each one that failed. */
   carryOut(bytes: Buffer): number[] {
     return this.#refusals(bytes).map(({ errno }) => errno);
   }
 
   /**
-   * Calls `listener` with what the kernel tells the `groups`, null when some of it was lost, until the returned function is
-   * called. Messages of the types `ignored` do not even wake this process. Ask nothing on this socket any more.
+   * Subscribes to multicast `groups` and returns a function that stops listening. `listener` gets null if notifications
+   * were dropped. The kernel filters out the `ignored` message types. The socket must not be used for requests
+   * afterwards.
    */
   hear(
     groups: readonly number[],
@@ -226,13 +225,13 @@ export class NetlinkSocket {
     };
     set(SOL_SOCKET, SO_RCVBUFFORCE, HEARD_BYTES);
     this.#ignore(ignored);
-    // Without an address of its own, which the kernel chooses, a socket is told nothing.
+    // An unbound socket receives no multicast; port id 0 lets the kernel choose one.
     const address = Buffer.from([AF_NETLINK, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
     if (functions.bind(this.#fd, address, address.length) !== 0)
-      throw this.#failure('netlink has no address');
+      throw this.#failure('cannot bind a netlink socket');
     for (const group of groups) {
       if (set(SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, group) !== 0)
-        throw this.#failure('netlink tells us nothing');
+        throw this.#failure('cannot join a netlink multicast group');
     }
     return this.#library.onReadable(this.#fd, () => {
       try {
@@ -247,13 +246,13 @@ export class NetlinkSocket {
     this.#library.functions.close(this.#fd);
   }
 
-  /** Has the kernel run a filter, in the language of packet filters, on each message for this socket. */
+  /** Attaches a BPF filter that drops messages of these types. */
   #ignore(types: readonly number[]): void {
     if (types.length === 0) return;
     const refusal = types.length + 2;
     const program = [
       [LOAD_HALF, 0, TYPE_AT],
-      // Numbers are read in the order of the network. A jump counts from the next line.
+      // BPF loads are big-endian, and jump offsets count from the next instruction.
       ...types.map((type, at) => [JUMP_IF_EQUAL, refusal - (at + 2), ((type & 0xff) << 8) | (type >> 8)]),
       [RETURN, 0, SEND_BYTES],
       [RETURN, 0, 0],
@@ -270,7 +269,7 @@ export class NetlinkSocket {
     if (
       this.#library.functions.setsockopt(this.#fd, SOL_SOCKET, SO_ATTACH_FILTER, filter, filter.length) !== 0
     )
-      throw this.#failure('netlink takes no filter');
+      throw this.#failure('cannot attach a filter to a netlink socket');
   }
 
   #send(bytes: Buffer): void {
@@ -281,21 +280,20 @@ export class NetlinkSocket {
       functions.setsockopt(this.#fd, SOL_SOCKET, SO_SNDBUFFORCE, room, room.length);
     }
     const sent = functions.send(this.#fd, bytes, BigInt(bytes.length), 0);
-    if (sent < 0n) throw this.#failure('the kernel does not take a netlink message');
+    if (sent < 0n) throw this.#failure('cannot send a netlink message');
   }
 
-  /** What the kernel sent, null when there is nothing more. */
+  /** The messages of the next datagram; null if none is queued. */
   #receive(): Answer[] | null {
     for (;;) {
       const length = Number(this.#library.functions.recv(this.#fd, this.#part, BigInt(this.#part.length), 0));
       if (length >= 0) return readAnswers(Buffer.from(this.#part.subarray(0, length)));
       const errno = this.#library.errno();
       if (errno === EAGAIN) return null;
-      if (errno !== EINTR) throw this.#failure('the answer to a netlink message is lost');
+      if (errno !== EINTR) throw this.#failure('cannot receive a netlink message');
     }
   }
 
-  /** Sends messages that ask for no acknowledgement: what is not refused is done when this returns. */
   #refusals(bytes: Buffer): Refusal[] {
     this.#send(bytes);
     const refusals: Refusal[] = [];
@@ -305,16 +303,16 @@ export class NetlinkSocket {
     return refusals;
   }
 
-  /** Reads until the answer to the last request has ended. */
+  /** Reads the replies to the last request. */
   #collect(): { readonly messages: NetlinkMessage[]; readonly isWhole: boolean } {
     const messages: NetlinkMessage[] = [];
     let isWhole = true;
     for (;;) {
       const answers = this.#receive();
       if (answers === null)
-        throw new SwarmdError('UNAVAILABLE', 'the kernel does not answer a netlink message');
+        throw new SwarmdError('UNAVAILABLE', 'no reply to a netlink request');
       for (const answer of answers) {
-        // The rest of an answer that was given up.
+        // A leftover from an abandoned request.
         if (answer.sequence !== this.#sequence) continue;
         if ((answer.flags & NLM_F_DUMP_INTR) !== 0) isWhole = false;
         if (answer.refusal !== null) throw answer.refusal.reason;
@@ -355,12 +353,12 @@ function readAnswers(bytes: Buffer): Answer[] {
   return answers;
 }
 
-/** Null: the answer ends well. An error is followed by the header of what was refused, and then by words. */
+/** Null for success. The errno is followed by the header of the rejected message, then by extended ACK attributes. */
 function readRefusal(type: number, flags: number, body: Buffer): Refusal | null {
   const errno = body.length < 4 ? 0 : -body.readInt32LE(0);
   if (errno === 0) return null;
   const words = (flags & NLM_F_ACK_TLVS) === 0 ? undefined : body.subarray(type === NLMSG_ERROR ? 20 : 4);
   const said = readText(readAttributes(words).get(NLMSGERR_ATTR_MSG));
-  const message = `the kernel refused a netlink message: error ${errno}${said === '' ? '' : `, ${said}`}`;
+  const message = `the kernel rejected a netlink message: error ${errno}${said === '' ? '' : `, ${said}`}`;
   return { errno, reason: new SwarmdError('RUNTIME', message, { details: { errno } }) };
 }

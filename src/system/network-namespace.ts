@@ -18,7 +18,10 @@ export class NetworkNamespace {
   readonly #library: Libc;
   readonly #fd: number;
 
-  /** A new one, or the one at `path`. Throws an error with the system's `code` without the C library or CAP_SYS_ADMIN. */
+  /**
+   * Creates a namespace, or opens the one at `path`. Throws an error with the system's `code` without FFI or
+   * CAP_SYS_ADMIN.
+   */
   constructor(path?: string) {
     const library = loadLibc();
     if (library === null) throw Object.assign(new Error('unshare ENOSYS'), { code: 'ENOSYS' });
@@ -32,7 +35,7 @@ export class NetworkNamespace {
           );
   }
 
-  /** How other programs refer to it, as in `ip link set DEVICE netns PATH`. */
+  /** The path for other programs, as in `ip link set DEVICE netns PATH`. */
   get path(): string {
     return `/proc/${process.pid}/fd/${this.#fd}`;
   }

@@ -42,7 +42,9 @@ export function selfCommand(): readonly [string, ...string[]] {
 /** The first argument with which the program runs as the data-plane process. The entry points repeat it. */
 export const DATA_PLANE_ARGUMENT = 'data-plane';
 
-/** A text that changes when the code that {@link selfCommand} starts is replaced, even by a build of the same version. */
+/**
+ * A string that changes when the code that {@link selfCommand} starts is replaced, even by a build of the same version.
+ */
 export function installedBuild(): string {
   const root = executable ?? fileURLToPath(new URL('..', import.meta.url));
   const files =

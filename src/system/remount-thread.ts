@@ -1,9 +1,9 @@
 /**
- * Carries out one {@link Remount} and exits.
+ * Performs one {@link Remount} and exits.
  *
  * A thread can enter another mount namespace only after it stops sharing its root and working directory with the rest
- * of the process. That cannot be undone, so it is done in a thread that is thrown away. A path of the host cannot be
- * named from inside the container; `open_tree` turns it into a detached mount first, which `move_mount` attaches there.
+ * of the process. That cannot be undone, so it is done in a disposable thread. A host path cannot be named from inside
+ * the container; `open_tree` first turns it into a detached mount, which `move_mount` attaches there.
  */
 import { openSync, readFileSync } from 'node:fs';
 import { getSystemErrorName } from 'node:util';

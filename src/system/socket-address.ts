@@ -1,7 +1,6 @@
 /**
- * Addresses of internet sockets as the kernel takes and gives them (`struct sockaddr_in`, `sockaddr_in6`).
- *
- * Invariant: text is as Node writes it: `::ffff:10.0.0.1` for IPv4 on an IPv6 socket.
+ * Converts between text and `struct sockaddr_in` or `sockaddr_in6`. Text is in Node's format: `::ffff:10.0.0.1` for
+ * IPv4 on an IPv6 socket.
  */
 import { AF_INET, AF_INET6, type Libc } from './libc.ts';
 
@@ -11,14 +10,13 @@ export interface SocketEnd {
   readonly port: number;
 }
 
-/** Of IPv4 or IPv6. */
 export type AddressFamily = typeof AF_INET | typeof AF_INET6;
 
-/** The longer of the two structures, bytes. */
+/** Size of `sockaddr_in6`, the larger of the two structures. */
 export const SOCKET_ADDRESS_BYTES = 28;
 const TEXT_BYTES = 46;
 
-/** Writes `address` and `port` into `target`; gives the family, or null where `address` is a name. */
+/** Writes `address` and `port` into `target`. Returns the family, or null if `address` is not an IP address. */
 export function writeSocketAddress(
   { functions }: Libc,
   target: Buffer,
@@ -30,12 +28,12 @@ export function writeSocketAddress(
   return isSix ? AF_INET6 : AF_INET;
 }
 
-/** Bytes of the structure of `family`. */
+/** Size of the `sockaddr` of `family`. */
 export function socketAddressBytes(family: AddressFamily): number {
   return family === AF_INET ? 16 : SOCKET_ADDRESS_BYTES;
 }
 
-/** What `source` says; an empty address where it is of another family. */
+/** Decodes a `sockaddr`. The address is empty for a family other than IPv4 or IPv6. */
 export function readSocketAddress({ functions }: Libc, source: Buffer): SocketEnd {
   const text = Buffer.alloc(TEXT_BYTES);
   if (functions.uv_ip_name(source, text, BigInt(TEXT_BYTES)) !== 0) return { address: '', port: 0 };

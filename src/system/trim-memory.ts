@@ -1,18 +1,17 @@
 /**
- * Memory that the process does not use any more, back to the system.
+ * Returns unused memory to the operating system.
  *
- * By itself the C library keeps it for later: a manager kept hundreds of megabytes after a large state was written, or
- * its objects were removed. It could be told to give back each large block at once, but then changes of large objects take
- * twice as long.
+ * glibc keeps freed memory for reuse: hundreds of megabytes on a manager that has written or removed a large state.
+ * Lowering its mmap threshold would return each large block at once, but doubles the time of changes to large objects.
  */
 import { readFileSync } from 'node:fs';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { foreignFunctions, loadLibc } from './libc.ts';
 
-/** Time between two looks, milliseconds. */
+/** Interval between checks for memory to release, milliseconds. */
 export const RELEASE_INTERVAL_MS = 300_000;
-/** Memory of the process from which it is worth a tenth of a second, bytes. */
+/** Resident size from which releasing free memory is worth its pause of about 100 ms, bytes. */
 export const RELEASE_FROM_BYTES = 512 * 1024 * 1024;
 
 /** Time after the daemon's start at which the garbage of that start is collected, milliseconds. */
@@ -20,7 +19,10 @@ export const STARTUP_COLLECTION_MS = 10_000;
 /** Largest heap that is collected then, bytes: the pause grows with the heap. */
 export const STARTUP_COLLECTION_BYTES_MAX = 48 * 1024 * 1024;
 
-/** Gives free memory back once after the start, and later where there is much, until the returned function is called. */
+/**
+ * Releases free memory once after startup, then periodically while the process is large. Returns a function that stops
+ * this.
+ */
 export function releaseRegularly(): () => void {
   const afterStart = setTimeout(() => {
     if (getHeapStatistics().used_heap_size > STARTUP_COLLECTION_BYTES_MAX) return;
@@ -68,12 +70,12 @@ export function keepMemoryLow(): void {
 export function shrinkHeap(): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as (options: object) => void;
-  // Code caches fit only the flags that they were made with.
+  // Code caches are valid only with the flags that they were created with.
   setFlagsFromString('--no-expose-gc');
   collect({ type: 'major', flavor: 'last-resort' });
 }
 
-/** Gives free memory back; false where the C library cannot be asked to. */
+/** Calls `malloc_trim`. Returns false if it is unavailable. */
 export function releaseFreeMemory(): boolean {
   const ffi = process.platform === 'linux' ? foreignFunctions() : undefined;
   if (ffi === undefined) return false;
@@ -82,7 +84,7 @@ export function releaseFreeMemory(): boolean {
     new ffi.DynamicLibrary(null).getFunctions({ malloc_trim: definition }).malloc_trim(0n);
     return true;
   } catch {
-    // Another C library than glibc.
+    // The C library is not glibc.
     return false;
   }
 }

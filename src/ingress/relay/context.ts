@@ -1,7 +1,8 @@
 /**
- * What the sockets of a relay share: memory that the kernel is told of, options, addresses.
+ * State and helpers shared by the sockets of a relay.
  *
- * Invariant: the memory is used within one call of a socket's method, and is there as long as the kit.
+ * The scratch buffers, whose addresses are passed to the kernel, live as long as the context. Their contents are valid
+ * only within one method call of a socket.
  */
 import type { Clock } from '../../base/clock.ts';
 import { Slab } from '../../base/slab.ts';
@@ -16,7 +17,7 @@ import { Epoll } from '../../system/epoll.ts';
 import type { SocketEndpoint } from '../proxy-protocol.ts';
 import { KEEP_ALIVE_S, type TcpSocket } from '../tcp-sockets.ts';
 
-// Read from the headers of Linux; the same on every processor that the library serves.
+// From the Linux headers; the same on x86-64 and arm64.
 export const SO_REUSEADDR = 2;
 const SO_KEEPALIVE = 9;
 export const SO_LINGER = 13;
@@ -28,27 +29,25 @@ const TCP_KEEPCNT = 6;
 export const IPPROTO_IPV6 = 41;
 export const IPV6_V6ONLY = 26;
 
-/** Bytes read at once, and so the most that is kept for a side that does not take them. */
+/** Bytes per read, and so the most that is buffered for a slow receiver without a pipe. */
 export const BUFFER_BYTES = 64 * 1024;
 
-/** What all sockets of one relay share. */
 export interface RelayContext {
   readonly library: Libc;
   readonly watcher: Epoll;
-  /** All that are there. */
+  /** All open sockets. */
   readonly sockets: Slab<TcpSocket & { stay(): void }>;
   readonly clock: Clock;
-  /** Holds bytes between reading and writing, never longer. */
+  /** Scratch buffer that holds bytes between a read and the following write. */
   readonly buffer: Buffer;
   readonly bufferAt: bigint;
-  /** For values of options, just as long. */
+  /** Scratch buffer for `setsockopt` values. */
   readonly option: Int32Array;
   readonly optionAt: bigint;
-  /** How many there are. */
+  /** Open splice pipes; at most `PIPES_MAX`. */
   pipes: number;
 }
 
-/** What the sockets of a new relay share. */
 export function createRelayContext(library: Libc, clock: Clock): RelayContext {
   const buffer = Buffer.alloc(BUFFER_BYTES);
   const option = new Int32Array(2);
@@ -65,21 +64,21 @@ export function createRelayContext(library: Libc, clock: Clock): RelayContext {
   };
 }
 
-/** An address of the system's form, with its length. */
+/** A `struct sockaddr`, and the pointer to it. */
 export interface SystemAddress {
   readonly family: AddressFamily;
   readonly bytes: Buffer;
   readonly at: bigint;
 }
 
-/** `end` in the system's form; null where its address is none. */
+/** Converts an endpoint to a `sockaddr`; null if its address is not an IP address. */
 export function systemAddress(library: Libc, end: SocketEndpoint): SystemAddress | null {
   const bytes = Buffer.alloc(SOCKET_ADDRESS_BYTES);
   const family = writeSocketAddress(library, bytes, end);
   return family === null ? null : { family, bytes, at: library.addressOf(bytes) };
 }
 
-/** Sets an option of the socket `fd` to an integer, or to two for those that are a structure. */
+/** Sets a socket option to an integer, or to a structure of two integers. */
 export function setOption(
   kit: RelayContext,
   fd: number,
@@ -93,16 +92,16 @@ export function setOption(
   kit.library.functions.setsockopt(fd, level, name, kit.optionAt, second === undefined ? 4 : 8);
 }
 
-/** Has the kernel find out whether the other side of a connection that says nothing is there. */
+/** Enables TCP keepalive. */
 export function keepAlive(kit: RelayContext, fd: number): void {
   setOption(kit, fd, SOL_SOCKET, SO_KEEPALIVE, 1);
   setOption(kit, fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEP_ALIVE_S);
-  // As Node does: it is gone when it does not answer ten times, a second apart.
+  // The same values as Node: ten probes, one second apart.
   setOption(kit, fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
   setOption(kit, fd, IPPROTO_TCP, TCP_KEEPCNT, 10);
 }
 
-/** One end of the connection `fd`. */
+/** The remote or local endpoint of the connection `fd`. */
 export function endOf(
   { library }: RelayContext,
   fd: number,

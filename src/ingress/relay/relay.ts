@@ -1,6 +1,4 @@
-/**
- * TCP connections relayed by the system's own means: Node's sockets cost more to make than most connections to carry.
- */
+/** The native TCP relay, built on epoll and FFI: creating a Node socket costs more than relaying most connections. */
 import { lookup } from 'node:dns';
 import { getSystemErrorName } from 'node:util';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -42,22 +40,20 @@ import {
   type TcpSockets,
 } from '../tcp-sockets.ts';
 
-/** No descriptor, no memory: this node's shortages, which do not end by trying again at once. */
+/** ENOMEM, ENFILE, EMFILE and ENOBUFS: resource shortages, which an immediate retry does not fix. */
 const SHORTAGES: ReadonlySet<number> = new Set([12, 23, 24, 105]);
-/** A connection that is still there after this time, or is used again, is given the options for a longer life. */
+/** Interval of the sweep that sets the options for long-lived connections on those still open. */
 const SETTLED_MS = 15_000;
-/** Connections accepted in one turn of the event loop for each port. */
+/** Connections accepted per port and event loop iteration. */
 const ACCEPTED_MAX = 64;
-/** Time a port does not accept after a shortage, milliseconds. */
+/** How long a port pauses accepting after a resource shortage. */
 const SHORTAGE_MS = 100;
 
-/** What {@link Relay} works with. */
 export interface RelayDependencies {
   readonly library: Libc;
   readonly clock: Clock;
 }
 
-/** Relays TCP connections by itself. */
 export class Relay implements TcpSockets {
   readonly #kit: RelayContext;
   readonly #addresses = new WeakMap<Target, SystemAddress>();
@@ -91,7 +87,7 @@ export class Relay implements TcpSockets {
     return socket;
   }
 
-  /** The address that `to` is, kept as long as `to` is; null where it is a name. */
+  /** Converts `to` to a `sockaddr`, cached for the lifetime of `to`; null if it is a host name. */
   #find(to: Target): SystemAddress | null {
     const address = systemAddress(this.#kit.library, { address: to.host, port: to.port });
     if (address !== null) this.#addresses.set(to, address);
@@ -115,7 +111,7 @@ function listeningSocket(kit: RelayContext, at: SocketEndpoint): number {
   const { library } = kit;
   const { functions } = library;
   const address = systemAddress(library, at);
-  if (address === null) throw new Error(`${at.address} is no address to listen on`);
+  if (address === null) throw new Error(`invalid listen address '${at.address}'`);
   const { family } = address;
   const fd = functions.socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) throw systemError('socket', library.errno());
@@ -127,7 +123,7 @@ function listeningSocket(kit: RelayContext, at: SocketEndpoint): number {
   };
   setOption(kit, fd, SOL_SOCKET, SO_REUSEADDR, 1);
   if (family === AF_INET6) setOption(kit, fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
-  // Accepted sockets have these from their listener.
+  // Accepted sockets inherit these options from the listener.
   setOption(kit, fd, IPPROTO_TCP, TCP_NODELAY, 1);
   keepAlive(kit, fd);
   demand('bind', functions.bind(fd, address.at, socketAddressBytes(family)) === 0);
@@ -181,7 +177,7 @@ class RelayListener implements TcpListener, EpollTarget {
         this.#pause = clock.setTimer(SHORTAGE_MS, () => watcher.again(this, EPOLLIN));
         return;
       }
-      // Else that one connection broke before it was accepted.
+      // Any other error concerns only the one connection, which failed before it was accepted.
     }
   }
 }

@@ -1,17 +1,15 @@
 /**
- * One connection of a relay, and what happens between two that are joined.
+ * One socket of the relay, and the data transfer between a joined pair. Both directions work alike:
  *
- * Each pair of joined sockets is two directions of the same kind:
- *
- * | the source | the other side | then |
+ * | source | destination | action |
  * |---|---|---|
- * | has bytes | takes all | the source is read on |
- * | has bytes | takes a part | the rest is kept, and the source not read until it is gone |
- * | has ended | owes nothing | the other side is told; when both directions have ended, both are closed |
- * | is broken | | both are gone at once, the other side by a reset |
+ * | has data | accepts all of it | keep reading |
+ * | has data | accepts a part | buffer the rest, and pause reading until it is written |
+ * | reached EOF | has nothing pending | half-close the destination; close both once both directions have ended |
+ * | failed | | close both, and reset the destination |
  *
- * Invariants: a side that owes bytes is the only reason not to read the other; descriptors are closed by the
- * watcher, the pipes of a socket with it; work for one event is bounded.
+ * Pending output is the only reason to pause reading. Only `Epoll` closes socket descriptors, and a socket's pipe is
+ * closed with it. The work per event is bounded.
  */
 import { getSystemErrorName } from 'node:util';
 import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, EAGAIN, SOL_SOCKET } from '../../system/libc.ts';
@@ -39,7 +37,7 @@ import {
 } from './context.ts';
 import { type DialOutcome, outcomeOf, type TcpSocket } from '../tcp-sockets.ts';
 
-// Read from the headers of Linux; the same on every processor that the library serves.
+// From the Linux headers; the same on x86-64 and arm64.
 const EINPROGRESS = 115;
 const SHUT_WR = 1;
 const SPLICE_F_NONBLOCK = 2;
@@ -47,13 +45,13 @@ const F_SETPIPE_SZ = 1031;
 const O_NONBLOCK = SOCK_NONBLOCK;
 const O_CLOEXEC = SOCK_CLOEXEC;
 
-/** Bytes moved for one event; the rest has its turn after other events. */
+/** Bytes moved per event before yielding to other sockets. */
 const EVENT_BYTES = 512 * 1024;
-/** Size of the pipe for a direction that carries much. */
+/** Capacity of a splice pipe. */
 const PIPE_BYTES = 512 * 1024;
-/** Directions that have a pipe at a time: what slow readers leave in pipes is the kernel's memory. */
+/** Open splice pipes at a time; data that slow readers leave in them is kernel memory. */
 const PIPES_MAX = 128;
-/** Full buffers after which a direction gets a pipe: bytes then stay in the kernel. */
+/** Full reads after which a direction switches to splice, which keeps the data in the kernel. */
 const FULL_BUFFERS_MAX = 8;
 
 const EVERYTHING = EPOLLIN + EPOLLOUT + EPOLLRDHUP + EPOLLET;
@@ -63,30 +61,30 @@ const BUFFER_SIZE = BigInt(BUFFER_BYTES);
 const SPLICED_SIZE = BigInt(EVENT_BYTES);
 const NONE = -1;
 
-/** Descriptors of a pipe, and how much is in it. */
+/** A pipe's read end (`output`), its write end (`input`), and the bytes in it. */
 interface Pipe {
   readonly output: number;
   readonly input: number;
   bytes: number;
 }
 
-/** A client's connection, or one to a task. */
+/** A connection from a client or to a backend. */
 export class RelaySocket implements TcpSocket, EpollTarget {
   readonly #kit: RelayContext;
-  /** Its number among all sockets; none when it is gone. */
+  /** Index in the context's sockets; NONE once released. */
   #slot: number;
-  /** Set while it is being connected. */
+  /** Set while the socket is connecting. */
   #onOutcome: ((outcome: DialOutcome) => void) | null;
   #peer: RelaySocket | null = null;
-  /** What it has not taken yet. */
+  /** Output that this socket has not accepted yet. */
   #kept: Buffer | null = null;
-  /** The way to it, once it was sent much. */
+  /** The splice pipe for output to this socket, opened once it carries bulk data. */
   #pipe: Pipe | null = null;
   #fullBuffers = 0;
   #written = false;
-  /** Whether it has the options of a lasting connection; a client's has them from its listener. */
+  /** Whether the options for long-lived connections are set. A client inherits them from its listener. */
   #stays: boolean;
-  /** Whether it has said all. */
+  /** Whether EOF was read from this socket. */
   #ended = false;
   fd: number;
   watchSlot = 0;
@@ -109,7 +107,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     return endOf(this.#kit, this.fd, 'getsockname');
   }
 
-  /** Begins to connect to `address`, unless it was reset meanwhile. */
+  /** Starts connecting to the address, unless the socket was reset in the meantime. */
   dial({ family, at }: SystemAddress): void {
     if (this.#onOutcome === null) return;
     const { library, watcher } = this.#kit;
@@ -125,7 +123,10 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     if (!watcher.add(this, EVERYTHING)) this.refuse('own-failure');
   }
 
-  /** Sets the options that matter only to a connection that lasts: the first bytes are never held back. */
+  /**
+   * Sets TCP_NODELAY and keepalive. Short connections skip these calls, since Nagle's algorithm never delays the first
+   * write.
+   */
   stay(): void {
     if (this.#stays || this.fd < 0) return;
     this.#stays = true;
@@ -133,7 +134,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     keepAlive(this.#kit, this.fd);
   }
 
-  /** Says in a later turn that it could not be connected. */
+  /** Reports a failed connect asynchronously. */
   refuse(outcome: DialOutcome): void {
     setImmediate(() => this.#settle(outcome));
   }
@@ -153,7 +154,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     this.#break(true);
   }
 
-  /** This connection broke, or is to be broken (`isReset`), which breaks the other. */
+  /** Closes this socket, with a reset if `isReset`, and resets its peer. */
   #break(isReset = false): void {
     const peer = this.#peer;
     this.#release(isReset);
@@ -165,7 +166,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
       this.#settle((flags & (EPOLLERR | EPOLLHUP)) === 0 ? 'connected' : 'failed');
     const peer = this.#peer;
     if (peer === null) return;
-    // A break shows when it is read; where nothing is to be read, only here.
+    // An error normally surfaces in a read; a socket that is not being read must handle it here.
     if ((flags & EPOLLERR) !== 0 && (this.#ended || peer.#owes)) {
       this.#break();
       return;
@@ -186,8 +187,8 @@ export class RelaySocket implements TcpSocket, EpollTarget {
   }
 
   /**
-   * Gives the other side what there is to read. Fewer bytes than were asked for are the last for now, unless an end
-   * may follow them (`toTheEnd`), of which no further event would tell.
+   * Forwards the readable data to the peer. A short read means that the socket is drained, unless an EOF may follow
+   * (`toTheEnd`), for which edge-triggered epoll would send no further event.
    */
   #giveAll(toTheEnd: boolean): void {
     const peer = this.#peer;
@@ -217,7 +218,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     return functions.splice(this.fd, 0n, pipe.input, 0n, SPLICED_SIZE, SPLICE_F_NONBLOCK);
   }
 
-  /** Takes the `bytes` that were read for it; whether all of them. */
+  /** Writes the `bytes` just read from the peer, and keeps the rest as pending. Returns whether all were written. */
   #take(bytes: number): boolean {
     if (this.#written) this.stay();
     this.#written = true;
@@ -236,7 +237,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     return sent === bytes;
   }
 
-  /** It can take more of what is kept for it; when that is gone, the other side is heard again. */
+  /** Writes pending output, and resumes reading from the peer once none is left. */
   #takeRest(): void {
     const { library } = this.#kit;
     if (this.#kept !== null) {
@@ -251,7 +252,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     if (this.#peer !== null && !this.#owes) this.#peer.#giveAll(true);
   }
 
-  /** Whether everything in `pipe` was taken. */
+  /** Splices `pipe` into this socket. Returns whether it was emptied. */
   #empty(pipe: Pipe): boolean {
     const { library } = this.#kit;
     while (pipe.bytes > 0) {
@@ -273,12 +274,12 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     if (this.#kit.pipes >= PIPES_MAX || functions.pipe2(ends, O_NONBLOCK | O_CLOEXEC) !== 0) return;
     this.#kit.pipes++;
     const [output = -1, input = -1] = ends;
-    // Where the user has too many of these already, it stays as it is.
+    // This fails if the user's pipe memory limit is reached; the pipe then keeps its default size.
     functions.fcntl(output, F_SETPIPE_SZ, PIPE_BYTES);
     this.#pipe = { output, input, bytes: 0 };
   }
 
-  /** This one has said all, and `peer` has taken it: an end is read only then. */
+  /** Propagates EOF to `peer`. EOF is only read when `peer` has no pending output. */
   #end(peer: RelaySocket): void {
     this.#ended = true;
     if (peer.#ended) {
@@ -289,7 +290,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     }
   }
 
-  /** Closes it; the other end sees a reset if it `isReset`. */
+  /** Closes the socket, with a TCP reset if `isReset`. */
   #release(isReset: boolean): void {
     if (this.#slot === NONE) return;
     const { library, watcher, sockets } = this.#kit;

@@ -1,19 +1,17 @@
-/**
- * Running the system's network commands: an argument vector in, exit code and output out. No shell.
- *
- * Invariants: output kept is bounded; a command that outlives its time is killed; what is awaited always ends.
- */
+/** Runs the system's network commands, without a shell. Output is bounded, and a command that times out is killed. */
 import { spawn } from 'node:child_process';
 import { SwarmdError, systemErrorCode } from '../../base/errors.ts';
 
-/** What a finished command left. */
 export interface CommandResult {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** Runs `argv` with `input` on its standard input. Rejects with NOT_FOUND, TIMEOUT or CANCELLED; an exit code is a value. */
+/**
+ * Runs `argv` with `input` on standard input. Rejects with NOT_FOUND, TIMEOUT or CANCELLED, but not for a non-zero
+ * exit.
+ */
 export type CommandRunner = (
   argv: readonly string[],
   options: { readonly signal: AbortSignal; readonly input?: string },
@@ -21,13 +19,12 @@ export type CommandRunner = (
 
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 const COMMAND_TIMEOUT_MS = 20_000;
-/** Names the folders of the commands that a plain user's PATH leaves out. */
+/** Includes the sbin directories that an ordinary user's PATH omits, and fixes the locale of messages. */
 export const SYSTEM_ENVIRONMENT = {
   PATH: '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin',
   LC_ALL: 'C',
 };
 
-/** A runner for this machine. */
 export function systemCommands(): CommandRunner {
   return (argv, { signal, input }) =>
     new Promise((resolve, reject) => {
@@ -47,7 +44,7 @@ export function systemCommands(): CommandRunner {
       };
       child.stdout.on('data', collect(output.stdout));
       child.stderr.on('data', collect(output.stderr));
-      // A command that ends without reading all of its input is judged by its exit code.
+      // A command may exit without reading all of its input; only its exit code matters.
       child.stdin.on('error', () => {});
       child.stdin.end(input ?? '');
       child.once('error', (cause) => reject(commandError(command, signal, cause)));

@@ -1,16 +1,16 @@
 /**
- * Tracked connections to tasks that are no targets any more: dropped, so that what comes next finds another task.
+ * Deletes conntrack entries of removed backends in the background, so that later packets are balanced to another task.
  *
- * Invariants: nothing waits for it. A datagram that such a task still sends begins a connection of its own, and its
- * client's datagrams belong to that as long as the client sends any, so these are dropped again and again until the task
- * has ended; an address that is a target again is left alone.
+ * A datagram that such a task still sends creates a new entry, which captures its client's datagrams for as long as the
+ * client keeps sending. So those entries are deleted repeatedly, with exponential backoff, until the task has had time
+ * to exit or its address is a backend again.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { CommandRunner } from './commands.ts';
 
-/** Looks for connections that a former target began come after 1 s, 2 s more, 4 s more, and so on up to this; ms. */
+/** Sweeps for entries created by a removed backend start at the first delay, which doubles up to the last. */
 const FIRST_LOOK_MS = 1_000;
 const LAST_LOOK_MS = 64_000;
 
@@ -22,10 +22,10 @@ export interface TrackedConnectionsDependencies {
 
 export class TrackedConnections {
   readonly #deps: TrackedConnectionsDependencies;
-  /** Arguments for conntrack, of connections still to be dropped. */
+  /** Queued `conntrack` arguments, one list per deletion. */
   readonly #toDrop: string[][] = [];
   #dropping: Promise<void> | null = null;
-  /** Former targets, and when to look for connections that they began; `stepMs` is the time since the last look. */
+  /** Removed backends by address, with the time of the next sweep and the delay that preceded it. */
   readonly #former = new Map<string, { readonly atMs: number; readonly stepMs: number }>();
   #timer: Timer | null = null;
 
@@ -33,7 +33,7 @@ export class TrackedConnections {
     this.#deps = deps;
   }
 
-  /** Drops the datagrams' connections to each address; all of its connections where the value says so. */
+  /** Deletes the UDP entries, or all entries, of connections to each address. */
   drop(addresses: ReadonlyMap<string, 'datagrams' | 'all'>, signal: AbortSignal): void {
     if (addresses.size === 0) return;
     const atMs = this.#deps.clock.monotonicMs() + FIRST_LOOK_MS;
@@ -45,12 +45,12 @@ export class TrackedConnections {
     this.#arm(signal);
   }
 
-  /** These are targets, perhaps again. */
+  /** Stops sweeping addresses that are backends again. */
   keep(targets: () => Iterable<string>): void {
     if (this.#former.size > 0) for (const address of targets()) this.#former.delete(address);
   }
 
-  /** Resolves once everything that is to be dropped now is. */
+  /** Resolves when the queued deletions are done. */
   async settled(): Promise<void> {
     await this.#dropping;
   }
@@ -97,12 +97,12 @@ export class TrackedConnections {
           const { exitCode } = await commands(['conntrack', '-R', '-'], { signal, input });
           if (exitCode === 0) continue;
         }
-        // One, or a conntrack that takes no lists. It ends with 1 when there was nothing to drop.
+        // A single selector, or a conntrack without batch support. It exits with 1 if nothing matched.
         for (const words of selectors) await commands(['conntrack', ...words], { signal });
       }
     } catch (error) {
       this.#toDrop.length = 0;
-      logger.debug('tracked connections stay', { error: errorMessage(error) });
+      logger.debug('failed to delete conntrack entries', { error: errorMessage(error) });
     }
   }
 }

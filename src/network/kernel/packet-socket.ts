@@ -7,7 +7,7 @@ import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET, loadLibc } from '.
 
 /** An open socket. It receives from every device. */
 export interface PacketSocket {
-  /** Sends one frame to a hardware address. Returns false if the device does not exist or the kernel rejects the frame. */
+  /** Sends one frame to a MAC address. Returns false if the device does not exist or the kernel rejects the frame. */
   send(device: string, mac: string, payload: Buffer): boolean;
   /** Delivers the frames that are still queued, then closes the socket. */
   close(): void;
@@ -18,7 +18,7 @@ const SO_RCVBUFFORCE = 33;
 /** Holds a burst of full-sized frames while the event loop is busy. */
 const RECEIVE_BUFFER_BYTES = 4 * 1024 * 1024;
 const FRAME_BYTES_MAX = 65_536;
-/** Frames read in one turn of the event loop, so that a flood cannot starve it. */
+/** Frames read per event loop iteration, so that a flood cannot starve the loop. */
 const FRAMES_PER_TURN_MAX = 4_096;
 /** Size of `struct sockaddr_ll`. */
 const LINK_ADDRESS_BYTES = 20;

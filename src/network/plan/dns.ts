@@ -1,8 +1,9 @@
 /**
- * PURE: the rules that deliver queries for a gateway's port 53 to the DNS server's own bridge port (`dns/bridge-port.ts`).
+ * Plans the rules that deliver queries for a gateway's port 53 to the DNS server's own bridge port
+ * (`dns/bridge-port.ts`).
  *
  * Only the frame's destination changes, so a query is bridged like traffic between two containers and never enters the
- * host's INPUT chain. Invariant: only frames from this node's own containers are redirected.
+ * host's INPUT chain. Only frames from this node's own containers are redirected.
  */
 import type { AssignedNetwork } from '../../model/session/messages.ts';
 import { familyNetworks, gatewayMac } from './family.ts';
@@ -12,7 +13,7 @@ const TRANSPORTS = 'meta l4proto { tcp, udp }';
 /** Before connection tracking, and before `br_netfilter` shows bridged packets to the IP rules. */
 const HOOK = 'type filter hook prerouting priority -300';
 
-/** `02:5e:` and the gateway's four octets: the hardware address of the DNS server's bridge port. */
+/** The MAC address of the DNS server's bridge port: `02:5e:` and the gateway's four octets. */
 export function resolverMac(gateway: string): string {
   return `02:5e${gatewayMac(gateway).slice('02:5d'.length)}`;
 }

@@ -1,9 +1,9 @@
-/** PURE: endpoints by service, so that plans find what they made of a service whose tasks are as they were. */
+/** Groups endpoints by service id, with stable array identity so that plans can memoise per service. */
 import type { EndpointRecord } from '../../model/session/messages.ts';
 
 export type TaskGroups = ReadonlyMap<string, readonly EndpointRecord[]>;
 
-/** The groups of `endpoints`; one with the same records as in `before` is the same array. */
+/** Groups `endpoints`. A group with the same records as in `before` is the same array. */
 export function groupTasks(endpoints: Iterable<EndpointRecord>, before: TaskGroups = new Map()): TaskGroups {
   const groups = new Map<string, EndpointRecord[]>();
   for (const endpoint of endpoints) {

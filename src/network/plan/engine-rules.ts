@@ -1,10 +1,9 @@
 /**
- * PURE: the container engine's own iptables rules, and the lines that restore them after a flush.
+ * Recognises the container engine's own iptables rules, and plans their restoration after a flush.
  *
- * The engine writes its chains only when it starts. Without them containers lose their outbound traffic and their isolation,
- * and the engine fails to create a network or to publish a port.
- *
- * Invariant: the rules inside DOCKER-USER are the administrator's, and are never restored.
+ * The engine writes its chains only when it starts. Without them containers lose their outbound traffic and their
+ * isolation, and the engine fails to create a network or to publish a port. The rules inside DOCKER-USER are the
+ * administrator's, and are never restored.
  */
 
 const BRIDGE = String.raw`(docker0|docker_gwbridge|br-[0-9a-f]{12}|sw\d+)`;

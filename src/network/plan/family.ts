@@ -1,4 +1,4 @@
-/** PURE: networks as one address family sees them, and the names and addresses derived from them. */
+/** Projects networks onto one address family, and derives device names and addresses from them. */
 import { createHash } from 'node:crypto';
 import { formatIpAddress, parseIpAddress } from '../../model/network/ip-address.ts';
 import type { NetworkAttachment } from '../../model/objects.ts';
@@ -12,11 +12,11 @@ export interface FamilyNetwork {
   readonly internal: boolean;
   readonly ingress: boolean;
   readonly subnet: string;
-  /** This node's own address there. */
+  /** This node's address on the network. */
   readonly gateway: string;
-  /** Hardware address of this node's bridge. */
+  /** MAC address of this node's bridge. */
   readonly mac: string;
-  /** Hardware and IP address of the bridges elsewhere, with the node they belong to. */
+  /** The other nodes on the network, with the IP address (`gateway`) and MAC address of their bridges. */
   readonly peers: readonly {
     readonly nodeId: string;
     readonly address: string;
@@ -37,12 +37,12 @@ export function bridgeName({ vni }: { readonly vni: number }): string {
   return `sw${vni}`;
 }
 
-/** `02:42:` and the four octets in hex: the hardware address a task has on a network. */
+/** A task's MAC address on a network: `02:42:` and the four octets of its address. */
 export function taskMac(address: string): string {
   return macOf('02:42', address);
 }
 
-/** `02:5d:` and the four octets in hex: the hardware address of a node's bridge on a network. */
+/** The MAC address of a node's bridge: `02:5d:` and the four octets of its gateway address. */
 export function gatewayMac(address: string): string {
   return macOf('02:5d', address);
 }
@@ -52,19 +52,19 @@ function macOf(prefix: string, address: string): string {
   return `${prefix}:${octets.join(':')}`;
 }
 
-/** The group that a question for the IPv6 address goes to. @see RFC 4291 §2.7.1 */
+/** The solicited-node multicast address of an IPv6 address. @see RFC 4291 §2.7.1 */
 export function solicitedAddress(address: string): string {
   const low = (parseIpAddress(address)?.value ?? 0n) & 0xff_ffffn;
   return formatIpAddress({ version: 6, value: (0xff02n << 112n) | (0x1_ff00_0000n + low) });
 }
 
-/** Address of a node inside the tunnel of encrypted networks. */
+/** A node's address inside the WireGuard tunnel. */
 export function tunnelAddress(nodeId: string): string {
   const digest = createHash('sha256').update(nodeId).digest('hex').slice(0, 28);
   return formatIpAddress({ version: 6, value: BigInt(`0xfd5d${digest}`) });
 }
 
-/** The networks that have `family`, by identifier. */
+/** The overlay networks that have a subnet in `family`, sorted by VNI. */
 export function familyNetworks(networks: Iterable<AssignedNetwork>, family: 'ip' | 'ip6'): FamilyNetwork[] {
   const addressOf: FamilyNetwork['addressOf'] =
     family === 'ip' ? ({ address }) => bareAddress(address) : ({ address6 }) => bareAddress(address6 ?? '');

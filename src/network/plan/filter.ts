@@ -1,8 +1,9 @@
 /**
- * PURE: what may be forwarded to and from task networks, as rules of swarmd's nftables tables. See docs/FIREWALL.md.
+ * Plans the nftables rules that filter traffic forwarded to and from task networks.
  *
- * Invariants: a packet of an established connection meets one rule; networks do not reach one another, nor internal ones the
- * outside; a task is reached over the ingress network only by nodes, and at the ports that its service publishes.
+ * - A packet of an established connection is accepted by the first rule.
+ * - Networks cannot reach one another, and internal networks cannot reach the outside.
+ * - On the ingress network a task is reachable only from nodes, or at the ports that its service publishes.
  */
 import { allPorts, isBound } from '../../model/network/port-addresses.ts';
 import type { RoutingState } from '../../worker/types.ts';
@@ -21,7 +22,7 @@ export interface TablePart {
 /** Neighbour discovery and multicast listener reports are bridged, and so pass the forward hook. */
 const LINK_CONTROL = 'icmpv6 type 130-143 accept';
 
-/** The forward hook of one family. `refusals` reject connections to virtual IPs that have no task. */
+/** The forward hook of one family. `rejectRules` reject connections to virtual IPs that have no task. */
 export function forwardFilter(
   routing: RoutingState,
   endpoints: TaskGroups,
@@ -65,8 +66,8 @@ export function forwardFilter(
 }
 
 /**
- * What a node sends is accepted without looking at the port. It has checked the connection itself, and may know of a task
- * sooner or longer than this node does: a dropped packet would fail a request during an update.
+ * Traffic from a node is accepted on any port. That node has checked the connection itself, and may know of a task
+ * earlier or longer than this node does: a dropped packet would fail a request during an update.
  */
 function ingressFilter(
   routing: RoutingState,
@@ -118,14 +119,14 @@ export function linkLocalFilter(ingress: FamilyNetwork): TablePart {
   return { sets: [], chains: [['link_local', { hook: 'type filter hook forward priority -10', rules }]] };
 }
 
-/** The part of the bridge table. `ingress` has the ingress network once for each of its families. */
+/** The filter of the bridge table. `ingress` has the ingress network once for each of its families. */
 export function bridgeFilter(ingress: readonly FamilyNetwork[], settings: RuleSettings): TablePart {
   const [first] = ingress;
   if (first === undefined) return { sets: [], chains: [] };
   const rules = [
-    // Nodes are trusted by their hardware address, which a task must not take.
+    // Nodes are trusted by their MAC address, so tasks must not spoof it.
     'ether saddr @gateways iifname != "vx*" drop',
-    // Where bridged packets bypass the forward hook, tasks do not reach one another here at all.
+    // If bridged packets bypass the forward hook, all traffic between tasks on this network is dropped.
     ...(settings.features.bridgeNetfilter ? [] : ingress).map(
       ({ family, subnet, gateway }) =>
         `${family} daddr ${subnet} ${family} saddr != ${gateway} ${family} daddr != ${gateway} ether saddr != @gateways ether daddr != @gateways drop`,
@@ -138,9 +139,9 @@ export function bridgeFilter(ingress: readonly FamilyNetwork[], settings: RuleSe
 }
 
 /**
- * Protects the IPv4 loopback address, before replies get their original address back. `route_localnet` on the ingress bridge
- * would let tasks reach what the host keeps to itself. And engines before 28 translate a neighbour's packet to 127.0.0.1
- * like the host's own, which would open a host-mode port on that address.
+ * Protects the IPv4 loopback address, before replies get their original address back. `route_localnet` on the ingress
+ * bridge would let tasks reach the host's loopback services. Also, engines before 28 translate a neighbour's packet to
+ * 127.0.0.1 like the host's own, which would expose a host-mode port bound to that address.
  */
 export function loopbackGuard(routing: RoutingState): TablePart {
   const ports = [...routing.services.values()]

@@ -1,16 +1,15 @@
 /**
- * PURE: the chains that choose a task for a new connection.
+ * Plans the chains that balance new connections from a frontend (a virtual IP or a published port) to its backends.
  *
- * A door is something that connections come to: a virtual address or a published port. Without affinity its tasks take
- * turns. With it, each task has a set of the clients it answered of late; a client in none of them is given a task by
- * its address, so that different nodes choose the same one.
+ * Without session affinity the backends are used round robin. With it, each backend has a dynamic set of its recent
+ * clients; an unknown client is assigned by a hash of its address, so that different nodes choose the same backend.
  */
 import type { EndpointRecord } from '../../model/session/messages.ts';
 import type { FamilyNetwork } from './family.ts';
 import type { NftChain, NftSet } from './nft.ts';
 import { Memo } from './memo.ts';
 
-/** A task behind a door. */
+/** A task that a frontend sends connections to. */
 export interface Backend {
   readonly taskId: string;
   readonly nodeId: string;
@@ -20,19 +19,19 @@ export interface Backend {
 }
 
 export interface Frontend {
-  /** Unique among the doors of a family: an address, or `tcp-80`. */
+  /** Unique among the frontends of a family: an address, or a port such as `tcp-80`. */
   readonly id: string;
-  /** Protocol and port of the tasks; null: those of the connection. */
+  /** Protocol and target port; null keeps those of the connection. */
   readonly port: { readonly protocol: string; readonly number: number } | null;
   readonly targets: readonly Backend[];
   readonly sticky: boolean;
-  /** Statement before the translation, with a blank after it; default none. */
+  /** An nft statement to put before the DNAT, with a trailing space. Default: none. */
   readonly mark?: string;
 }
 
 const knownTargets = new Memo<readonly EndpointRecord[], readonly Backend[]>();
 
-/** The addresses of `endpoints` on `network`, sorted by task. */
+/** The backends that `endpoints` have on `network`, sorted by task id. */
 export function backendsOn(
   network: FamilyNetwork,
   endpoints: readonly EndpointRecord[],
@@ -60,11 +59,11 @@ function findTargets(
     .toSorted((a, b) => (a.taskId < b.taskId ? -1 : 1));
 }
 
-/** How long a client keeps its task without a new connection. */
+/** How long session affinity lasts after a client's last new connection. */
 const STICKY_TIMEOUT = '3h';
 const STICKY_CLIENTS_MAX = 65_536;
 
-/** Name of the chain of a door. */
+/** The name of a frontend's chain. The prefix `d_` is visible to operators and must stay. */
 export function frontendChain(id: string): string {
   return `d_${id.replaceAll(/[^0-9a-zA-Z]/g, '_')}`;
 }
@@ -75,7 +74,7 @@ export function isFrontendChain(name: string): boolean {
 
 const knownChains = new Memo<readonly Backend[], NftChain>();
 
-/** Chains and sets of all doors. */
+/** The sets and chains of all frontends. */
 export function frontendChains(
   doors: readonly Frontend[],
   family: 'ip' | 'ip6',

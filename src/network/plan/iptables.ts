@@ -1,11 +1,11 @@
 /**
- * PURE: swarmd's chains in the filter table of iptables, and the `iptables-restore` lines that put them in place.
+ * Plans swarmd's chains in the iptables filter table, as lines for `iptables-restore`.
  *
- * An accept in swarmd's own nftables table cannot override a drop in another table, so traffic that the engine's rules or
- * the FORWARD policy would drop is accepted here. See docs/FIREWALL.md.
- *
- * Invariants: DOCKER-USER is evaluated before anything is accepted; no other chain is changed, except for the jumps to ours;
- * the plan for a table that is as desired is empty.
+ * An accept in swarmd's own nftables table cannot override a drop in another table, so traffic that the engine's rules
+ * or the FORWARD policy would drop is accepted here.
+ * - DOCKER-USER is evaluated before anything is accepted.
+ * - No other chain is changed, except for the jumps to swarmd's.
+ * - The plan for a table that is already as desired is empty.
  */
 import { allPorts } from '../../model/network/port-addresses.ts';
 import type { AssignedNetwork, ServiceRecord } from '../../model/session/messages.ts';
@@ -20,7 +20,7 @@ export interface FirewallBridge {
   readonly ipv6: boolean;
 }
 
-/** What the host's firewall has to know of this node. */
+/** What this node needs from the host's firewall. */
 export interface FirewallNeeds {
   readonly bridges: readonly FirewallBridge[];
   /** Ports on which the user-space proxy may accept connections. */
@@ -32,7 +32,7 @@ const USER_CHAIN = 'DOCKER-USER';
 interface OwnChain {
   readonly name: string;
   readonly parent: 'FORWARD' | 'INPUT';
-  /** As `iptables -S` prints them after the chain's name. None: the chain is removed. */
+  /** The rules as `iptables -S` prints them after the chain's name. If empty, the chain is removed. */
   readonly rules: readonly string[];
   /** Whether the jump may stay at this index among the parent's other rules. */
   fits(others: readonly string[], index: number): boolean;
@@ -70,7 +70,7 @@ function rulesOf(listing: readonly string[], chain: string): string[] {
   return listing.filter((line) => line.startsWith(prefix)).map((line) => line.slice(prefix.length));
 }
 
-/** The lines that turn the filter table of `listing` into what `needs` asks for, as one transaction. */
+/** The lines that make the filter table in `listing` satisfy `needs`, as one transaction. */
 export function planIptables(needs: FirewallNeeds, listing: readonly string[]): string[] {
   const parents = { FORWARD: rulesOf(listing, 'FORWARD'), INPUT: rulesOf(listing, 'INPUT') };
   const hasUserChain = listing.includes(`-N ${USER_CHAIN}`);
@@ -143,7 +143,10 @@ function outboundChain(bridges: readonly FirewallBridge[]): OwnChain {
   };
 }
 
-/** Connections that the proxy accepts are not forwarded, so they are shown to DOCKER-USER here. This chain accepts nothing. */
+/**
+ * Connections that the proxy accepts are not forwarded, so they are sent through DOCKER-USER here. This chain accepts
+ * nothing.
+ */
 function inputChain(ports: FirewallNeeds['ports']): OwnChain {
   const rules = [
     '-m conntrack ! --ctstate NEW -j RETURN',

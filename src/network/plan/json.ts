@@ -1,6 +1,6 @@
-/** PURE: reading the JSON that `ip` and `bridge` print: what makes no sense reads as nothing there. */
+/** Lenient readers for the JSON that `ip` and `bridge` print: a malformed value reads as empty. */
 
-/** The objects of a printed list. */
+/** The objects in a JSON array. */
 export function parseList(output: string): Record<string, unknown>[] {
   let value: unknown;
   try {

@@ -1,9 +1,9 @@
 /**
- * PURE: what was made of an object, kept for as long as the object lives. Plans are made anew at every change, and most of
- * what they are made of is as it was.
+ * Memoises by object identity, for the object's lifetime. Plans are recomputed on every change, but most of their
+ * inputs are unchanged.
  */
 
-/** Values by object, and by a text with everything else that they depend on. */
+/** Values keyed by a source object and by a string that encodes all other inputs. */
 export class Memo<Source extends object, Value> {
   readonly #values = new WeakMap<Source, Map<string, Value>>();
 

@@ -1,11 +1,10 @@
 /**
- * PURE: published ports in the kernel: any node takes the connection, the task sees the client's own address.
+ * Plans the routing mesh: any node accepts a connection to a published port, and the task sees the client's address.
  *
- * The node that was called translates the destination and routes the packets through the node of the task. There the
- * connection is marked with the node it came from, and answers are routed back the same way by that mark.
- *
- * Invariants: a task on the node itself is preferred; clients that nodes reach by another way (nodes themselves and
- * tasks) are translated, and only those; without routing by mark, all are.
+ * The entry node applies DNAT and routes the packets through the task's node. That node marks the connection with the
+ * entry node, and policy routing sends the replies back through it.
+ * - Tasks on the entry node are preferred.
+ * - Only clients that nodes reach by another path (nodes and tasks) are masqueraded; without policy routing, all are.
  */
 import { allPorts, mappingOf } from '../../model/network/port-addresses.ts';
 import type { RoutingState } from '../../worker/types.ts';
@@ -18,7 +17,7 @@ import type { RuleSettings } from './types.ts';
 import { Memo } from './memo.ts';
 import type { TaskGroups } from './endpoints.ts';
 
-/** First octet of the marks of connections to published ports; the rest says which node they came by. */
+/** The first octet of mesh connection marks. The rest identifies the entry node, and is 0 on the entry node itself. */
 export const MESH_MARK = 0x5d000000;
 export const MESH_MASK = '0xff000000';
 const CALLED_HERE = `0x${MESH_MARK.toString(16)}`;
@@ -44,7 +43,7 @@ const NOTHING: MeshPlan = {
   routes: [],
 };
 
-/** The mesh over the ingress network among `networks`; nothing where there is none. */
+/** Plans the mesh on the ingress network among `networks`; empty if there is none. */
 export function planMesh(
   routing: RoutingState,
   endpoints: TaskGroups,
@@ -60,14 +59,14 @@ export function planMesh(
   const known = new Set(nodes.filter((address) => !address.includes(':') && address !== ''));
   const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
   const published = portMaps(doors, type);
-  // The gateway of a network is the node's own business: its name server and, for published ports, the proxy.
+  // Gateway addresses are excluded: the DNS server and, for published ports, the proxy serve them.
   const called = `${family} daddr != @networks fib daddr type local meta l4proto . th dport vmap @published`;
   const bound = `fib daddr type local ${family} daddr . meta l4proto . th dport vmap @bound`;
   // A neighbour can address a packet to 127.0.0.1, which must not count as the host's own.
   const outside = family === 'ip' ? 'ip daddr != 127.0.0.0/8 ' : 'ip6 daddr != ::1 ';
   const sent = `ct mark ${CALLED_HERE} oifname "${bridge}"`;
   const { policyRouting } = settings.features;
-  // In IPv6 no packet of the loopback address leaves the loopback device.
+  // IPv6 never routes a packet from the loopback address off the loopback device.
   const proxied = family === 'ip' && settings.loopback === true ? '' : outside;
   const own = {
     doors,
@@ -107,7 +106,7 @@ export function planMesh(
         {
           hook: 'type filter hook prerouting priority -150',
           rules: [
-            // A task may answer by another of its networks: engines choose the default route by rules of their own.
+            // A task may reply through another of its networks, since engines choose its default route themselves.
             `iifname "sw*" ct direction reply ct mark and ${MESH_MASK} == ${CALLED_HERE} ct mark != ${CALLED_HERE} meta mark set ct mark`,
             `iifname "${bridge}" ct state new ${family} saddr != ${ingress.subnet} ct mark set ether saddr map @ways`,
           ],
@@ -118,12 +117,12 @@ export function planMesh(
   };
 }
 
-/** A published port; `addresses` are those of this family on which it answers, or null for all. */
+/** A published port. `addresses` are the addresses of this family that it is bound to, or null for all. */
 interface MeshDoor extends Frontend {
   readonly addresses: readonly string[] | null;
 }
 
-/** The maps that lead a connection to its port's chain: `published` on every address, `bound` on some. */
+/** The verdict maps from a port to its chain: `published` for all addresses, `bound` for specific ones. */
 function portMaps(doors: readonly MeshDoor[], addressType: string): MeshPlan['sets'] {
   const [published, bound] = [new Map<string, string>(), new Map<string, string>()];
   for (const { id, addresses } of doors) {
@@ -152,7 +151,7 @@ function meshDoors(
       const id = `${protocol}-${publishedPort}`;
       if (publishMode !== 'ingress' || publishedPort === 0 || doors.has(id)) continue;
       const all = backendsOn(ingress, tasks, settings.nodeId);
-      // A task that is reached at a port of its node, or wants a header, is the proxy's.
+      // The proxy serves a port whose tasks are reached through a node port, or need the PROXY protocol.
       const isMapped = tasks.some(
         ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
       );
@@ -172,14 +171,14 @@ function meshDoors(
   return [...doors.values()].filter(({ targets }) => targets.length > 0);
 }
 
-/** The number of a bridge within its network: its hardware address ends with its IPv4 address. */
+/** Identifies a bridge within its network: the last three octets of its MAC address, and so of its IPv4 address. */
 function hostPart(mac: string): number {
   return Number.parseInt(mac.split(':').slice(3).join(''), 16);
 }
 
 const knownRoutes = new Memo<readonly Backend[], readonly RoutingEntry[]>();
 
-/** To tasks elsewhere through their node, and back to clients through the node that they called. */
+/** Routes to remote tasks through their node, and return routes to clients through the entry node. */
 function meshRoutes(
   endpoints: TaskGroups,
   ingress: FamilyNetwork,

@@ -1,9 +1,9 @@
 /**
- * PURE: what the networks of a node should look like, and the ordered steps from what is there to that.
+ * Computes a node's desired networks, and the ordered steps from the observed state to them.
  *
- * Invariants: steps touch only what swarmd made (engine networks with its label, VXLAN devices with its alias);
- * every step names the network it serves, so that one network's failure stops only that one;
- * the plan of a state that is already as wanted is empty.
+ * - Steps touch only what swarmd created: engine networks with its label, VXLAN devices with its alias.
+ * - Every step names its network, so that a failure stops only that network.
+ * - The plan for a state that is already as desired is empty.
  */
 import { isIPv4 } from 'node:net';
 import type { AssignedNetwork, EndpointRecord } from '../../model/session/messages.ts';
@@ -33,7 +33,7 @@ export function engineNetworkName(network: AssignedNetwork): string {
   return `${network.ingress ? '0sw' : 'sw'}-${name}-${network.id.slice(0, 8)}`;
 }
 
-/** What the node should have for `networks`, given where the tasks of the cluster are. */
+/** The desired state for `networks`, given the endpoints of the cluster's tasks. */
 export function desiredNetworks(
   networks: Iterable<AssignedNetwork>,
   endpoints: Iterable<EndpointRecord>,
@@ -72,10 +72,10 @@ export function desiredNetworks(
     key: `net.ipv4.conf.${name}`,
     value,
   });
-  // Packets leave a bridge by the way they came: no reason to tell anybody of a shorter one.
+  // Routed packets often leave through the bridge they arrived on, which must not trigger ICMP redirects.
   const sysctls = sorted.flatMap((network) => [
     setting(network.id, `sw${network.vni}.send_redirects`, '0'),
-    // Clients of the mesh, and answers to them, come by another way than packets to them would take.
+    // Mesh traffic is routed asymmetrically, so reverse path filtering must be loose.
     setting(network.id, `sw${network.vni}.rp_filter`, '2'),
     ...(network.subnet6 === undefined ? [] : dualStackSettings(network)),
   ]);
@@ -87,14 +87,14 @@ export function desiredNetworks(
   };
 }
 
-/** The size its option asks for, which all nodes then share, or what fits the path from this node. */
+/** The network's MTU option, which all nodes share, or else the largest MTU that fits this node's path. */
 export function networkMtu({ options, encrypted }: AssignedNetwork, { pathMtu }: OverlaySettings): number {
   const asked = Number(options?.[MTU_OPTION]);
   if (asked > 0) return asked;
   return pathMtu - VXLAN_OVERHEAD_BYTES - (encrypted === true ? WIREGUARD_OVERHEAD_BYTES : 0);
 }
 
-/** The network as the engine makes it; nothing for those that every engine has. */
+/** The engine network to create; empty for the built-in `host` and `none` networks. */
 function engineNetwork(network: AssignedNetwork, settings: OverlaySettings): EngineNetworkSpec[] {
   const { driver, gateway6 } = network;
   if (driver === 'host' || driver === 'null') return [];
@@ -116,7 +116,7 @@ function engineNetwork(network: AssignedNetwork, settings: OverlaySettings): Eng
   ];
 }
 
-/** What virtual addresses need in IPv6: the host answers for them, and bridged packets pass its rules. */
+/** The sysctls that IPv6 virtual IPs need: proxy NDP, forwarding and bridge netfilter. */
 function dualStackSettings({ id: networkId, vni }: AssignedNetwork): SysctlValue[] {
   return [
     { networkId, key: `net.ipv6.conf.sw${vni}.proxy_ndp`, value: '1' },
@@ -132,7 +132,7 @@ interface TaskEntry {
 
 const knownEntries = new WeakMap<EndpointRecord, readonly TaskEntry[]>();
 
-/** Where frames to the addresses of a task go. */
+/** The FDB entries for a task's addresses, memoised by record. */
 function taskEntries(endpoint: EndpointRecord): readonly TaskEntry[] {
   const known = knownEntries.get(endpoint);
   if (known !== undefined) return known;
@@ -144,7 +144,7 @@ function taskEntries(endpoint: EndpointRecord): readonly TaskEntry[] {
   return entries;
 }
 
-/** Hardware address and node of each task elsewhere, by network id. */
+/** The FDB entries of the tasks on other nodes, by network id. */
 function remoteTasks(
   endpoints: Iterable<EndpointRecord>,
   settings: OverlaySettings,
@@ -174,7 +174,7 @@ function forwardingEntries(
     const mac = gatewayMac(bareAddress(gateway));
     unicast.set(mac, { mac, peer });
   }
-  // A task on a node that is no peer (yet) is left to flooding: an entry to nowhere would break traffic.
+  // A task on a node that is not yet a peer is left to flooding: a wrong entry would black-hole its traffic.
   for (const task of tasks) if (addresses.has(task.peer)) unicast.set(task.mac, task);
   const flood = [...addresses].map((peer) => ({ mac: FLOOD_MAC, peer }));
   const entries = [...flood, ...unicast.values()];
@@ -183,7 +183,7 @@ function forwardingEntries(
   return entries.map(({ mac, peer }) => ({ mac, peer: tunnels.get(peer) ?? peer }));
 }
 
-/** The steps that turn `observed` into `desired`, in the order they must be done. */
+/** The steps that turn `observed` into `desired`, in execution order. */
 export function planNetworks(desired: DesiredNetworks, observed: ObservedNetworks): NetworkStep[] {
   const created = new Set<string>();
   const steps: NetworkStep[] = [];
@@ -198,7 +198,7 @@ export function planNetworks(desired: DesiredNetworks, observed: ObservedNetwork
   }
   steps.push(...strayDevices(desired, observed));
   for (const spec of desired.networks) steps.push(...planEngineNetwork(spec, desired, observed, created));
-  // What goes with a former network is made anew.
+  // Devices that are deleted with an old network must be recreated.
   const gone = new Set(steps.flatMap((step) => (step.kind === 'remove-network' ? step.devices : [])));
   const left = { ...observed, devices: observed.devices.filter(({ name }) => !gone.has(name)) };
   for (const device of desired.devices) {
@@ -217,8 +217,8 @@ export function planNetworks(desired: DesiredNetworks, observed: ObservedNetwork
 }
 
 /**
- * The steps from `before`, as it was applied, to `after` when nothing but where tasks are has changed; null when
- * more did, and the whole plan is needed.
+ * The steps from the applied state `before` to `after` if only forwarding entries differ; null if a full plan is
+ * needed.
  */
 export function planForwarding(before: DesiredNetworks, after: DesiredNetworks): NetworkStep[] | null {
   const shape = ({ devices, nodeAddresses, ...rest }: DesiredNetworks): string =>
@@ -233,7 +233,7 @@ export function planForwarding(before: DesiredNetworks, after: DesiredNetworks):
   );
 }
 
-/** Removes an engine network, and its devices once the engine let go of it. */
+/** Removes an engine network, then its devices. */
 function removal(network: EngineNetwork, observed: ObservedNetworks): NetworkStep {
   const devices = observed.devices.filter(
     (device) => device.master === network.bridge && device.alias.startsWith('swarmd:'),
@@ -243,12 +243,12 @@ function removal(network: EngineNetwork, observed: ObservedNetworks): NetworkSte
     networkId: network.networkId,
     engineId: network.engineId,
     name: network.name,
-    // The engine leaves a bridge that it did not make itself.
+    // The engine does not delete a bridge that it did not create.
     devices: [...devices.map(({ name }) => name), network.bridge].filter((name) => name !== ''),
   };
 }
 
-/** Our VXLAN devices that no wanted network and no engine network has a use for. */
+/** Deletes this node's VXLAN devices that belong to neither a desired network nor an engine network. */
 function strayDevices(desired: DesiredNetworks, observed: ObservedNetworks): NetworkStep[] {
   const kept = new Set(desired.devices.map((device) => device.name));
   const bridges = new Set(observed.networks.map((network) => network.bridge));
@@ -270,18 +270,18 @@ function planEngineNetwork(
   created: Set<string>,
 ): NetworkStep[] {
   const current = observed.networks.find((network) => sameNetwork(network, spec));
-  // Without an engine the bridge is the network, and another look finds both gone.
+  // Without an engine the bridge is the network: if it is deleted, the next pass finds no network either.
   if (current?.engineId === spec.bridge) return [];
   if (current !== undefined) return mendBridge(spec, desired, observed, created);
   const { networkId } = spec;
   const ownBridges = new Set([spec.bridge, ...observed.networks.map((network) => network.bridge)]);
   const addresses = desired.nodeAddresses.get(networkId) ?? [];
-  // The others are meant to be on a network of the host.
+  // Networks with a driver are meant to overlap a network of the host.
   const message =
     spec.driver === undefined ? subnetConflict(spec, addresses, observed.routes, ownBridges) : null;
   if (message !== null) return [{ kind: 'blocked', networkId, message }];
   created.add(networkId);
-  // What a former cluster or another shape of this network left behind stands in the way; in use, it stays.
+  // Conflicting networks, left by a former cluster or configuration, are removed first unless they are in use.
   const obstacles = observed.networks.filter(
     (network) =>
       network.name === spec.name ||
@@ -298,7 +298,7 @@ function planEngineNetwork(
   ];
 }
 
-/** Somebody deleted the bridge of a network that the engine still has, or took it down. */
+/** Restores the bridge of an existing engine network if it was deleted or set down. */
 function mendBridge(
   spec: EngineNetworkSpec,
   desired: DesiredNetworks,
@@ -334,7 +334,7 @@ export function gatewayAddresses(spec: EngineNetworkSpec): KernelOperation[] {
 }
 
 function sameNetwork(network: EngineNetwork, spec: EngineNetworkSpec): boolean {
-  // What a network that is the engine's own was made with never changes in the cluster.
+  // The configuration of a network with a driver never changes in the cluster.
   if (spec.driver !== undefined) {
     return (
       network.networkId === spec.networkId && network.nodeId === spec.nodeId && network.driver === spec.driver

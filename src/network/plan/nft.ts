@@ -1,16 +1,16 @@
 /** An nftables table as data. `kernel/nft/script.ts` renders it for `nft`. */
 
-/** A named set or map, or a policy of how long connections are remembered. */
+/** A named set, map or conntrack timeout policy. */
 export interface NftSet {
   readonly kind: 'set' | 'map' | 'ct timeout';
   /** Type, flags and the like: `type ipv4_addr`, `flags interval`. */
   readonly options: readonly string[];
-  /** Elements; those of a map with their value, those of a set with ''. A policy has none. */
+  /** Map elements with their values, or set elements with ''. Empty for a timeout policy. */
   readonly elements: ReadonlyMap<string, string>;
 }
 
 export interface NftChain {
-  /** `type nat hook prerouting priority -110`; '' for a chain that others jump to. */
+  /** The base chain declaration, such as `type nat hook prerouting priority -110`; '' for a regular chain. */
   readonly hook: string;
   readonly rules: readonly string[];
 }

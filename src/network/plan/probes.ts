@@ -1,8 +1,9 @@
 /**
- * PURE: which overlay paths a node probes, the ARP packets it uses, and when silence becomes a warning (ADR 31).
+ * Decides which overlay paths a node probes and when silence becomes a warning, and encodes the ARP probes (ADR 31).
  *
- * Invariants: a round has at most {@link PATHS_PER_ROUND} + {@link SILENT_PATHS_MAX} paths, whatever the size of the
- * cluster; a peer that is down or has left is neither probed nor remembered; one reply clears a path.
+ * - A round has at most {@link PATHS_PER_ROUND} + {@link SILENT_PATHS_MAX} paths, whatever the size of the cluster.
+ * - A peer that is down or has left is neither probed nor remembered.
+ * - One reply clears a path.
  */
 import { Buffer } from 'node:buffer';
 import { isIPv4 } from 'node:net';

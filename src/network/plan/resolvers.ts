@@ -1,4 +1,4 @@
-/** PURE: how the tasks and attached containers of a node resolve names, and what the DNS server must know for that. */
+/** Plans how a node's tasks and attached containers resolve names, and the DNS server's settings for them. */
 import type { DnsClient, DnsGateway } from '../../dns/settings.ts';
 import { MTU_OPTION } from '../../model/defaults.ts';
 import { parseIpAddress, parseIpPrefix, prefixContains } from '../../model/network/ip-address.ts';
@@ -23,7 +23,7 @@ const ENGINE_FALLBACKS_MAX = 2;
 
 /** Where the DNS server listens. */
 export interface GatewaySettings {
-  /** On a bridge port of its own. */
+  /** On its own bridge port. */
   readonly onBridge: boolean;
   /** In the host's network namespace, for nodes whose rules do not redirect queries. */
   readonly onHost: boolean;

@@ -1,11 +1,10 @@
 /**
- * PURE: virtual addresses and published ports as kernel rules, from the routing state of one node.
+ * Plans the kernel rules for virtual IPs and published ports, which DNAT each connection to a task.
  *
- * A connection to a virtual address, or to a published port of the node, is sent on to a task by destination NAT.
- *
- * Invariants: a task is a target exactly while it has an endpoint record; a virtual address leads nowhere but from
- * containers of its own network and from the host itself; the caller's address is kept wherever the answer finds the
- * same way back; a port with a target that only the user-space proxy reaches is left to the proxy.
+ * - A task is a backend exactly while it has an endpoint record.
+ * - A virtual IP is reachable only from its own network and from the host.
+ * - The client's address is preserved wherever the reply takes the same path back.
+ * - A port with a backend that only the user-space proxy can reach is left to the proxy.
  */
 import type { ServiceRecord } from '../../model/session/messages.ts';
 import type { RoutingState } from '../../worker/types.ts';
@@ -20,33 +19,33 @@ import type { RoutingEntry } from './operations.ts';
 import type { RuleSettings } from './types.ts';
 import { groupTasks, type TaskGroups } from './endpoints.ts';
 
-/** Name of our tables, one a family. */
+/** The name of swarmd's table in each family. */
 export const TABLE = 'swarmd';
 
-/** All that should be in the kernel for services. */
+/** The desired kernel state for services. */
 export interface RulePlan {
   readonly tables: readonly NftTable[];
   readonly routes: ReadonlyMap<string, RoutingEntry>;
-  /** What connections are sent to, by door. */
+  /** The backends of each frontend. */
   readonly targets: ReadonlySet<readonly Backend[]>;
 }
 
-/** Connections that were sent on and need their source translated, where bridged packets do not pass the rules. */
+/** Marks balanced connections for masquerading, which they need if bridge netfilter is unavailable. */
 const VIP_MARK = '0x5e000000';
 const PROTOCOLS = 'meta l4proto { tcp, udp, sctp }';
 /**
- * How long the kernel remembers connections to tasks that both sides closed, instead of its 30 and 120 seconds.
+ * Conntrack timeouts for closed connections to tasks, instead of the kernel's 30 and 120 seconds.
  *
- * When a container ends, Docker lists the connections of its address and then drops one after the other. One that a
- * client opened in between, from a port whose last connection was listed, is dropped in its place, and its answer never
- * arrives. A task ends a second after the last connection was sent to it: nothing closed must be remembered then.
- * With the kernel's own times 2,000 new connections a second also fill its table.
+ * When a container exits, Docker lists the conntrack entries of its address and then deletes them one by one. If a
+ * client meanwhile reuses the source port of a listed entry, its new connection is deleted instead and never gets a
+ * reply. A task stops one second after its last new connection, so no closed entry may remain by then. With the default
+ * timeouts, 2,000 new connections per second also fill the conntrack table.
  */
 const CLOSED = ['protocol tcp', 'policy = { last_ack : 5, time_wait : 1 }'];
 
 /**
- * The rules for `routing` on the node of `settings`. `endpoints` are those of `routing`; given as grouped after the last
- * plan, services whose tasks did not change cost little.
+ * Plans the rules of one node. `endpoints` are those of `routing`; if they were grouped from the previous groups,
+ * unchanged services are served from memos.
  */
 export function planRules(
   routing: RoutingState,
@@ -98,7 +97,7 @@ function withParts(table: NftTable, ...parts: TablePart[]): NftTable {
   };
 }
 
-/** Addresses that connections are sent to by `before` and not by `after`, with their nodes. */
+/** The backends that are in `before` but not in `after`, as node ids by address. */
 export function lostTargets(before: RulePlan, after: RulePlan): ReadonlyMap<string, string> {
   const lost = new Map<string, string>();
   for (const targets of before.targets) {
@@ -115,7 +114,7 @@ interface VirtualDoor extends Frontend {
   readonly address: string;
 }
 
-/** One door a service and network in VIP mode, also where no task answers now. */
+/** One frontend per network of each service in VIP mode, even if it has no backends. */
 function virtualDoors(
   routing: RoutingState,
   endpoints: TaskGroups,
@@ -249,7 +248,7 @@ function serviceTable(
   };
 }
 
-/** A virtual IP without a task refuses at once instead of leaving the caller to wait. */
+/** A virtual IP without backends rejects connections instead of letting them time out. */
 function refusals(family: 'ip' | 'ip6'): string[] {
   return [
     `${family} daddr @virtual ct state new meta l4proto tcp reject with tcp reset`,
@@ -257,7 +256,7 @@ function refusals(family: 'ip' | 'ip6'): string[] {
   ];
 }
 
-/** What tasks send to the outside leaves with the node's address, unless a rule of the engine has the bridge `translated`. */
+/** Masquerades outbound traffic, except on the bridges in `translated`, for which the engine does. */
 function leaving(
   family: 'ip' | 'ip6',
   networks: readonly FamilyNetwork[],
@@ -268,7 +267,7 @@ function leaving(
     .map((network) => `${family} saddr ${network.subnet} oifname != "${bridgeName(network)}" masquerade`);
 }
 
-/** Each host answers for virtual addresses itself: questions about them do not cross to the others. */
+/** Each node answers ARP and NDP for virtual IPs itself, so those requests must not cross the VXLAN. */
 function bridgeTable(silent: Iterable<string>, silent6: Iterable<string>): NftTable {
   const chain = (hook: string, device: string): NftChain => ({
     hook: `type filter hook ${hook} priority 0`,

@@ -1,8 +1,4 @@
-/**
- * PURE: whether a network's subnet would cut the node off from something it talks to.
- *
- * Invariant: a subnet is refused only for what it would certainly hide: a node, a next hop, or a network of the host.
- */
+/** Detects a subnet that would shadow something the node must reach: a node, a next hop, or a network of the host. */
 import {
   type IpPrefix,
   parseIpAddress,
@@ -12,7 +8,7 @@ import {
 import type { EngineNetworkSpec } from '../engine-networks.ts';
 import type { ObservedRoute } from './types.ts';
 
-/** Why `spec` must not be made on this host, or null. `ownBridges`: devices whose routes are swarmd's own. */
+/** Why `spec` must not be created on this host, or null. Routes on `ownBridges` are swarmd's and are ignored. */
 export function subnetConflict(
   spec: EngineNetworkSpec,
   nodeAddresses: readonly string[],

@@ -1,47 +1,46 @@
-/**
- * The vocabulary of the network plan: what is wanted, what is there, and the steps between the two.
- *
- * Invariant: plain data; addresses are IPv4 text, sizes are bytes.
- */
+/** The plain data of the network plan: desired state, observed state and steps. Sizes are in bytes. */
 import type { EngineNetwork, EngineNetworkSpec } from '../engine-networks.ts';
 import type { KernelOperation } from './operations.ts';
 
 /** Facts of the node that the plan depends on. */
 export interface OverlaySettings {
   readonly nodeId: string;
-  /** Address of this node that the peers send VXLAN packets to. */
+  /** The address of this node to which peers send VXLAN packets. */
   readonly address: string;
-  /** Largest packet the path between the nodes carries, bytes. */
+  /** MTU of the path between the nodes. */
   readonly pathMtu: number;
   /** UDP port of the VXLAN. */
   readonly vxlanPort: number;
   /** Whether the node has WireGuard, for encrypted networks. */
   readonly encrypts: boolean;
-  /** False on the host-ports rung: bridge networks of the engine only, nothing in the kernel. */
+  /** False in host-ports mode, which uses only the engine's bridge networks. */
   readonly overlay: boolean;
   /** Whether swarmd's own rules protect the ingress network, so that the engine's need not. Default false. */
   readonly filtersIngress?: boolean;
 }
 
-/** What the node's kernel can do. */
+/** Optional kernel features that service rules use. */
 export interface KernelFeatures {
-  /** Bridged packets pass the rules, so that answers between tasks of one network find back. */
+  /** Bridged packets traverse netfilter, so replies between tasks of one network have their DNAT reversed. */
   readonly bridgeNetfilter: boolean;
-  /** Routing by mark, so that answers to clients outside go back through the node that they called. */
+  /** Routing by mark works, so replies to external clients can return through the entry node. */
   readonly policyRouting: boolean;
-  /** Connections can be given times of their own, after which the kernel forgets closed ones. */
+  /** Conntrack timeout policies work, so closed connections can expire early. */
   readonly connectionTimes: boolean;
 }
 
 /** Facts of the node that the plan depends on. */
 export interface RuleSettings {
   readonly nodeId: string;
-  /** Address of the node as others know it. */
+  /** The node's advertised address. */
   readonly address: string;
   readonly features: KernelFeatures;
-  /** Whether packets of the loopback address get onto the ingress network and back: published ports then answer there. */
+  /**
+   * Whether `route_localnet` is enabled on the ingress bridge, so that the rules can serve published ports on
+   * 127.0.0.1.
+   */
   readonly loopback?: boolean;
-  /** Published ports, as `tcp/80` or `tcp/80@127.0.0.1`, that another program of the node has: they stay its own. */
+  /** Published ports, such as `tcp/80` or `tcp/80@127.0.0.1`, that another program has bound. The rules skip them. */
   readonly foreignPorts?: ReadonlySet<string>;
   /** Bridges whose outbound traffic the engine translates, by family. Default: none. */
   readonly translated?: Readonly<Record<'ip' | 'ip6', readonly string[]>>;
@@ -51,13 +50,13 @@ export interface RuleSettings {
 
 /** Outer IPv4, UDP and VXLAN headers and the inner Ethernet header, bytes. */
 export const VXLAN_OVERHEAD_BYTES = 50;
-/** What the way through WireGuard takes of each packet, the VXLAN's outer IPv6 header included, bytes. */
+/** Extra bytes per packet on an encrypted network, including the VXLAN's outer IPv6 header. */
 export const WIREGUARD_OVERHEAD_BYTES = 100;
 
-/** The forwarding entry for frames whose place is not known: copied to each such peer. */
+/** The FDB address for broadcast and unknown destinations; such frames are copied to every peer that has this entry. */
 export const FLOOD_MAC = '00:00:00:00:00:00';
 
-/** Where frames for a hardware address go: to this peer. */
+/** Maps a MAC address to the peer that its frames are sent to. */
 export interface ForwardingEntry {
   readonly mac: string;
   readonly peer: string;
@@ -69,12 +68,12 @@ export interface VxlanDevice {
   readonly name: string;
   readonly vni: number;
   readonly bridge: string;
-  /** Hardware address of the bridge, derived from the gateway so that peers know it. */
+  /** MAC address of the bridge, derived from the gateway address so that peers know it. */
   readonly bridgeMac: string;
   readonly local: string;
   readonly port: number;
   readonly mtu: number;
-  /** Sorted by address, then peer; one entry a hardware address except for the flood entries. */
+  /** One entry per MAC address, except for the flood address, which has one per peer. */
   readonly forwarding: readonly ForwardingEntry[];
 }
 
@@ -84,17 +83,17 @@ export interface SysctlValue {
   readonly value: string;
 }
 
-/** All that should exist on the node for its task networks. */
+/** The desired state of a node's task networks. */
 export interface DesiredNetworks {
   readonly nodeId: string;
   readonly networks: readonly EngineNetworkSpec[];
-  /** Encrypted networks that this node cannot build, by id with their names. */
+  /** Names of the encrypted networks that this node cannot create, by id. */
   readonly unencryptable: ReadonlyMap<string, string>;
-  /** Addresses of this node and its peers by network id: no network may cover one of its own. */
+  /** Addresses of this node and its peers, by network id. The network's subnet must not contain any of them. */
   readonly nodeAddresses: ReadonlyMap<string, readonly string[]>;
   readonly devices: readonly VxlanDevice[];
   readonly sysctls: readonly SysctlValue[];
-  /** False: the kernel is left alone. */
+  /** False in host-ports mode, where the plan has no devices or sysctls. */
   readonly overlay: boolean;
 }
 
@@ -107,22 +106,22 @@ export interface ObservedDevice {
   /** Name of the bridge it is enslaved to, '' for none. */
   readonly master: string;
   readonly up: boolean;
-  /** Whether it learns from received frames where hardware addresses are. */
+  /** Whether it learns MAC addresses from received frames. */
   readonly learning: boolean;
-  /** Interface alias: `swarmd:<node id>` on ours. */
+  /** Interface alias; `swarmd:<node id>` on swarmd's devices. */
   readonly alias: string;
-  /** Without those that it has learned. */
+  /** Static entries only. */
   readonly forwarding: readonly ForwardingEntry[];
 }
 
-/** What is there. */
+/** The observed state of a node's task networks. */
 export interface ObservedNetworks {
   readonly networks: readonly EngineNetwork[];
   readonly devices: readonly ObservedDevice[];
-  /** Hardware address by bridge name, '' for one that is down. */
+  /** MAC addresses by bridge name; '' for a bridge that is down. */
   readonly bridges: ReadonlyMap<string, string>;
   readonly routes: readonly ObservedRoute[];
-  /** Only the keys that were asked for and exist. */
+  /** The requested keys that exist. */
   readonly sysctls: ReadonlyMap<string, string>;
 }
 
@@ -135,13 +134,13 @@ export interface ObservedRoute {
   readonly gateway: string;
 }
 
-/** One step of a plan. `networkId` is '' for what serves all networks. */
+/** One step of a plan. `networkId` is '' for a step that belongs to no single network. */
 export type NetworkStep =
   | {
       readonly kind: 'create-network';
       readonly networkId: string;
       readonly spec: EngineNetworkSpec;
-      /** Whether a bridge of that name after a refusal is what the engine left of its attempt. */
+      /** Whether the bridge does not exist yet, so that one found after a failed attempt is a leftover to delete. */
       readonly isBridgeNew: boolean;
     }
   | {
@@ -159,5 +158,5 @@ export type NetworkStep =
       /** A failure is only logged, and the network's remaining steps still run. */
       readonly optional?: boolean;
     }
-  /** Something that is not ours stands in the way. */
+  /** The network cannot be created on this node. */
   | { readonly kind: 'blocked'; readonly networkId: string; readonly message: string };

@@ -1,10 +1,9 @@
 /**
- * PURE: the kernel half of the network plan: VXLAN devices and their forwarding entries.
+ * Plans VXLAN devices and their forwarding database (FDB). A device without swarmd's alias is never touched.
  *
- * Tasks and gateways have static entries. The devices also learn, for addresses that the cluster's state does not have: those of
- * attached containers, and the random ones that engines 28.0 to 29.2 give on connect. Frames to these would be flooded.
- *
- * Invariants: a device without swarmd's alias is never touched; forwarding entries go in one batch a device.
+ * Tasks and gateways have static entries. The devices also learn MAC addresses that the cluster state lacks, whose
+ * frames would otherwise be flooded: those of attached containers, and the random ones that engines 28.0 to 29.2 assign
+ * on connect.
  */
 import {
   FLOOD_MAC,
@@ -16,7 +15,7 @@ import {
 } from './types.ts';
 import type { BatchOperation, FdbEntry, KernelOperation } from './operations.ts';
 
-/** Steps for one VXLAN device. `fresh`: its bridge is being made by an earlier step of the same plan. */
+/** The steps for one VXLAN device. `fresh`: an earlier step of the same plan creates its bridge. */
 export function diffDevice(
   wanted: VxlanDevice,
   nodeId: string,
@@ -52,7 +51,7 @@ export function diffDevice(
   return steps;
 }
 
-/** The step that turns the entries `current` of a device into those wanted; none when they are the same. */
+/** One step that turns a device's `current` FDB entries into the desired ones; empty if they are equal. */
 export function forwardingSteps(wanted: VxlanDevice, current: readonly ForwardingEntry[]): NetworkStep[] {
   const operations = diffForwarding(wanted.name, wanted.forwarding, current);
   return operations.length === 0 ? [] : [{ kind: 'kernel', networkId: wanted.networkId, operations }];
@@ -68,7 +67,7 @@ function sameDevice(found: ObservedDevice, wanted: VxlanDevice, alias: string): 
   );
 }
 
-/** What of `entries` is not, as the same object, in `others`: entries of tasks that did not change are. */
+/** Set difference by object identity, which cheaply skips the memoised entries of unchanged tasks. */
 function without(entries: readonly ForwardingEntry[], others: readonly ForwardingEntry[]): ForwardingEntry[] {
   const known = new Set(others);
   return entries.filter((entry) => !known.has(entry));

@@ -225,7 +225,7 @@ test('failures are reported: a taken port, a taken DNS address, a process that c
   const { problem, status } = side.plane;
   assert.deepEqual([problem, status.foreignPorts], ['', [`tcp/${port}`]]);
   assert.match(status.failures[0]?.error ?? '', /in use on this node by another process/);
-  assert.match(side.lines.join('\n'), /WARN +published port cannot be taken on this node part=ingress/);
+  assert.match(side.lines.join('\n'), /WARN +cannot bind a published port on this node part=ingress/);
 });
 
 test('a daemon on a copy of the directory leaves the process alone; one of another node stops it', async (t) => {

@@ -37,7 +37,7 @@ function start(answers: Readonly<Record<string, string>> = {}) {
   };
   const nft = {
     apply: async (script: string) => {
-      if (state.refuse) throw new SwarmdError('RUNTIME', 'nft refused a change');
+      if (state.refuse) throw new SwarmdError('RUNTIME', 'nft rejected a change');
       told.push(script.trimEnd());
     },
     close: async () => {},
@@ -169,7 +169,7 @@ test('what cannot be loaded leaves names to lead to tasks, and is loaded whole l
   const wanted = routing({ networks: [app], services: [web], endpoints: [here] });
   state.refuse = true;
   await rules.follow(wanted, noPorts, false, signal);
-  assert.deepEqual([rules.working, rules.error], [false, 'nft refused a change']);
+  assert.deepEqual([rules.working, rules.error], [false, 'nft rejected a change']);
   next();
   state.refuse = false;
   await rules.follow(wanted, noPorts, false, signal);

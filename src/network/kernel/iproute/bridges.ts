@@ -1,8 +1,8 @@
 /**
- * Task networks on a node without a container engine: plain Linux bridges in the place of an engine's networks.
+ * Task networks on a node without a container engine: plain Linux bridges in place of engine networks.
  *
- * Owns the bridges whose alias starts with `swarmd-net`; the alias says what an engine would keep in labels.
- * Invariants: nothing else is listed or removed; a bridge that has devices of tasks is in use and stays.
+ * Only bridges whose alias starts with `swarmd-net` are listed; the alias holds what an engine would keep in labels. A
+ * bridge with task devices attached is in use and is not removed.
  */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { CommandRunner } from '../commands.ts';
@@ -14,7 +14,6 @@ import { number, parseList, record, text } from '../../plan/json.ts';
 
 const MARK = 'swarmd-net';
 
-/** Bridges made with `ip`. */
 export function kernelNetworks(commands: CommandRunner, executor: KernelExecutor): EngineNetworks {
   const apply = async (operation: KernelOperation, signal: AbortSignal): Promise<void> =>
     throwIfFailed(await executor.execute([operation], signal));
@@ -36,7 +35,7 @@ export function kernelNetworks(commands: CommandRunner, executor: KernelExecutor
       try {
         for (const operation of setup(spec)) await apply(operation, signal);
       } catch (error) {
-        // Half a bridge would be taken for a network.
+        // A half-configured bridge would be mistaken for a working network.
         await apply({ kind: 'delete-link', device: bridge }, signal);
         throw error;
       }
@@ -62,7 +61,7 @@ export function kernelNetworks(commands: CommandRunner, executor: KernelExecutor
   };
 }
 
-/** The commands that make a new bridge the network `spec`. */
+/** The operations that configure a new bridge for `spec`. */
 function setup(spec: EngineNetworkSpec): KernelOperation[] {
   const { bridge, nodeId, networkId, name, subnet, subnet6 = '-', gateway6 } = spec;
   const reach = spec.internal ? 'internal' : 'open';
@@ -77,7 +76,7 @@ function setup(spec: EngineNetworkSpec): KernelOperation[] {
   ];
 }
 
-/** Our networks from `ip -j -d addr show type bridge`. */
+/** Parses swarmd's networks from `ip -j -d addr show type bridge`. */
 export function parseBridgeNetworks(output: string): EngineNetwork[] {
   return parseList(output).flatMap((link) => {
     const [mark, nodeId = '', networkId = '', name = '', subnet = '', subnet6 = '', reach = ''] = text(

@@ -10,13 +10,13 @@ import { ROUTE_PROTOCOL } from '../../plan/routes.ts';
 const RESTART_MS = 1_000;
 
 const MONITORS = [
-  // Routes go with every task that does; the periodic check finds those that others took.
+  // Routes are not monitored: one is deleted with every task. The periodic check finds those that others deleted.
   ['ip', '-o', 'monitor', 'link', 'rule'],
-  // Other programs flush or delete tables; their contents are looked at by the periodic check.
+  // Only table deletions are monitored; the periodic check verifies the contents.
   ['nft', 'monitor', 'destroy', 'tables'],
 ] as const;
 
-/** Reads one line; null: it does not concern us. */
+/** Parses one line of monitor output; null if it is irrelevant. */
 export function parseKernelEvent(line: string): KernelEvent | null {
   const gone = /^Deleted .*(\b(sw|vx)\d+: <| proto (\w+))/.exec(line);
   if (gone !== null) {
@@ -28,7 +28,6 @@ export function parseKernelEvent(line: string): KernelEvent | null {
   return { kind: 'port', device: port[1], bridge: port[3] };
 }
 
-/** Runs until `close`. */
 export class IprouteMonitor implements KernelMonitor {
   readonly #clock: Clock;
   readonly #listener: (event: KernelEvent) => void;

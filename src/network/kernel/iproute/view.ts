@@ -1,7 +1,6 @@
 /**
- * Looks at the kernel's network with `ip`, `bridge` and `iptables`: a process each time.
- *
- * Invariants: output is parsed defensively; a command that is absent reads as nothing there.
+ * Reads the kernel's network state by running `ip`, `bridge`, `sysctl` and the firewall tools. Malformed output, or a
+ * missing optional tool, reads as empty.
  */
 import { SwarmdError } from '../../../base/errors.ts';
 import type { CommandRunner } from '../commands.ts';
@@ -50,7 +49,7 @@ export function iprouteView(commands: CommandRunner): KernelView {
         ['ip', '-4'],
         ['ip6', '-6'],
       ] as const) {
-        // A family or a kind of entry that the kernel lacks holds nothing.
+        // The exit code is ignored: a family or kind of entry that the kernel lacks is simply empty.
         const argv = ['ip', flag, '-j', '-force', '-batch', '-'];
         const { stdout } = await commands(argv, { signal, input: ROUTING_QUERIES[family] });
         const records = stdout.split('\n').flatMap((line) => parseList(line.startsWith('[') ? line : ''));
@@ -65,7 +64,7 @@ export function iprouteView(commands: CommandRunner): KernelView {
     reportsRuleChanges: async () => false,
     async settings(keys, signal) {
       if (keys.length === 0) return new Map();
-      // -e: keys of bridges that do not exist yet are no error.
+      // -e ignores the keys of bridges that do not exist yet.
       const result = await optional(commands(['sysctl', '-e', ...keys], { signal }));
       return parseSettings(result?.stdout ?? '');
     },
@@ -103,14 +102,14 @@ function isUp({ flags }: Record<string, unknown>): boolean {
   return Array.isArray(flags) && flags.includes('UP');
 }
 
-/** Hardware address by name from `ip -j link show type bridge`, '' for those that are down. */
+/** MAC addresses by bridge name from `ip -j link show type bridge`; '' for a bridge that is down. */
 export function parseBridges(output: string): ReadonlyMap<string, string> {
   return new Map(
     parseList(output).map((link) => [text(link['ifname']), isUp(link) ? text(link['address']) : '']),
   );
 }
 
-/** Entries that name a peer, by device, from `bridge -j fdb show`. */
+/** Static FDB entries with a peer, by device, from `bridge -j fdb show`. */
 export function parseForwardingEntries(output: string): ReadonlyMap<string, readonly ForwardingEntry[]> {
   const byDevice = new Map<string, ForwardingEntry[]>();
   for (const entry of parseList(output)) {
@@ -124,7 +123,7 @@ export function parseForwardingEntries(output: string): ReadonlyMap<string, read
   return byDevice;
 }
 
-/** Devices on bridges from `bridge -j -d link show`. */
+/** Bridge ports from `bridge -j -d link show`. */
 export function parsePorts(output: string): BridgePort[] {
   return parseList(output).flatMap((port) => {
     const [name, bridge] = [text(port['ifname']), text(port['master'])];
@@ -142,7 +141,7 @@ export function parseRoutes(output: string): ObservedRoute[] {
   });
 }
 
-/** `key = value` lines. */
+/** Parses the `key = value` lines of `sysctl`. */
 export function parseSettings(output: string): ReadonlyMap<string, string> {
   const lines = output.split('\n').filter((line) => line.includes('='));
   return new Map(

@@ -1,7 +1,6 @@
 /**
- * Hears from the kernel itself what `kernel/monitor.ts` tells, without the processes of `ip monitor` and `nft monitor`.
- *
- * Invariant: when some of what the kernel told was lost, something of ours may be, too.
+ * Monitors the kernel through netlink multicast groups. Dropped notifications are reported as drift, since one of them
+ * may have been a deletion.
  *
  * @see linux/include/uapi/linux/rtnetlink.h, netfilter/nfnetlink.h
  */
@@ -31,15 +30,15 @@ import { isFrontendChain } from '../../plan/frontends.ts';
 import { ROUTE_PROTOCOL } from '../../plan/routes.ts';
 import { TABLE } from '../../plan/services.ts';
 
-/** Links, neighbours, and in IPv4 and IPv6 routes and policy rules. */
+/** RTNLGRP_LINK, RTNLGRP_NEIGH, and the route and rule groups of IPv4 and IPv6. */
 const ROUTE_GROUPS = [1, 3, 7, 8, 11, 19];
 const NFTABLES_GROUPS = [7];
 const [NEWLINK, DELLINK, GETLINK, DELRULE, DELTABLE, DELFILTER] = [16, 17, 18, 33, 0x0a02, 0x0a08];
 const [NEWCHAIN, NEWFILTER] = [0x0a03, 0x0a06];
-/** The chains of iptables that swarmd's place among the rules depends on, and those of the engine. */
+/** The iptables chains that determine where swarmd's jumps belong, and the engine's chains. */
 const SHARED_CHAIN = /^(FORWARD$|POSTROUTING$|DOCKER|SWARMD-)/;
 const [NEWROUTE, DELROUTE, NEWNEIGH, DELNEIGH] = [24, 25, 28, 29];
-/** Neighbours change all the time by themselves. */
+/** Additions are frequent and irrelevant, so the kernel filters them out. */
 const IGNORED = [NEWROUTE, NEWNEIGH];
 const OWN_DEVICE = /^(sw|vx)\d+$/;
 const IFF_UP = 1;
@@ -94,7 +93,7 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
   }
 }
 
-/** The name of a device, '' when it is gone already. */
+/** The name of a device; '' if it no longer exists. */
 function nameOf(questions: NetlinkSocket, index: number): string {
   const header = Buffer.alloc(16);
   header.writeInt32LE(index, 4);
@@ -106,7 +105,7 @@ function nameOf(questions: NetlinkSocket, index: number): string {
   }
 }
 
-/** What a message means; null: it does not concern us. */
+/** Decodes a notification; null if it is irrelevant. */
 export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName): KernelEvent | null {
   switch (type) {
     case DELROUTE: {
@@ -141,7 +140,7 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
     case NEWLINK: {
       const link = readAttributes(body, 16);
       const [device, master] = [readText(link.get(IFLA_IFNAME)), link.get(IFLA_MASTER)?.readUInt32LE(0) ?? 0];
-      // Its routes go without a word. One that is new comes with everything changed.
+      // A device that goes down loses its routes without notifications. A new device reports all flags as changed.
       const [flags, changed] = [body.readUInt32LE(8), body.readUInt32LE(12)];
       const isTakenDown = changed !== EVERYTHING && (changed & IFF_UP) !== 0 && (flags & IFF_UP) === 0;
       if (isTakenDown && OWN_DEVICE.test(device)) return { kind: 'drift' };

@@ -1,5 +1,5 @@
 /**
- * What single messages of the kernel say of routes and neighbours, as `ip -j` prints it.
+ * Decodes netlink route and neighbour messages into records in the format of `ip -j`.
  *
  * @see linux/include/uapi/linux/rtnetlink.h, neighbour.h
  */
@@ -11,7 +11,7 @@ import type { ForwardingEntry } from '../../plan/types.ts';
 export const FAMILIES = { ip: 2, ip6: 10 } as const;
 export type Family = keyof typeof FAMILIES;
 export const AF_BRIDGE = 7;
-/** Of neighbours that the host answers for. */
+/** The flag of proxy neighbour entries. */
 export const NTF_PROXY = 8;
 /** NUD_NOARP or NUD_PERMANENT. */
 const NUD_STATIC = 0xc0;
@@ -20,10 +20,10 @@ const [RTA_DST, RTA_OIF, RTA_GATEWAY, RTA_TABLE] = [1, 4, 5, 15];
 const RTN_LOCAL = 2;
 const [NDA_DST, NDA_LLADDR] = [1, 2];
 
-/** Gives the name of a device by its number, '' where there is none. */
+/** Maps an interface index to its name; '' if there is no such device. */
 export type DeviceName = (index: number) => string;
 
-/** The family of a route or a neighbour; null: another one. */
+/** The address family of a route or neighbour message; null unless it is IPv4 or IPv6. */
 export function familyOf(body: Buffer): Family | null {
   return body[0] === FAMILIES.ip ? 'ip' : body[0] === FAMILIES.ip6 ? 'ip6' : null;
 }
@@ -42,7 +42,7 @@ export function routeRecord(body: Buffer, deviceName: DeviceName): Record<string
   };
 }
 
-/** One that is gone has no hardware address any more. */
+/** A deleted neighbour has no MAC address. */
 export function neighbourRecord(body: Buffer, deviceName: DeviceName): Record<string, string | null> {
   const entry = readAttributes(body, 12);
   const where = { dst: addressText(entry.get(NDA_DST)), dev: deviceName(body.readInt32LE(4)) };
@@ -50,7 +50,7 @@ export function neighbourRecord(body: Buffer, deviceName: DeviceName): Record<st
   return isProxy ? { ...where, proxy: null } : { ...where, lladdr: hardwareText(entry.get(NDA_LLADDR)) };
 }
 
-/** Where a VXLAN device sends frames; null for learned entries and for those of other devices. */
+/** Decodes a static VXLAN FDB entry; null for learned entries and for those of other devices. */
 export function forwardingEntry(body: Buffer): ForwardingEntry | null {
   if ((body.readUInt16LE(8) & NUD_STATIC) === 0) return null;
   const entry = readAttributes(body, 12);

@@ -1,8 +1,9 @@
 /**
- * Looks at the kernel's network without a process: links, neighbours, routes and rules by netlink, settings in `/proc`.
+ * Reads the kernel's network state without starting a process: links, neighbours, routes and rules over netlink, and
+ * sysctls from `/proc`.
  *
- * Invariants: what the kernel does not tell this way is asked of the tools; iptables is asked only when nftables, which
- * holds its rules, changed since it was asked last.
+ * A request that netlink rejects falls back to the tools. Firewall listings are cached until the nftables generation
+ * changes.
  *
  * @see linux/include/uapi/linux/if_link.h, rtnetlink.h, neighbour.h, fib_rules.h, netfilter/nf_tables.h
  */
@@ -37,7 +38,7 @@ const [RTM_GETLINK, RTM_GETROUTE, RTM_GETNEIGH, RTM_GETRULE] = [18, 26, 30, 34];
 const NFT_MSG_GETGEN = 0x0a10;
 const NFTA_GEN_ID = 1;
 
-/** Links without their counters. */
+/** Requests links without their statistics. */
 const IFLA_EXT_MASK = 29;
 const RTEXT_FILTER_SKIP_STATS = 8;
 const IFF_UP = 1;
@@ -50,16 +51,16 @@ const [FRA_IIFNAME, FRA_PRIORITY, FRA_FWMARK, FRA_TABLE, FRA_FWMASK, FRA_PROTOCO
 
 type Attributes = ReadonlyMap<number, Buffer>;
 
-/** The view of this machine: netlink where it can be spoken, else the tools alone. */
+/** The view for this host: netlink where possible, otherwise the tools. */
 export function kernelView(commands: CommandRunner): KernelView {
   const tools = iprouteView(commands);
   const library = loadLibc();
   return library === null ? tools : netlinkView(library, tools);
 }
 
-/** With `tools` for what netlink does not tell. */
+/** `tools` is the fallback, and lists firewall rules. */
 export function netlinkView(library: Libc, tools: KernelView): KernelView {
-  /** What `look` finds, null when the kernel refuses. A socket costs less than to keep one. */
+  /** Runs `reader` on a new socket, which is cheap to open. Returns null if the kernel rejects a request. */
   const ask = <T>(protocol: number, look: (socket: NetlinkSocket) => T): T | null => {
     let socket: NetlinkSocket | null = null;
     try {
@@ -119,11 +120,11 @@ interface Link {
   readonly name: string;
   readonly isUp: boolean;
   readonly attributes: Attributes;
-  /** Of its kind, and of its place on another device. */
+  /** IFLA_LINKINFO: attributes of the link's kind, and of its role as a bridge port. */
   readonly info: Attributes;
 }
 
-/** By their number. */
+/** All links, by interface index. */
 function readAllLinks(socket: NetlinkSocket): ReadonlyMap<number, Link> {
   const links = socket.dump(RTM_GETLINK, Buffer.alloc(16), (request) =>
     request.u32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS),
@@ -192,7 +193,7 @@ function readPorts(socket: NetlinkSocket) {
     }));
 }
 
-/** Routes of a family as `ip -j` prints them, with `protocol` and in `table` where these are not 0. */
+/** The routes of a family in the format of `ip -j`, filtered by `table` and `protocol` unless these are 0. */
 function listRoutes(
   socket: NetlinkSocket,
   links: ReadonlyMap<number, Link>,
@@ -205,7 +206,7 @@ function listRoutes(
   return (
     socket
       .dump(RTM_GETROUTE, question)
-      // Kernels before 4.20 do not choose.
+      // Kernels before 4.20 do not filter dumps.
       .filter(({ body }) => protocol === 0 || body[5] === protocol)
       .map(({ body }) => routeRecord(body, (index) => links.get(index)?.name ?? ''))
       .filter((route) => chosen === '' || route['table'] === chosen)
@@ -254,7 +255,7 @@ function listRules(socket: NetlinkSocket, family: Family): Record<string, unknow
   });
 }
 
-/** Those that are known for good, or those that the host answers for. */
+/** Permanent neighbours, or with NTF_PROXY the proxy entries. */
 function listNeighbours(
   socket: NetlinkSocket,
   links: ReadonlyMap<number, Link>,

@@ -1,9 +1,8 @@
 /**
- * A tool that reads commands line by line, kept running: a change costs a millisecond where a process each time costs
- * twenty.
+ * Keeps a line-oriented tool running, so that a change takes 1 ms instead of the 20 ms of a new process.
  *
- * Owns the process: it is started with the first line and started anew when it has died. Invariants: texts are taken one
- * after the other; what is awaited always ends.
+ * The process starts with the first request and is restarted if it exits. Requests run one at a time, each with a
+ * timeout.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
@@ -13,13 +12,13 @@ const ANSWER_TIMEOUT_MS = 20_000;
 
 interface Running {
   readonly child: ChildProcessWithoutNullStreams;
-  /** What it wrote to its errors since the last text. */
+  /** Standard error output since the current request began. */
   heard: string;
-  /** Takes what is heard, or null when the process has ended. */
+  /** Called with the output so far, or with null when the process exits. */
   listener: ((heard: string | null) => void) | null;
 }
 
-/** One tool, such as `nft -i`. */
+/** A session with one tool, such as `nft -i`. */
 export class LineSession {
   readonly #argv: readonly [string, ...string[]];
   #running: Running | null = null;
@@ -31,8 +30,8 @@ export class LineSession {
   }
 
   /**
-   * Has the tool carry out `text`, and resolves with what it complained of, '' for nothing. Rejects with NOT_FOUND without
-   * the tool, TIMEOUT when it hangs, UNAVAILABLE when it ends, CANCELLED.
+   * Sends `text` and resolves with the tool's error output, '' if none. Rejects with NOT_FOUND if the tool is not
+   * installed, TIMEOUT if it hangs, UNAVAILABLE if it exits, or CANCELLED.
    */
   tell(text: string, signal: AbortSignal): Promise<string> {
     const told = this.#turn.then(() => this.#tell(text, signal));
@@ -54,18 +53,18 @@ export class LineSession {
   async #tell(text: string, signal: AbortSignal): Promise<string> {
     signal.throwIfAborted();
     const session = this.#running ?? this.#start();
-    // No tool knows this word: its complaint says that everything before it is done.
+    // A sentinel that is never valid input: the error for it shows that all earlier lines are done.
     const end = `@${++this.#texts}@`;
     session.heard = '';
     const { promise, resolve } = Promise.withResolvers<string | null>();
     session.listener = (heard) => {
-      // The whole complaint has come when a line follows the word's own.
+      // The error is complete once the line with the sentinel has ended.
       const at = heard?.indexOf(end) ?? 0;
       if (heard === null || (at >= 0 && heard.includes('\n', at))) resolve(heard);
     };
     const limit = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_TIMEOUT_MS)]);
     const giveUp = (): void => {
-      // What it still does is not known: the next text gets a new process.
+      // The process is in an unknown state, so the next request gets a new one.
       session.child.kill('SIGKILL');
       resolve(null);
     };
@@ -76,7 +75,7 @@ export class LineSession {
     session.listener = null;
     if (heard === null) throw this.#ended(session.heard, signal, limit);
     const lines = heard.slice(0, heard.indexOf(end)).split('\n');
-    // The last line is the beginning of the complaint about the word.
+    // The last line starts the error about the sentinel.
     return lines.slice(0, -1).join('\n').trim();
   }
 
@@ -98,7 +97,7 @@ export class LineSession {
       ended();
     });
     child.once('close', ended);
-    // It may end while it is written to.
+    // The process may exit during a write.
     child.stdin.on('error', () => {});
     this.#running = now;
     return now;
@@ -111,8 +110,8 @@ export class LineSession {
     }
     if (signal.aborted) return new SwarmdError('CANCELLED', `"${command}" was cancelled`);
     if (limit.aborted) {
-      return new SwarmdError('TIMEOUT', `"${command}" did not answer within ${ANSWER_TIMEOUT_MS} ms`);
+      return new SwarmdError('TIMEOUT', `"${command}" did not respond within ${ANSWER_TIMEOUT_MS} ms`);
     }
-    return new SwarmdError('UNAVAILABLE', `"${command}" ended: ${heard.slice(0, 2_000)}`);
+    return new SwarmdError('UNAVAILABLE', `"${command}" exited: ${heard.slice(0, 2_000)}`);
   }
 }

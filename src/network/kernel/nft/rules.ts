@@ -1,9 +1,9 @@
 /**
- * Keeps the kernel's rules for services as planned: nftables tables, routes and policy rules.
+ * Loads a rule plan into the kernel: the nftables tables named `swarmd`, and the routing entries that go with them.
  *
- * Owns the tables named `swarmd` and the routing entries with swarmd's protocol number. Invariants: a change is applied
- * as the difference to the last one, each table in one transaction; routes are there before rules send packets over
- * them; after a failure, and where the kernel differs from what was applied, everything is loaded anew.
+ * - A plan is applied as the difference from the previous one, with one transaction per table.
+ * - Routes are added before the rules that use them, and deleted after.
+ * - After a failure, or if a table has drifted, all tables are reloaded.
  */
 import { createHash } from 'node:crypto';
 import type { CommandRunner } from '../commands.ts';
@@ -35,13 +35,13 @@ export class KernelRules {
   readonly #executor: KernelExecutor;
   readonly #commands: CommandRunner;
   readonly #view: KernelView;
-  /** What is in the kernel as far as is known; null: look there. */
+  /** The plan that is in the kernel; null if unknown. */
   #applied: RulePlan | null = null;
-  /** Digest of each table as the kernel shows it, noted when it was checked. */
+  /** Digest of each table's listing, recorded when it was verified. */
   readonly #digests = new Map<string, string>();
-  /** Whether nothing was changed since the last check. */
+  /** Whether no table was changed since the last check. */
   #isQuiet = false;
-  /** The generation of nftables in which the tables are known to be as applied; null: look at them. */
+  /** The nftables generation at which the tables are known to be as applied; null if they must be listed. */
   #generation: number | null = null;
 
   constructor({ nft, executor, commands, view }: KernelRulesDependencies) {
@@ -51,12 +51,12 @@ export class KernelRules {
     this.#view = view;
   }
 
-  /** Routing entries as they were applied; none while that is not known. */
+  /** The applied routing entries; empty while they are unknown. */
   get routes(): readonly RoutingEntry[] {
     return [...(this.#applied?.routes.values() ?? [])];
   }
 
-  /** Brings the kernel to `plan`. Resolves with the addresses that connections are no longer sent to, and their nodes. */
+  /** Applies `plan`. Resolves with the node ids of the removed backends, by address. */
   async apply(plan: RulePlan, signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
     const before = this.#applied;
     this.#applied = null;
@@ -77,12 +77,12 @@ export class KernelRules {
         await this.#nft.apply(script, signal);
         transactions += 1;
       } catch (error) {
-        // A family that the kernel does not know has no table to remove.
+        // A family that the kernel does not support has no table to remove.
         if (wanted !== undefined || signal.aborted) throw error;
       }
     }
     if (generation !== null && (before === null || generation === this.#generation)) {
-      // Unless somebody else wrote meanwhile.
+      // The generation is only recorded if no other program wrote in the meantime.
       const own = generation + transactions;
       this.#generation = this.#view.generation() === own ? own : null;
     }
@@ -92,8 +92,8 @@ export class KernelRules {
   }
 
   /**
-   * Looks at the kernel: the next `apply` mends routes one by one, and loads everything anew where tables are not as they were
-   * applied. Whether nothing was missing but what `next` does without: routes go with the devices of their networks.
+   * Checks the kernel for drift, so that the next `apply` restores missing routes and reloads changed tables. Returns
+   * whether there was none. A missing route that `next` no longer has is not drift: it was deleted with its device.
    */
   async verify(next: RulePlan, signal: AbortSignal): Promise<boolean> {
     const plan = this.#applied;
@@ -104,13 +104,13 @@ export class KernelRules {
     return isLoaded && [...plan.routes.keys()].every((key) => routes.has(key) || !next.routes.has(key));
   }
 
-  /** Removes everything of ours. */
+  /** Removes swarmd's tables and routing entries. */
   async removeAll(signal: AbortSignal): Promise<void> {
     this.#applied = null;
     await this.apply(NO_PLAN, signal);
   }
 
-  /** The table is not what it was. */
+  /** Discards the digest of a table that is about to change. */
   #forget(family: Family): void {
     this.#digests.delete(family);
     this.#isQuiet = false;
@@ -119,7 +119,7 @@ export class KernelRules {
   async #verifyTables(plan: RulePlan, signal: AbortSignal): Promise<boolean> {
     const generation = this.#view.generation();
     const isUntouched = generation !== null && generation === this.#generation;
-    // To look costs much with many services: once after the last change, when it has been quiet from one check to the next.
+    // Listing is expensive with many services, so it happens once, after a whole check interval without changes.
     if (isUntouched && (!this.#isQuiet || this.#digests.size === plan.tables.length)) {
       this.#isQuiet = true;
       return true;
@@ -139,7 +139,7 @@ export class KernelRules {
   }
 }
 
-/** `current` is null where there is none, or one that is not known. */
+/** The script that turns `current` into `desired`. `current` is null if the table is absent (`isAbsent`) or unknown. */
 function tableScript(
   family: Family,
   current: NftTable | null,
@@ -151,8 +151,8 @@ function tableScript(
 }
 
 /**
- * A digest of what `nft -j list table` shows, or null when it has not the rules and elements of `table` by number.
- * Sets that the kernel fills by itself are left out.
+ * A digest of the output of `nft -j list table`, or null if its numbers of rules and elements differ from `table`.
+ * Dynamic sets are ignored.
  */
 export function listedTable(output: string, table: NftTable): string | null {
   let listing: unknown;

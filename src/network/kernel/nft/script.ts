@@ -6,7 +6,7 @@
  */
 import type { NftChain, NftSet, NftTable } from '../../plan/nft.ts';
 
-/** Loads the table in place of whatever has its name. */
+/** A script that replaces any table of the same name. */
 export function loadTable(table: NftTable): string {
   const empty: NftTable = { ...table, sets: new Map(), chains: new Map() };
   const difference = diffTable(empty, table) ?? '';
@@ -14,12 +14,12 @@ export function loadTable(table: NftTable): string {
   return `add table ${name}\ndelete table ${name}\nadd table ${name}\n${difference}`;
 }
 
-/** Removes the table where it exists. */
+/** A script that removes the table if it exists. */
 export function dropTable({ family, name }: Pick<NftTable, 'family' | 'name'>): string {
   return `add table ${family} ${name}\ndelete table ${family} ${name}\n`;
 }
 
-/** The lines that turn `before` into `after`, '' for none; null when only loading it whole does. */
+/** A script that turns `before` into `after`; '' if they are equal, null if a full load is required. */
 export function diffTable(before: NftTable, after: NftTable): string | null {
   const name = `${after.family} ${after.name}`;
   const lines: string[] = [];
@@ -40,7 +40,7 @@ export function diffTable(before: NftTable, after: NftTable): string | null {
     for (const rule of rules) lines.push(`add rule ${name} ${id} ${rule}`);
   }
   for (const [id, set] of after.sets) lines.push(...diffElements(`${name} ${id}`, before.sets.get(id), set));
-  // What nothing refers to any more goes last.
+  // Chains and sets are deleted last, when nothing refers to them any more.
   for (const id of before.chains.keys()) {
     if (after.chains.has(id)) continue;
     lines.push(`flush chain ${name} ${id}`);

@@ -3,14 +3,13 @@ import { SwarmdError } from '../../../base/errors.ts';
 import type { CommandRunner } from '../commands.ts';
 import { LineSession } from './line-session.ts';
 
-/** Applies texts of nft's language. */
 export interface NftSession {
-  /** One transaction. Rejects with RUNTIME when nft refuses it. */
+  /** Applies the script as one transaction. Rejects with RUNTIME if nft rejects it. */
   apply(script: string, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Longer texts go to a process of their own: the interactive one reads a line slowly. */
+/** Longer scripts get their own `nft -f` process, because `nft -i` reads long lines slowly. */
 const LINE_BYTES_MAX = 4_096;
 
 /** Opens a session; the caller must close it. */
@@ -25,7 +24,7 @@ export function nftSession(commands: CommandRunner): NftSession {
         return;
       }
       const heard = await nft.tell(script.trimEnd().replaceAll('\n', '; '), signal);
-      // The last complaint is about the word that ends the text.
+      // The last error is about the session's sentinel.
       const said = heard.slice(0, Math.max(0, heard.lastIndexOf('Error: ')));
       if (said.includes('Error: ')) throw refused(said.trim());
     },
@@ -36,5 +35,5 @@ export function nftSession(commands: CommandRunner): NftSession {
 }
 
 function refused(said: string): SwarmdError {
-  return new SwarmdError('RUNTIME', `nft refused a change: ${said.slice(0, 2_000)}`);
+  return new SwarmdError('RUNTIME', `nft rejected a change: ${said.slice(0, 2_000)}`);
 }
