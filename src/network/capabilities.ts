@@ -66,8 +66,8 @@ export async function detectCapabilities(
   for (let attempt = 1; attempt < PROBE_ATTEMPTS_MAX; attempt++) {
     timeouts = 0;
     try {
-      const rung = await probeRung(facts, counting, signal);
-      if (timeouts === 0) return rung;
+      const capabilities = await probeRung(facts, counting, signal);
+      if (timeouts === 0) return capabilities;
     } catch (error) {
       if (timeouts === 0) throw error;
     }

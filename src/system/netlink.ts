@@ -23,9 +23,8 @@ export const NLM_F_CREATE = 0x400;
 export const NLM_F_APPEND = 0x800;
 
 const AF_NETLINK = 16;
-/** A larger send needs more than the default socket buffer. */
-const SEND_BYTES = 100_000;
-const SO_SNDBUFFORCE = 32;
+/** The BPF verdict that accepts a whole message: the number of bytes to keep. */
+const ACCEPT_BYTES = 100_000;
 const SO_RCVBUFFORCE = 33;
 const SO_ATTACH_FILTER = 26;
 /** Classic BPF opcodes. */
@@ -204,7 +203,12 @@ export class NetlinkSocket {
 
   /** Sends independent messages, without acknowledgements. Returns the errno of each one that failed. */
   carryOut(bytes: Buffer): number[] {
-    return this.#refusals(bytes).map(({ errno }) => errno);
+    this.#send(bytes);
+    const errnos: number[] = [];
+    for (let answers = this.#receive(); answers !== null; answers = this.#receive()) {
+      for (const { refusal } of answers) if (refusal !== null) errnos.push(refusal.errno);
+    }
+    return errnos;
   }
 
   /**
@@ -249,12 +253,12 @@ export class NetlinkSocket {
   /** Attaches a BPF filter that drops messages of these types. */
   #ignore(types: readonly number[]): void {
     if (types.length === 0) return;
-    const refusal = types.length + 2;
+    const dropAt = types.length + 2;
     const program = [
       [LOAD_HALF, 0, TYPE_AT],
       // BPF loads are big-endian, and jump offsets count from the next instruction.
-      ...types.map((type, at) => [JUMP_IF_EQUAL, refusal - (at + 2), ((type & 0xff) << 8) | (type >> 8)]),
-      [RETURN, 0, SEND_BYTES],
+      ...types.map((type, at) => [JUMP_IF_EQUAL, dropAt - (at + 2), ((type & 0xff) << 8) | (type >> 8)]),
+      [RETURN, 0, ACCEPT_BYTES],
       [RETURN, 0, 0],
     ] as const;
     const lines = Buffer.alloc(8 * program.length);
@@ -274,11 +278,6 @@ export class NetlinkSocket {
 
   #send(bytes: Buffer): void {
     const { functions } = this.#library;
-    if (bytes.length > SEND_BYTES) {
-      const room = Buffer.alloc(4);
-      room.writeUInt32LE(2 * bytes.length);
-      functions.setsockopt(this.#fd, SOL_SOCKET, SO_SNDBUFFORCE, room, room.length);
-    }
     const sent = functions.send(this.#fd, bytes, BigInt(bytes.length), 0);
     if (sent < 0n) throw this.#failure('cannot send a netlink message');
   }
@@ -292,15 +291,6 @@ export class NetlinkSocket {
       if (errno === EAGAIN) return null;
       if (errno !== EINTR) throw this.#failure('cannot receive a netlink message');
     }
-  }
-
-  #refusals(bytes: Buffer): Refusal[] {
-    this.#send(bytes);
-    const refusals: Refusal[] = [];
-    for (let answers = this.#receive(); answers !== null; answers = this.#receive()) {
-      for (const { refusal } of answers) if (refusal !== null) refusals.push(refusal);
-    }
-    return refusals;
   }
 
   /** Reads the replies to the last request. */

@@ -394,7 +394,7 @@ test('a published port in use: by a service it is refused, by a program the node
   await manager.waitForRunning('late', 2);
   await waitFor('the other host to serve it', () => page(one.host, 5600, '/whoami'));
   await waitFor('the warning', () =>
-    /5600 of service late is in use on this node|published port cannot be taken.*5600/.test(two.daemon.log()),
+    /5600 of service late is in use on this node|cannot bind a published port.*5600/.test(two.daemon.log()),
   );
   await listener.stop();
   await waitFor('this host to serve it, too', () => page(two.host, 5600, '/whoami'));

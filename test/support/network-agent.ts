@@ -88,7 +88,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
   const executor = kernelExecutor(commands);
   const signal = new AbortController().signal;
   const facts = { isRoot: process.getuid?.() === 0, hasEngine, address, vxlanPort: 4790 };
-  const rung = await detectCapabilities(facts, commands, signal);
+  const capabilities = await detectCapabilities(facts, commands, signal);
   const wireguard = await Wireguard.detect(commands, signal);
   const engine = hasEngine
     ? dockerEngineNetworks({ socketPath: engineSocket as string })
@@ -97,12 +97,12 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
     {
       nodeId,
       address,
-      rung,
+      rung: capabilities,
       // Without an engine by `/check` alone.
       checkMs: hasEngine ? 500 : 3_600_000,
       preparedKeepMs: 1_000,
       ownBridges: !hasEngine,
-      redirectsDns: rulesOnly || redirectsDns(rung),
+      redirectsDns: rulesOnly || redirectsDns(capabilities),
     },
     {
       engine,
@@ -122,14 +122,14 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
     { clock, random: systemRandom(), logger },
   );
   const tasks = new Map<string, Task>();
-  const resolvers: TaskResolvers = new TaskResolvers(rung, {
+  const resolvers: TaskResolvers = new TaskResolvers(capabilities, {
     networks,
     tasks: () => [...tasks.values()].map((task) => ({ task, status: task.status })),
     publish: () => publish(),
   });
   const publish = (): Promise<void> =>
     rulesOnly ? Promise.resolve() : dns.update(state, resolvers.facts(state));
-  const ingress = new IngressProxy({ nodeId, overlay: rung.rung === 'overlay' }, { clock, logger });
+  const ingress = new IngressProxy({ nodeId, overlay: capabilities.rung === 'overlay' }, { clock, logger });
   await dns.start();
   let state = routing({});
   let followedMs = Promise.resolve(0);
@@ -162,7 +162,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       }
       case '/status':
         return {
-          rung,
+          capabilities,
           wireguardKey: wireguard?.publicKey,
           virtualIps: networks.virtualIps,
           networks: networks.status(),

@@ -29,7 +29,7 @@ const VIRTUAL_IP6 = 'fd16:1::fa';
 const BIG_BYTES = 8 * 1024 * 1024;
 
 interface AgentStatus {
-  readonly rung: { readonly rung: string; readonly missing: readonly string[] };
+  readonly capabilities: { readonly mode: string; readonly missing: readonly string[] };
   readonly virtualIps: boolean;
   readonly networks: readonly {
     readonly networkId: string;
@@ -218,7 +218,7 @@ test('three hosts: overlay, names, virtual addresses, published ports', async (t
     for (const node of nodes) {
       const ready = await waitFor('networks and name servers', async () => {
         const now = await status(node);
-        assert.deepEqual([now.rung.rung, now.rung.missing, now.virtualIps], ['overlay', [], true]);
+        assert.deepEqual([now.capabilities.mode, now.capabilities.missing, now.virtualIps], ['overlay', [], true]);
         assert.deepEqual(
           now.networks.map(({ state }) => state),
           ['ready', 'ready'],

@@ -484,7 +484,7 @@ test('rung: each thing that is missing costs one step and is named', async () =>
     policyRouting: true,
     connectionTimes: true,
   });
-  assert.match(translated.missing.join(), /callers of their network .* Operation not permitted/);
+  assert.match(translated.missing.join(), /instead of the caller's: Operation not permitted/);
   kernel.fail = /^ip -batch/;
   assert.deepEqual((await rung({})).features, {
     bridgeNetfilter: true,
@@ -505,7 +505,7 @@ test('rung: each thing that is missing costs one step and is named', async () =>
   assert.deepEqual([without.rung, without.features], ['overlay', null]);
   assert.match(without.missing.join(), /no rules for services/);
   kernel.fail = /link add/;
-  assert.match((await rung({})).reason, /VXLAN device cannot be made: Operation not permitted/);
+  assert.match((await rung({})).reason, /cannot create a VXLAN device: Operation not permitted/);
   const absent: CommandRunner = () =>
     Promise.reject(new SwarmdError('NOT_FOUND', 'the command "ip" is not installed'));
   assert.equal((await detectCapabilities(facts, absent, signal)).reason, 'the command "ip" is not installed');
