@@ -73,7 +73,7 @@ export function nodeDescriber(
       runsEarlySidecars: true,
       ...(isEnginePending ? { isEnginePending } : {}),
       // While its engine is unavailable a node has no task networks, whatever its kernel supports.
-      networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : capabilities.rung,
+      networkRung: hasEngine && !kinds.includes('docker') ? 'host-ports' : capabilities.mode,
       serviceRung: serviceRung(capabilities),
       ...(capabilities.wireguard === null ? {} : { wireguardKey: capabilities.wireguard.publicKey }),
     };

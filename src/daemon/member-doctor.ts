@@ -118,12 +118,12 @@ function memberFacts({ identity, manager }: DoctorParts, worker: WorkerAssembly)
   return {
     role: identity.role,
     hasPeers: manager === null || [...manager.stateMachine.store.all('node')].length > 1,
-    networkMode: capabilities.rung,
+    networkMode: capabilities.mode,
     // Nodes on a loopback address do without these features on purpose.
     lackedAtStart: address.startsWith('127.')
       ? ''
       : [capabilities.reason, ...capabilities.missing].filter(Boolean).join('; '),
-    servesDnsOnHost: capabilities.rung === 'overlay' && !redirectsDns(capabilities),
+    servesDnsOnHost: capabilities.mode === 'overlay' && !redirectsDns(capabilities),
     usesWireguard: networks.some(({ encrypted, peers }) => encrypted === true && peers.length > 0),
     hadEngine,
     // The name of a secondary address has a label after the device.

@@ -103,7 +103,7 @@ export class WorkerAssembly {
     // Each command has its own timeout. A deadline for all of them would end the daemon on a host that is merely slow.
     const { signal } = new AbortController();
     const capabilities = await detectCapabilities(facts, commands, signal);
-    if (capabilities.rung !== 'overlay' && hasEngine) {
+    if (capabilities.mode !== 'overlay' && hasEngine) {
       dependencies.log.warn(
         'overlay networking is unavailable: task networks are local to this node, and published ports use its address',
         {
@@ -116,7 +116,7 @@ export class WorkerAssembly {
         missing: capabilities.missing,
       });
     }
-    const wireguard = capabilities.rung === 'overlay' ? await Wireguard.detect(commands, signal) : null;
+    const wireguard = capabilities.mode === 'overlay' ? await Wireguard.detect(commands, signal) : null;
     return new WorkerAssembly(options, identity, dependencies, environment, { ...capabilities, wireguard });
   }
 
@@ -170,7 +170,7 @@ export class WorkerAssembly {
           ]
         : []),
     ];
-    const overlay = capabilities.rung === 'overlay';
+    const overlay = capabilities.mode === 'overlay';
     const commands = systemCommands();
     const executor = kernelExecutor(commands);
     const engine = engineHost === null ? null : dockerEngineNetworks(engineAddress(engineHost));
@@ -178,7 +178,7 @@ export class WorkerAssembly {
       {
         nodeId,
         address: identity.dataPathAddress,
-        rung: capabilities,
+        capabilities,
         vxlanPort: DATA_PATH_PORT,
         ownBridges: engine === null,
         redirectsDns: redirectsDns(capabilities),
@@ -190,7 +190,7 @@ export class WorkerAssembly {
         executor,
         nft: nftSession(commands),
         wireguard: capabilities.wireguard,
-        watch: (listener) => kernelMonitor(clock, listener),
+        monitor: (listener) => kernelMonitor(clock, listener),
         clock,
         logger: log.child({ part: 'network' }),
         foreignPorts: () => new Set(this.#dataPlane.status.foreignPorts),
@@ -280,7 +280,7 @@ export class WorkerAssembly {
 
   async start(): Promise<void> {
     await this.#dataPlane.start();
-    if (this.#capabilities.rung === 'overlay') {
+    if (this.#capabilities.mode === 'overlay') {
       await this.vxlanProbe.clear();
       this.#monitor.start();
     }
@@ -306,7 +306,7 @@ export class WorkerAssembly {
   }
 
   #builtOverlays(): AssignedNetwork[] {
-    if (this.#capabilities.rung !== 'overlay') return [];
+    if (this.#capabilities.mode !== 'overlay') return [];
     return this.#networks
       .status()
       .flatMap(({ networkId, state }) =>
@@ -381,7 +381,7 @@ export class WorkerAssembly {
     const served = this.#dataPlane.update(routing, this.#isStarted);
     // Gateways and attached containers are part of the DNS server's facts.
     void this.#configureDns();
-    await this.#networks.followed;
+    await this.#networks.synced;
     if (!this.#hasNetworks) {
       this.#hasNetworks = true;
       await this.#configureDns();
@@ -398,7 +398,7 @@ export class WorkerAssembly {
   async #close(): Promise<void> {
     await this.#predecessors.close();
     await this.#monitor.close();
-    if (this.#capabilities.rung === 'overlay') await this.vxlanProbe.clear();
+    if (this.#capabilities.mode === 'overlay') await this.vxlanProbe.clear();
     await this.#networks.close();
     for (const runtime of this.#runtimes) await runtime.close();
   }

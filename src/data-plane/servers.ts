@@ -31,7 +31,7 @@ export class Servers {
   readonly #ingress: IngressProxy;
   #routing = NO_ROUTING;
   /** Until the daemon knows whether virtual IPs work, names resolve to tasks. */
-  #dnsFacts: DnsSettings = { ...NO_DNS_SETTINGS, hasVirtualIps: false };
+  #dnsSettings: DnsSettings = { ...NO_DNS_SETTINGS, hasVirtualIps: false };
   #isPartitioned = false;
   /** When a daemon last reported `isPartitioned`. */
   #reportedMs: number;
@@ -67,10 +67,10 @@ export class Servers {
     const isStale = this.#clock.monotonicMs() - this.#reportedMs >= STALE_AFTER_MS;
     const wasPartitioned = this.#isPartitioned;
     this.#isPartitioned = isPartitioned ?? (wasPartitioned || isStale);
-    this.#dnsFacts = dns ?? this.#dnsFacts;
+    this.#dnsSettings = dns ?? this.#dnsSettings;
     const hasChanged = routing !== undefined || dns !== undefined || wasPartitioned !== this.#isPartitioned;
     if (hasChanged)
-      await this.#dns.update(this.#routing, { ...this.#dnsFacts, isCutOff: this.#isPartitioned });
+      await this.#dns.update(this.#routing, { ...this.#dnsSettings, isCutOff: this.#isPartitioned });
     // Only now: an inherited socket receives queries at once, and they need the names.
     if (!this.#isStarted) await this.#dns.start();
     this.#isStarted = true;

@@ -57,7 +57,7 @@ export class AddressChecks {
    * Whether the task at `target` is alive. A refused connection proves that its address exists, unless the task itself
    * should be listening on that port (`isOwnPort`).
    */
-  answers(target: CheckTarget, isOwnPort: boolean): Promise<boolean> {
+  isAlive(target: CheckTarget, isOwnPort: boolean): Promise<boolean> {
     const key = `${target.address} ${target.port}`;
     const nowMs = this.#clock.monotonicMs();
     const known = this.#checks.get(key);

@@ -35,8 +35,8 @@ export interface Query {
 
 /** Decodes a query. Returns `ignore` if the message gets no response, or the error code to respond with. */
 export function readQuery(message: Buffer): Query | 'ignore' | Rcode {
-  const refusal = screen(message);
-  if (refusal !== null) return refusal;
+  const rejection = checkHeader(message);
+  if (rejection !== null) return rejection;
   try {
     const packet = Packet.parse(message);
     const question = packet.questions[0];
@@ -52,7 +52,7 @@ export function readQuery(message: Buffer): Query | 'ignore' | Rcode {
  * Validates the header before decoding: one question and at most two additional records, which bounds the decoding
  * work. Returns null if the message may be decoded.
  */
-function screen(message: Buffer): 'ignore' | Rcode | null {
+function checkHeader(message: Buffer): 'ignore' | Rcode | null {
   if (message.length < HEADER_BYTES) return 'ignore';
   const flags = message.readUInt8(2);
   // Responding to a response could cause an endless loop.
@@ -66,13 +66,13 @@ function screen(message: Buffer): 'ignore' | Rcode | null {
 /** A response with only a response code. It echoes the question if that is well-formed and uncompressed. */
 export function emptyResponse(message: Buffer, rcode: Rcode): Buffer {
   const question = rcode === 'FORMERR' || rcode === 'NOTIMP' ? null : questionBytes(message);
-  const answer = Buffer.concat([Buffer.alloc(HEADER_BYTES), question ?? Buffer.alloc(0)]);
-  message.copy(answer, 0, 0, 2);
+  const response = Buffer.concat([Buffer.alloc(HEADER_BYTES), question ?? Buffer.alloc(0)]);
+  message.copy(response, 0, 0, 2);
   const recursionDesired = message.readUInt8(2) & 0x01;
-  answer.writeUInt8(0x80 | (message.readUInt8(2) & 0x78) | recursionDesired, 2);
-  answer.writeUInt8(0x80 | Packet.RCODE[rcode], 3);
-  answer.writeUInt16BE(question === null ? 0 : 1, 4);
-  return answer;
+  response.writeUInt8(0x80 | (message.readUInt8(2) & 0x78) | recursionDesired, 2);
+  response.writeUInt8(0x80 | Packet.RCODE[rcode], 3);
+  response.writeUInt16BE(question === null ? 0 : 1, 4);
+  return response;
 }
 
 /** The raw bytes of the first question; null if its name is compressed or truncated. */
@@ -105,8 +105,8 @@ export function encodeResponse(
         ? UDP_BYTES
         : Math.min(Math.max(edns.class, UDP_BYTES), UDP_BYTES_MAX);
   const encode = (count: number, withExtra: boolean): Buffer => {
-    const answer = new Packet();
-    answer.header = new Packet.Header({
+    const response = new Packet();
+    response.header = new Packet.Header({
       id: query.header.id,
       qr: 1,
       aa: 1,
@@ -115,13 +115,13 @@ export function encodeResponse(
       ra: 1,
       rcode: Packet.RCODE[rcode],
     });
-    answer.questions = query.questions;
-    answer.answers = records.slice(0, count).map(resource);
-    answer.additionals = withExtra ? extra.map(resource) : [];
+    response.questions = query.questions;
+    response.answers = records.slice(0, count).map(resource);
+    response.additionals = withExtra ? extra.map(resource) : [];
     if (edns !== undefined) {
-      answer.additionals.push(Packet.Resource.EDNS([], { udpPayloadSize: UDP_BYTES_MAX }));
+      response.additionals.push(Packet.Resource.EDNS([], { udpPayloadSize: UDP_BYTES_MAX }));
     }
-    return (answer.toBuffer as (writer: MessageWriter) => Buffer).call(answer, new MessageWriter());
+    return (response.toBuffer as (writer: MessageWriter) => Buffer).call(response, new MessageWriter());
   };
   const whole = encode(Math.min(records.length, Math.floor(bytesMax / RECORD_BYTES_MIN)), extra.length > 0);
   if (whole.length <= bytesMax && whole.length > 0) return whole;

@@ -50,8 +50,8 @@ export class DnsForwarder {
   readonly #closing = new AbortController();
   readonly #cache = new UpstreamCache();
   /** Upstream queries in flight, by cache key. */
-  readonly #asking = new Map<string, Promise<Buffer | null>>();
-  #askers = 0;
+  readonly #inFlight = new Map<string, Promise<Buffer | null>>();
+  #waitingClients = 0;
 
   constructor(options: ForwarderOptions, deps: { readonly clock: Clock; readonly random: Random }) {
     this.#timeoutMs = options.timeoutMs ?? 1_500;
@@ -62,23 +62,23 @@ export class DnsForwarder {
   }
 
   /** The cached response, with the query's id; null on a miss. */
-  kept(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Buffer | null {
-    const answer = this.#cache.find(keyOf(query, transport, upstreams), this.#clock.monotonicMs());
-    if (answer !== null) query.copy(answer, 0, 0, 2);
-    return answer;
+  cached(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Buffer | null {
+    const response = this.#cache.find(keyOf(query, transport, upstreams), this.#clock.monotonicMs());
+    if (response !== null) query.copy(response, 0, 0, 2);
+    return response;
   }
 
   /** The first response of `upstreams`, tried in order, that is not a failure; null without one. Never rejects. */
   async forward(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Promise<Buffer | null> {
-    if (this.#askers >= WAITING_CLIENTS_MAX) return null;
-    this.#askers++;
+    if (this.#waitingClients >= WAITING_CLIENTS_MAX) return null;
+    this.#waitingClients++;
     const key = keyOf(query, transport, upstreams);
-    const found = await (this.#asking.get(key) ?? this.#begin(key, query, transport, upstreams));
-    this.#askers--;
+    const found = await (this.#inFlight.get(key) ?? this.#begin(key, query, transport, upstreams));
+    this.#waitingClients--;
     if (found === null) return null;
-    const answer = Buffer.from(found);
-    query.copy(answer, 0, 0, 2);
-    return answer;
+    const response = Buffer.from(found);
+    query.copy(response, 0, 0, 2);
+    return response;
   }
 
   #begin(
@@ -87,19 +87,19 @@ export class DnsForwarder {
     transport: Transport,
     upstreams: readonly Upstream[],
   ): Promise<Buffer | null> {
-    if (this.#asking.size >= this.#inFlightMax) return Promise.resolve(null);
-    const asked = this.#askAll(query, transport, upstreams).then((answer) => {
-      this.#asking.delete(key);
+    if (this.#inFlight.size >= this.#inFlightMax) return Promise.resolve(null);
+    const pending = this.#queryAll(query, transport, upstreams).then((response) => {
+      this.#inFlight.delete(key);
       const isCacheable = upstreams.every(({ namespace }) => namespace === undefined);
-      if (answer !== null && isCacheable) this.#cache.keep(key, answer, this.#clock.monotonicMs());
-      return answer;
+      if (response !== null && isCacheable) this.#cache.store(key, response, this.#clock.monotonicMs());
+      return response;
     });
-    this.#asking.set(key, asked);
-    return asked;
+    this.#inFlight.set(key, pending);
+    return pending;
   }
 
   /** A slow server's response still counts while the next servers are tried. */
-  #askAll(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Promise<Buffer | null> {
+  #queryAll(query: Buffer, transport: Transport, upstreams: readonly Upstream[]): Promise<Buffer | null> {
     const { signal } = this.#closing;
     if (signal.aborted) return Promise.resolve(null);
     const message = Buffer.from(query);
@@ -108,13 +108,13 @@ export class DnsForwarder {
     const untried = [...upstreams];
     const pending = new Set<() => void>();
     let nextTimer: Timer | null = null;
-    const finish = (answer: Buffer | null): void => {
+    const finish = (response: Buffer | null): void => {
       deadline.cancel();
       nextTimer?.cancel();
       signal.removeEventListener('abort', abort);
       for (const cancel of pending) cancel();
       pending.clear();
-      resolve(answer);
+      resolve(response);
     };
     const abort = (): void => finish(null);
     const tryNext = (): void => {
@@ -125,11 +125,11 @@ export class DnsForwarder {
         return;
       }
       nextTimer = this.#clock.setTimer(this.#timeoutMs, tryNext);
-      const cancel = ask(transport, message, upstream, (answer) => {
+      const cancel = sendQuery(transport, message, upstream, (response) => {
         if (!pending.delete(cancel)) return;
         cancel();
-        if (answer === null || FAILURE_RCODES.has(answer.readUInt8(3) & 15)) tryNext();
-        else finish(answer);
+        if (response === null || FAILURE_RCODES.has(response.readUInt8(3) & 15)) tryNext();
+        else finish(response);
       });
       pending.add(cancel);
     };
@@ -150,24 +150,29 @@ function keyOf(query: Buffer, transport: Transport, upstreams: readonly Upstream
   return `${transport} ${upstreams.map(({ host, namespace }) => namespace ?? host).join()} ${query.toString('latin1', 2)}`;
 }
 
-function answers(query: Buffer, answer: Buffer): boolean {
-  if (answer.length < HEADER_BYTES || (answer.readUInt8(2) & 0x80) === 0) return false;
-  return answer.readUInt16BE(0) === query.readUInt16BE(0);
+function isResponseTo(query: Buffer, response: Buffer): boolean {
+  if (response.length < HEADER_BYTES || (response.readUInt8(2) & 0x80) === 0) return false;
+  return response.readUInt16BE(0) === query.readUInt16BE(0);
 }
 
-type Finish = (answer: Buffer | null) => void;
+type Finish = (response: Buffer | null) => void;
 
 /** Sends one query and later calls `finish` with the response or null. Returns a function that cancels it. */
-function ask(transport: Transport, message: Buffer, upstream: Upstream, finish: Finish): () => void {
+function sendQuery(transport: Transport, message: Buffer, upstream: Upstream, finish: Finish): () => void {
   if (upstream.namespace === undefined)
     return transport === 'udp'
-      ? askUdp(message, upstream, finish)
-      : askTcp(message, upstream, finish, new Socket());
+      ? queryUdp(message, upstream, finish)
+      : queryTcp(message, upstream, finish, new Socket());
   let namespace: NetworkNamespace | null = null;
   try {
     namespace = new NetworkNamespace(upstream.namespace);
-    if (transport === 'udp') return namespace.run(() => askUdp(message, upstream, finish));
-    return askTcp(message, upstream, finish, new Socket({ handle: namespace.run(() => new BoundSocket()) }));
+    if (transport === 'udp') return namespace.run(() => queryUdp(message, upstream, finish));
+    return queryTcp(
+      message,
+      upstream,
+      finish,
+      new Socket({ handle: namespace.run(() => new BoundSocket()) }),
+    );
   } catch {
     queueMicrotask(() => finish(null));
     return () => {};
@@ -176,7 +181,7 @@ function ask(transport: Transport, message: Buffer, upstream: Upstream, finish: 
   }
 }
 
-function askUdp(message: Buffer, { host, port }: Upstream, finish: Finish): () => void {
+function queryUdp(message: Buffer, { host, port }: Upstream, finish: Finish): () => void {
   let ended = false;
   const family = isIPv6(host) ? 6 : 4;
   // With a synchronous lookup, the socket is created before this returns, in the caller's network namespace.
@@ -185,8 +190,8 @@ function askUdp(message: Buffer, { host, port }: Upstream, finish: Finish): () =
     lookup: (address, _, done) => done(null, address, family),
   });
   socket.on('error', () => finish(null));
-  socket.on('message', (answer) => {
-    if (answers(message, answer)) finish(answer);
+  socket.on('message', (response) => {
+    if (isResponseTo(message, response)) finish(response);
   });
   socket.connect(port, host, (error?: Error) => {
     if (error !== undefined) finish(null);
@@ -198,7 +203,7 @@ function askUdp(message: Buffer, { host, port }: Upstream, finish: Finish): () =
   };
 }
 
-function askTcp(message: Buffer, { host, port }: Upstream, finish: Finish, socket: Socket): () => void {
+function queryTcp(message: Buffer, { host, port }: Upstream, finish: Finish, socket: Socket): () => void {
   socket.setNoDelay().connect({ host, port }, () => socket.write(frame(message)));
   let received: Buffer = Buffer.alloc(0);
   socket.on('error', () => finish(null));
@@ -206,8 +211,8 @@ function askTcp(message: Buffer, { host, port }: Upstream, finish: Finish, socke
   socket.on('data', (chunk: Buffer) => {
     received = Buffer.concat([received, chunk]);
     if (received.length < 2 || received.length < 2 + received.readUInt16BE(0)) return;
-    const answer = received.subarray(2, 2 + received.readUInt16BE(0));
-    finish(answers(message, answer) ? answer : null);
+    const response = received.subarray(2, 2 + received.readUInt16BE(0));
+    finish(isResponseTo(message, response) ? response : null);
   });
   return () => socket.destroy();
 }

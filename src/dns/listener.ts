@@ -120,11 +120,11 @@ export class DnsListener {
       if (inFlight < PIPELINE_MAX) socket.resume();
       if (ended && inFlight === 0) socket.end();
     };
-    const answerOne = async (message: Buffer): Promise<void> => {
-      const answer = await this.#handler(message, origin);
+    const respond = async (message: Buffer): Promise<void> => {
+      const response = await this.#handler(message, origin);
       inFlight--;
-      if (answer === null) socket.destroy();
-      else if (socket.writable) socket.write(frame(answer));
+      if (response === null) socket.destroy();
+      else if (socket.writable) socket.write(frame(response));
       settle();
     };
     socket.setTimeout(IDLE_MS, () => socket.destroy());
@@ -146,7 +146,7 @@ export class DnsListener {
         const message = pending.subarray(2, 2 + length);
         pending = pending.subarray(2 + length);
         inFlight++;
-        void answerOne(message);
+        void respond(message);
       }
       if (inFlight >= PIPELINE_MAX) socket.pause();
     });

@@ -33,7 +33,7 @@ export class RecordIndex<Value> {
 }
 
 /** Updates `indexes` from the records of `before` to those of `after`. Records that are the same object are skipped. */
-export function followRecords<Value>(
+export function updateIndexes<Value>(
   before: ReadonlyMap<string, Value>,
   after: ReadonlyMap<string, Value>,
   indexes: readonly RecordIndex<Value>[],

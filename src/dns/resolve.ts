@@ -56,26 +56,26 @@ const EMPTY: Resolution = { kind: 'answer', records: [], extra: [] };
 const FORWARD: Resolution = { kind: 'forward' };
 
 /** The targets of `name` for `client`. For an SRV name, the port and protocol are ignored. */
-export function queriedTargets(names: Names, asker: QueryClient, name: string): readonly NameTarget[] {
+export function queriedTargets(names: Names, client: QueryClient, name: string): readonly NameTarget[] {
   const canonical = canonicalName(name);
   const service = serviceQuestion(canonical);
-  return service === null ? targetsOf(names, asker, canonical) : tasksOf(names, asker, service.base);
+  return service === null ? targetsOf(names, client, canonical) : tasksOf(names, client, service.base);
 }
 
 /** Resolves `question` for `client`, omitting the targets for which `isGone` is true. */
 export function resolveName(
   names: Names,
-  asker: QueryClient,
+  client: QueryClient,
   question: Question,
   random: Random,
   isGone: (target: NameTarget) => boolean = () => false,
 ): Resolution {
   const name = canonicalName(question.name);
   const address = reverseAddress(name);
-  if (address !== null) return resolveReverse(names, scopesOf(names, asker), address, question);
+  if (address !== null) return resolveReverse(names, scopesOf(names, client), address, question);
   const service = serviceQuestion(name);
-  const all = queriedTargets(names, asker, name);
-  if (all.length === 0) return resolveMissing(names, asker, service?.base ?? name);
+  const all = queriedTargets(names, client, name);
+  if (all.length === 0) return resolveMissing(names, client, service?.base ?? name);
   if (service === null && name.includes('.') && !SHADOWED_TYPES.has(question.type)) return FORWARD;
   const targets = all.filter((target) => !isGone(target));
   if (targets.length === 0) return EMPTY;
@@ -106,31 +106,32 @@ function addressRecord(name: string, address: string): AnswerRecord[] {
   return version === 0 ? [] : [{ type: version === 4 ? 'A' : 'AAAA', name, address }];
 }
 
-function scopesOf(names: Names, asker: QueryClient): readonly NameScope[] {
-  if (asker.kind === 'host') return [names.host];
-  const known = (asker.client ?? names.asker(asker.address))?.networkIds ?? [asker.networkId];
+function scopesOf(names: Names, client: QueryClient): readonly NameScope[] {
+  if (client.kind === 'host') return [names.host];
+  const known = (client.client ?? names.clientAt(client.address))?.networkIds ?? [client.networkId];
   return [...new Set(known)].flatMap((id) => names.scope(id) ?? []);
 }
 
-function targetsOf(names: Names, asker: QueryClient, name: string): readonly NameTarget[] {
-  const scopes = scopesOf(names, asker);
+function targetsOf(names: Names, client: QueryClient, name: string): readonly NameTarget[] {
+  const scopes = scopesOf(names, client);
   const [only] = scopes;
   if (only === undefined) return [];
   const found = scopes.length === 1 ? only.targets(name) : scopes.flatMap((scope) => scope.targets(name));
-  const stack = asker.kind === 'host' ? '' : ((asker.client ?? names.asker(asker.address))?.stack ?? '');
+  const stack =
+    client.kind === 'host' ? '' : ((client.client ?? names.clientAt(client.address))?.stack ?? '');
   if (stack === '' || found.every((target) => target.stack === stack)) return found;
   const own = found.filter((target) => target.stack === stack);
   return own.length > 0 ? own : found;
 }
 
 /** The tasks behind a name, even if the name itself resolves to a virtual IP. */
-function tasksOf(names: Names, asker: QueryClient, base: string): readonly NameTarget[] {
-  const tasks = targetsOf(names, asker, `tasks.${base}`);
-  return tasks.length > 0 ? tasks : targetsOf(names, asker, base);
+function tasksOf(names: Names, client: QueryClient, base: string): readonly NameTarget[] {
+  const tasks = targetsOf(names, client, `tasks.${base}`);
+  return tasks.length > 0 ? tasks : targetsOf(names, client, base);
 }
 
 /** The response for a name without a target in the client's scope. */
-function resolveMissing(names: Names, asker: QueryClient, name: string): Resolution {
+function resolveMissing(names: Names, client: QueryClient, name: string): Resolution {
   const state = names.serviceState(name.replace(/^tasks\./, ''));
   // A service without tasks still exists.
   if (state === 'empty') return EMPTY;
@@ -138,28 +139,28 @@ function resolveMissing(names: Names, asker: QueryClient, name: string): Resolut
   const [, ofTask] = /^(.+)\.(?:\d+|[0-9a-z]{25})$/.exec(name) ?? [];
   if (ofTask !== undefined && names.serviceState(ofTask) !== undefined) return { kind: 'unknown-name' };
   // The host's own resolver may delegate these to this server, and would send them back.
-  const isDelegated = asker.kind === 'host' && (state !== undefined || /^tasks\.[^.]+$/.test(name));
+  const isDelegated = client.kind === 'host' && (state !== undefined || /^tasks\.[^.]+$/.test(name));
   return isDelegated ? { kind: 'unknown-name' } : FORWARD;
 }
 
 function resolveService(
   targets: readonly NameTarget[],
   question: Question,
-  asked: ServiceQuestion,
+  service: ServiceQuestion,
   random: Random,
 ): Resolution {
   const records: AnswerRecord[] = [];
   const extra: AnswerRecord[] = [];
-  const places = new Set<string>();
+  const seen = new Set<string>();
   for (const { endpoint, ports, addresses } of shuffle(targets, random)) {
     const config = ports.find(
       ({ name, protocol, targetPort }) =>
-        protocol === asked.protocol &&
-        (name?.toLowerCase() === asked.port || String(targetPort) === asked.port),
+        protocol === service.protocol &&
+        (name?.toLowerCase() === service.port || String(targetPort) === service.port),
     );
     if (config === undefined || endpoint === null) continue;
     const suffix = endpoint.slot > 0 ? String(endpoint.slot) : endpoint.nodeId;
-    const target = `${asked.base}.${suffix}`;
+    const target = `${service.base}.${suffix}`;
     // A task that is reached at its node's address uses the mapped host port.
     const mapped = addresses.includes(endpoint.nodeAddress)
       ? endpoint.ports.find(
@@ -168,14 +169,14 @@ function resolveService(
       : undefined;
     const port = mapped?.hostPort ?? config.targetPort;
     // During a replacement a slot has two tasks with one name; return one record for both.
-    const place = `${target} ${port}`;
-    if (!places.has(place)) records.push({ type: 'SRV', name: question.name, target, port });
-    places.add(place);
+    const recordKey = `${target} ${port}`;
+    if (!seen.has(recordKey)) records.push({ type: 'SRV', name: question.name, target, port });
+    seen.add(recordKey);
     extra.push(...addresses.flatMap((address) => addressRecord(target, address)));
   }
-  if (records.length === 0) return asked.base.includes('.') ? FORWARD : { kind: 'unknown-name' };
-  const wanted = question.type === recordTypes.SRV || question.type === recordTypes.ANY;
-  return wanted ? { kind: 'answer', records, extra } : EMPTY;
+  if (records.length === 0) return service.base.includes('.') ? FORWARD : { kind: 'unknown-name' };
+  const isTypeMatch = question.type === recordTypes.SRV || question.type === recordTypes.ANY;
+  return isTypeMatch ? { kind: 'answer', records, extra } : EMPTY;
 }
 
 const REVERSE_4 = '.in-addr.arpa';
@@ -201,14 +202,14 @@ function resolveReverse(
     const target = scope.nameOf(address);
     // The name of a container may be too long for DNS.
     if (target === undefined || target.length > 253 || /[^.]{64}/.test(target)) continue;
-    const wanted = question.type === recordTypes.PTR || question.type === recordTypes.ANY;
-    return wanted
+    const isTypeMatch = question.type === recordTypes.PTR || question.type === recordTypes.ANY;
+    return isTypeMatch
       ? { kind: 'answer', records: [{ type: 'PTR', name: question.name, target }], extra: [] }
       : EMPTY;
   }
   const parsed = parseIpAddress(address);
-  const ours = parsed !== null && names.subnets.some((subnet) => prefixContains(subnet, parsed));
-  return ours ? { kind: 'unknown-name' } : FORWARD;
+  const isOverlayAddress = parsed !== null && names.subnets.some((subnet) => prefixContains(subnet, parsed));
+  return isOverlayAddress ? { kind: 'unknown-name' } : FORWARD;
 }
 
 /** A shuffled copy. */

@@ -13,9 +13,9 @@ import { ANSWER_TTL_S } from './resolve.ts';
 /** Cached DNS responses for cluster names; the cache is emptied when it is full. */
 export const CACHED_RESPONSES_MAX = 8_192;
 const ORDERS = 8;
-const QUESTION_BYTES_MAX = 300;
+const QUERY_BYTES_MAX = 300;
 
-interface Recent {
+interface CacheEntry {
   readonly orders: Buffer[];
   readonly untilMs: number;
 }
@@ -23,7 +23,7 @@ interface Recent {
 export class ResponseCache {
   readonly #clock: Clock;
   readonly #random: Random;
-  readonly #answers = new Map<string, Recent>();
+  readonly #entries = new Map<string, CacheEntry>();
 
   constructor(deps: { readonly clock: Clock; readonly random: Random }) {
     this.#clock = deps.clock;
@@ -31,37 +31,37 @@ export class ResponseCache {
   }
 
   clear(): void {
-    this.#answers.clear();
+    this.#entries.clear();
   }
 
   /** The cached response to an identical query from `scope`, with the id of `message`; null on a miss. */
   find(scope: string, message: Buffer): Buffer | null {
-    const recent = this.#answers.get(scope + message.toString('latin1', 2));
-    if (recent === undefined || this.#clock.monotonicMs() >= recent.untilMs) return null;
-    const { orders } = recent;
+    const entry = this.#entries.get(scope + message.toString('latin1', 2));
+    if (entry === undefined || this.#clock.monotonicMs() >= entry.untilMs) return null;
+    const { orders } = entry;
     const [first] = orders;
     if (first === undefined || (orders.length < ORDERS && recordsOf(first) > 1)) return null;
     const chosen = orders.length === 1 ? first : (orders[randomBelow(this.#random, orders.length)] ?? first);
-    const answer = Buffer.from(chosen);
-    answer[0] = message[0] ?? 0;
-    answer[1] = message[1] ?? 0;
-    return answer;
+    const response = Buffer.from(chosen);
+    response[0] = message[0] ?? 0;
+    response[1] = message[1] ?? 0;
+    return response;
   }
 
-  keep(scope: string, message: Buffer, answer: Buffer): void {
-    if (message.length > QUESTION_BYTES_MAX) return;
+  store(scope: string, message: Buffer, response: Buffer): void {
+    if (message.length > QUERY_BYTES_MAX) return;
     const key = scope + message.toString('latin1', 2);
     const nowMs = this.#clock.monotonicMs();
-    const recent = this.#answers.get(key);
-    if (recent !== undefined && nowMs < recent.untilMs) {
-      recent.orders.push(copyForCache(answer));
+    const entry = this.#entries.get(key);
+    if (entry !== undefined && nowMs < entry.untilMs) {
+      entry.orders.push(copyForCache(response));
       return;
     }
-    if (this.#answers.size >= CACHED_RESPONSES_MAX) this.#answers.clear();
-    this.#answers.set(key, { orders: [copyForCache(answer)], untilMs: nowMs + ANSWER_TTL_S * 1_000 });
+    if (this.#entries.size >= CACHED_RESPONSES_MAX) this.#entries.clear();
+    this.#entries.set(key, { orders: [copyForCache(response)], untilMs: nowMs + ANSWER_TTL_S * 1_000 });
   }
 }
 
-function recordsOf(answer: Buffer): number {
-  return answer.readUInt16BE(6);
+function recordsOf(response: Buffer): number {
+  return response.readUInt16BE(6);
 }

@@ -51,7 +51,7 @@ const HOST_KEY = 'host';
 /** Longer than a forwarded query can take. */
 const RETIRE_MS = 5_000;
 
-type Answer = Buffer | null;
+type Reply = Buffer | null;
 
 /** The gateway that a listener serves; null for the host's listener. */
 type Site = { readonly gateway: DnsGateway; readonly subnet: BlockList } | null;
@@ -61,7 +61,7 @@ interface Request {
   readonly message: Buffer;
   readonly query: Query;
   readonly origin: MessageOrigin;
-  readonly asker: QueryClient;
+  readonly client: QueryClient;
   readonly upstreams: DnsClient['upstreams'];
   readonly namespaceLink?: string | undefined;
 }
@@ -72,7 +72,7 @@ export class DnsServer {
   readonly #deps: DnsDependencies;
   readonly #forwarder: DnsForwarder;
   readonly #hostUpstreams: HostUpstreams;
-  readonly #recent: ResponseCache;
+  readonly #responses: ResponseCache;
   readonly #checks: AddressChecks;
   /** By {@link HOST_KEY}, or the JSON of the gateway. */
   readonly #bindings = new Map<string, Binding>();
@@ -81,7 +81,7 @@ export class DnsServer {
   readonly #table = new NameTable();
   /** The routing state that the name table has not indexed yet. It is applied lazily, at the next query. */
   #pending: RoutingState | null = null;
-  #facts: DnsSettings = NO_DNS_SETTINGS;
+  #settings: DnsSettings = NO_DNS_SETTINGS;
   #clients = new Map<string, DnsClient>();
   #closed = false;
 
@@ -90,7 +90,7 @@ export class DnsServer {
     this.#deps = deps;
     this.#forwarder = new DnsForwarder(options.forwarder ?? {}, deps);
     this.#hostUpstreams = new HostUpstreams('/etc/resolv.conf', deps.clock);
-    this.#recent = new ResponseCache(deps);
+    this.#responses = new ResponseCache(deps);
     this.#checks = new AddressChecks(deps.clock, deps.probe);
   }
 
@@ -104,19 +104,21 @@ export class DnsServer {
   }
 
   /** Answers follow the new state at once. Resolves when every listener is open or has failed; never rejects. */
-  async update(routing: RoutingState, facts: DnsSettings = NO_DNS_SETTINGS): Promise<void> {
+  async update(routing: RoutingState, settings: DnsSettings = NO_DNS_SETTINGS): Promise<void> {
     this.#pending = routing;
-    this.#facts = facts;
-    this.#clients = new Map(facts.clients.flatMap((one) => one.addresses.map((address) => [address, one])));
-    this.#recent.clear();
+    this.#settings = settings;
+    this.#clients = new Map(
+      settings.clients.flatMap((one) => one.addresses.map((address) => [address, one])),
+    );
+    this.#responses.clear();
     if (this.#closed) return;
-    const wanted = new Map(facts.gateways.map((gateway) => [JSON.stringify(gateway), gateway]));
+    const desired = new Map(settings.gateways.map((gateway) => [JSON.stringify(gateway), gateway]));
     for (const [key, binding] of this.#bindings) {
-      if (key === HOST_KEY || wanted.has(key)) continue;
+      if (key === HOST_KEY || desired.has(key)) continue;
       this.#bindings.delete(key);
       this.#removals = Promise.all([this.#removals, binding.close()]).then(() => null);
     }
-    for (const [key, gateway] of wanted) {
+    for (const [key, gateway] of desired) {
       if (this.#bindings.has(key)) continue;
       this.#bind(key, gateway.address, this.#options.gatewayPort ?? 53, siteOf(gateway));
     }
@@ -161,11 +163,11 @@ export class DnsServer {
   }
 
   /** Answers one raw message; synchronously unless it is forwarded or needs probes. Never rejects. */
-  #handle(received: Buffer, origin: MessageOrigin, site: Site): Answer | Promise<Answer> {
-    const { isCutOff = false } = this.#facts;
+  #handle(received: Buffer, origin: MessageOrigin, site: Site): Reply | Promise<Reply> {
+    const { isCutOff = false } = this.#settings;
     const scope = `${origin.transport} ${site === null ? '' : `${site.gateway.networkId} ${origin.address}`}`;
-    const recent = isCutOff ? null : this.#recent.find(scope, received);
-    if (recent !== null) return recent;
+    const cached = isCutOff ? null : this.#responses.find(scope, received);
+    if (cached !== null) return cached;
     if (site !== null && !site.subnet.check(origin.address)) return null;
     // The receive buffer is reused after this call.
     const message = Buffer.from(received);
@@ -176,25 +178,25 @@ export class DnsServer {
     if (isCutOff) return this.#answerChecked(request);
     const answer = this.#answer(request, null);
     if (answer === null) return this.#forward(request);
-    this.#recent.keep(scope, message, answer);
+    this.#responses.store(scope, message, answer);
     return answer;
   }
 
-  #identify({ address }: MessageOrigin, site: Site): Pick<Request, 'asker' | 'upstreams' | 'namespaceLink'> {
-    if (site === null) return { asker: { kind: 'host' }, upstreams: 'host' };
+  #identify({ address }: MessageOrigin, site: Site): Pick<Request, 'client' | 'upstreams' | 'namespaceLink'> {
+    if (site === null) return { client: { kind: 'host' }, upstreams: 'host' };
     const { networkId, internal } = site.gateway;
     const known = this.#clients.get(address);
     // Subnets are reused: the entry may be of a task on a network that was here before.
     const client = known?.networkIds.includes(networkId) === true ? known : null;
     return {
-      asker: { kind: 'container', networkId, address, client },
+      client: { kind: 'container', networkId, address, client },
       upstreams: client?.upstreams ?? (internal ? 'none' : 'host'),
       namespaceLink: client?.namespaceLink,
     };
   }
 
   #names(): NameTable {
-    if (this.#pending !== null) this.#table.follow(this.#pending, this.#facts.hasVirtualIps);
+    if (this.#pending !== null) this.#table.update(this.#pending, this.#settings.hasVirtualIps);
     this.#pending = null;
     return this.#table;
   }
@@ -204,10 +206,10 @@ export class DnsServer {
    * probe, or is null if none were probed. Probed responses have a TTL of 0, since this node will not learn when they
    * become wrong.
    */
-  #answer({ query, asker, origin: { transport } }: Request, gone: ReadonlySet<string> | null): Answer {
-    const isGone = (target: NameTarget): boolean => gone?.has(placeOf(target)) ?? false;
+  #answer({ query, client, origin: { transport } }: Request, gone: ReadonlySet<string> | null): Reply {
+    const isGone = (target: NameTarget): boolean => gone?.has(targetKey(target)) ?? false;
     const ttlS = gone === null ? ANSWER_TTL_S : 0;
-    const resolution = resolveName(this.#names(), asker, query.question, this.#deps.random, isGone);
+    const resolution = resolveName(this.#names(), client, query.question, this.#deps.random, isGone);
     switch (resolution.kind) {
       case 'answer':
         return encodeResponse(query, 'NOERROR', resolution.records, resolution.extra, transport, ttlS);
@@ -218,30 +220,30 @@ export class DnsServer {
     }
   }
 
-  async #answerChecked(request: Request): Promise<Answer> {
+  async #answerChecked(request: Request): Promise<Reply> {
     const gone = new Set<string>();
-    const targets = queriedTargets(this.#names(), request.asker, request.query.question.name);
+    const targets = queriedTargets(this.#names(), request.client, request.query.question.name);
     await Promise.all(
-      targets.map(async (target) => (await this.#isThere(target)) || gone.add(placeOf(target))),
+      targets.map(async (target) => (await this.#isAlive(target)) || gone.add(targetKey(target))),
     );
     return this.#answer(request, gone) ?? (await this.#forward(request));
   }
 
-  #isThere({ endpoint, addresses }: NameTarget): Promise<boolean> {
+  #isAlive({ endpoint, addresses }: NameTarget): Promise<boolean> {
     const [address] = addresses;
     if (endpoint === null || address === undefined) return Promise.resolve(true);
     const own = address === endpoint.nodeAddress && endpoint.ports.find(({ protocol }) => protocol === 'tcp');
     return own
-      ? this.#checks.answers({ address, port: own.hostPort }, true)
-      : this.#checks.answers({ address, port: CLOSED_PORT }, false);
+      ? this.#checks.isAlive({ address, port: own.hostPort }, true)
+      : this.#checks.isAlive({ address, port: CLOSED_PORT }, false);
   }
 
   /** The upstream response; synchronous if it is cached. */
-  #forward(request: Request): Answer | Promise<Answer> {
+  #forward(request: Request): Reply | Promise<Reply> {
     const { message, query, upstreams: policy, namespaceLink: namespace } = request;
     const { transport } = request.origin;
     if (namespace !== undefined && isLink(namespace))
-      return this.#ask(request, [{ host: ENGINE_RESOLVER, port: 53, namespace }]);
+      return this.#queryUpstreams(request, [{ host: ENGINE_RESOLVER, port: 53, namespace }]);
     // Not SERVFAIL: that would make some resolvers give up their search list before they reach the bare name.
     if (policy === 'none') return encodeResponse(query, 'NXDOMAIN', [], [], transport);
     const listed =
@@ -250,15 +252,15 @@ export class DnsServer {
     // A single label can only have been meant for the cluster if the host has no name server.
     if (upstreams.length === 0 && policy === 'host' && !query.question.name.includes('.'))
       return emptyResponse(message, 'NXDOMAIN');
-    return this.#ask(request, upstreams);
+    return this.#queryUpstreams(request, upstreams);
   }
 
-  #ask(
+  #queryUpstreams(
     { message, origin: { transport } }: Request,
     upstreams: readonly Upstream[],
-  ): Answer | Promise<Answer> {
+  ): Reply | Promise<Reply> {
     return (
-      this.#forwarder.kept(message, transport, upstreams) ??
+      this.#forwarder.cached(message, transport, upstreams) ??
       this.#forwarder
         .forward(message, transport, upstreams)
         .then((answer) => answer ?? emptyResponse(message, 'SERVFAIL'))
@@ -282,7 +284,7 @@ function siteOf(gateway: DnsGateway): Site {
 }
 
 /** Identifies a task at one of its addresses. */
-function placeOf({ endpoint, addresses }: NameTarget): string {
+function targetKey({ endpoint, addresses }: NameTarget): string {
   return `${endpoint?.taskId ?? ''} ${addresses[0] ?? ''}`;
 }
 

@@ -22,7 +22,7 @@ import type {
   ServiceRecord,
 } from '../model/session/messages.ts';
 import type { RoutingState } from '../worker/types.ts';
-import { followRecords, RecordIndex } from './record-index.ts';
+import { updateIndexes, RecordIndex } from './record-index.ts';
 
 /** What a name resolves to: a task, a container, or a service's virtual IP. */
 export interface NameTarget {
@@ -58,7 +58,7 @@ export interface Names {
   /** Whether any service with this name has an endpoint; undefined if there is no such service. */
   serviceState(name: string): 'reachable' | 'empty' | undefined;
   /** The networks and stack of the task with this address. */
-  asker(address: string): KnownClient | undefined;
+  clientAt(address: string): KnownClient | undefined;
   /** The overlay subnets, whose reverse lookups are never forwarded. */
   readonly subnets: readonly IpPrefix[];
 }
@@ -113,7 +113,7 @@ function isMeant(endpoint: EndpointRecord, tasks: string): boolean {
 }
 
 /** A task's addresses in a network. A task without networks, or without an address there, uses its node's address. */
-function placeOf(endpoint: EndpointRecord, networkId: string): readonly string[] {
+function addressesIn(endpoint: EndpointRecord, networkId: string): readonly string[] {
   if (endpoint.networks.length === 0) return [endpoint.nodeAddress];
   const attachment = endpoint.networks.find((one) => one.networkId === networkId);
   if (attachment === undefined) return [];
@@ -190,12 +190,12 @@ export class NameTable implements Names {
    * Switches to a new routing state, reindexing only the records that are not the same objects as before. Without
    * `hasVirtualIps`, service names resolve to task addresses.
    */
-  follow(routing: RoutingState, hasVirtualIps = true): void {
+  update(routing: RoutingState, hasVirtualIps = true): void {
     const { services, endpoints } = this.#routing;
     this.#routing = routing;
     this.#hasVirtualIps = hasVirtualIps;
-    followRecords(services, routing.services, [this.#servicesByName, this.#servicesByAddress]);
-    followRecords(endpoints, routing.endpoints, [
+    updateIndexes(services, routing.services, [this.#servicesByName, this.#servicesByAddress]);
+    updateIndexes(endpoints, routing.endpoints, [
       this.#endpointsByService,
       this.#endpointsByAlias,
       this.#endpointsByName,
@@ -222,7 +222,7 @@ export class NameTable implements Names {
     return services.some(({ id }) => this.#endpointsByService.get(id).size > 0) ? 'reachable' : 'empty';
   }
 
-  asker(address: string): KnownClient | undefined {
+  clientAt(address: string): KnownClient | undefined {
     for (const { networks, serviceId } of this.#endpointsByAddress.get(address)) {
       // The index also lists tasks under their node's address.
       if (!networks.some((attachment) => addressesOf(attachment).includes(address))) continue;
@@ -243,7 +243,7 @@ export class NameTable implements Names {
     const services = readingsOf(name).flatMap((reading) => this.#targets(network.id, reading));
     if (services.length > 0 || name.startsWith('@')) return services;
     const tasks = this.#tasksNamed(name).flatMap((endpoint) => {
-      const addresses = placeOf(endpoint, network.id);
+      const addresses = addressesIn(endpoint, network.id);
       const { ports = [], stack = '' } = this.#routing.services.get(endpoint.serviceId) ?? {};
       return addresses.length === 0 ? [] : [{ addresses, endpoint, ports, stack: stack.toLowerCase() }];
     });
@@ -264,7 +264,7 @@ export class NameTable implements Names {
   #qualifiedNameAt(address: string, network: AssignedNetwork): string | undefined {
     const tasks = [...this.#endpointsByAddress.get(address)].flatMap((endpoint) => {
       const slotName = this.#slotName(endpoint);
-      return slotName !== undefined && placeOf(endpoint, network.id).includes(address)
+      return slotName !== undefined && addressesIn(endpoint, network.id).includes(address)
         ? [`${slotName}.${endpoint.taskId}`]
         : [];
     });
@@ -283,13 +283,13 @@ export class NameTable implements Names {
     const found: NameTarget[] = [];
     const add = (endpoint: EndpointRecord, service: ServiceRecord): void => {
       if (!isMeant(endpoint, tasks)) return;
-      const addresses = placeOf(endpoint, networkId);
+      const addresses = addressesIn(endpoint, networkId);
       const { ports, stack } = service;
       if (addresses.length > 0) found.push({ addresses, endpoint, ports, stack: stack.toLowerCase() });
     };
     const known = new Set<ServiceRecord>();
     /** Adds the service's virtual IP once, and returns whether the name resolves to it. */
-    const leadsToVirtual = (service: ServiceRecord): boolean => {
+    const resolvesToVip = (service: ServiceRecord): boolean => {
       const virtual = tasks === '' ? this.#virtualIp(service, networkId) : undefined;
       if (virtual === undefined) return false;
       const addresses = addressesOf(virtual);
@@ -302,13 +302,13 @@ export class NameTable implements Names {
     };
     const named = this.#servicesByName.get(base);
     for (const service of named) {
-      if (leadsToVirtual(service)) continue;
+      if (resolvesToVip(service)) continue;
       for (const endpoint of this.#endpointsByService.get(service.id)) add(endpoint, service);
     }
     for (const endpoint of this.#endpointsByAlias.get(base)) {
       const service = this.#routing.services.get(endpoint.serviceId);
       if (service === undefined || named.has(service) || !hasAlias(endpoint, networkId, base)) continue;
-      if (!leadsToVirtual(service)) add(endpoint, service);
+      if (!resolvesToVip(service)) add(endpoint, service);
     }
     return found;
   }
@@ -321,7 +321,7 @@ export class NameTable implements Names {
       // Stack precedence does not apply to the host.
       return service === undefined
         ? []
-        : [{ addresses: this.#hostPlace(endpoint), endpoint, ports: service.ports, stack: '' }];
+        : [{ addresses: this.#hostAddresses(endpoint), endpoint, ports: service.ports, stack: '' }];
     });
   }
 
@@ -340,7 +340,7 @@ export class NameTable implements Names {
   /**
    * The addresses at which the host reaches a task: on an overlay network that this node has, else its node's address.
    */
-  #hostPlace(endpoint: EndpointRecord): readonly string[] {
+  #hostAddresses(endpoint: EndpointRecord): readonly string[] {
     const { networks } = this.#routing;
     const here = endpoint.networks.filter(
       ({ networkId, address }) =>
@@ -365,7 +365,7 @@ export class NameTable implements Names {
   /** If several tasks share the address, as they do a node's, the first by name. */
   #hostNameAt(address: string): string | undefined {
     const endpoints = [...this.#endpointsByAddress.get(address)].filter((endpoint) =>
-      this.#hostPlace(endpoint).includes(address),
+      this.#hostAddresses(endpoint).includes(address),
     );
     return least(endpoints.flatMap((endpoint) => this.#slotName(endpoint) ?? []));
   }

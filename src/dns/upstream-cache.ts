@@ -18,11 +18,11 @@ const TYPE_OPT = 41;
 const HEADER_BYTES = 12;
 const RCODE_NXDOMAIN = 3;
 
-interface Kept {
+interface CacheEntry {
   readonly message: Buffer;
   /** Offsets of the TTL fields. */
   readonly ttlsAt: readonly number[];
-  readonly keptMs: number;
+  readonly storedMs: number;
   readonly untilMs: number;
 }
 
@@ -80,46 +80,46 @@ export function ttlOf(message: Buffer): { readonly ttlS: number; readonly ttlsAt
 }
 
 export class UpstreamCache {
-  readonly #kept = new Map<string, Kept>();
+  readonly #entries = new Map<string, CacheEntry>();
   #bytes = 0;
 
   get size(): number {
-    return this.#kept.size;
+    return this.#entries.size;
   }
 
   /** A copy of the cached response with its remaining TTLs; null on a miss. */
   find(key: string, nowMs: number): Buffer | null {
-    const kept = this.#kept.get(key);
-    if (kept === undefined) return null;
-    this.#drop(key, kept);
-    if (nowMs >= kept.untilMs) return null;
-    this.#put(key, kept);
-    const answer = Buffer.from(kept.message);
-    const ageS = Math.floor((nowMs - kept.keptMs) / 1_000);
-    for (const at of kept.ttlsAt) answer.writeUInt32BE(Math.max(0, answer.readUInt32BE(at) - ageS), at);
-    return answer;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return null;
+    this.#drop(key, entry);
+    if (nowMs >= entry.untilMs) return null;
+    this.#put(key, entry);
+    const response = Buffer.from(entry.message);
+    const ageS = Math.floor((nowMs - entry.storedMs) / 1_000);
+    for (const at of entry.ttlsAt) response.writeUInt32BE(Math.max(0, response.readUInt32BE(at) - ageS), at);
+    return response;
   }
 
-  keep(key: string, message: Buffer, nowMs: number): void {
-    const life = ttlOf(message);
-    if (life === null || message.length > CACHED_BYTES_MAX) return;
-    const old = this.#kept.get(key);
+  store(key: string, message: Buffer, nowMs: number): void {
+    const lifetime = ttlOf(message);
+    if (lifetime === null || message.length > CACHED_BYTES_MAX) return;
+    const old = this.#entries.get(key);
     if (old !== undefined) this.#drop(key, old);
-    const untilMs = nowMs + life.ttlS * 1_000;
-    this.#put(key, { message: copyForCache(message), ttlsAt: life.ttlsAt, keptMs: nowMs, untilMs });
-    for (const [first, kept] of this.#kept) {
-      if (this.#kept.size <= CACHED_ANSWERS_MAX && this.#bytes <= CACHED_BYTES_MAX) break;
-      this.#drop(first, kept);
+    const untilMs = nowMs + lifetime.ttlS * 1_000;
+    this.#put(key, { message: copyForCache(message), ttlsAt: lifetime.ttlsAt, storedMs: nowMs, untilMs });
+    for (const [first, entry] of this.#entries) {
+      if (this.#entries.size <= CACHED_ANSWERS_MAX && this.#bytes <= CACHED_BYTES_MAX) break;
+      this.#drop(first, entry);
     }
   }
 
-  #put(key: string, kept: Kept): void {
-    this.#kept.set(key, kept);
-    this.#bytes += kept.message.length;
+  #put(key: string, entry: CacheEntry): void {
+    this.#entries.set(key, entry);
+    this.#bytes += entry.message.length;
   }
 
-  #drop(key: string, kept: Kept): void {
-    this.#kept.delete(key);
-    this.#bytes -= kept.message.length;
+  #drop(key: string, entry: CacheEntry): void {
+    this.#entries.delete(key);
+    this.#bytes -= entry.message.length;
   }
 }

@@ -69,7 +69,7 @@ export class BackendDialer {
     const tried = this.#tried.length === 0 ? NONE : new Set(this.#tried.map(backendKey));
     const backend = isClosed() ? null : backends.choose(tried, this.#client);
     if (backend !== null) this.#dial(backend);
-    if (this.#dials.length > 0) this.#lookAgain();
+    if (this.#dials.length > 0) this.#scheduleHedge();
     else if (isClosed()) this.#end(null);
     else void this.#awaitBackends();
   }
@@ -88,7 +88,7 @@ export class BackendDialer {
   }
 
   /** Schedules a hedged attempt instead of waiting for the timeout, since the slow backend's node may be down. */
-  #lookAgain(): void {
+  #scheduleHedge(): void {
     this.#timer?.cancel();
     const { clock, backends } = this.#deps;
     this.#timer = clock.setTimer(Math.min(HEDGE_MS, this.#options.connectMs), () => {
@@ -108,7 +108,7 @@ export class BackendDialer {
       this.#end(null);
       return;
     }
-    await this.#deps.backends.change(this.#tried.length === 0 ? leftMs : Math.min(leftMs, RETRY_MS));
+    await this.#deps.backends.waitForChange(this.#tried.length === 0 ? leftMs : Math.min(leftMs, RETRY_MS));
     this.#tried = [];
     this.next();
   }
@@ -123,7 +123,7 @@ export class BackendDialer {
   #onOutcome(dial: Dial, outcome: DialOutcome): void {
     this.#dials = this.#dials.filter((other) => other !== dial);
     if (outcome === 'connected') {
-      this.#deps.backends.answered(dial.backend);
+      this.#deps.backends.succeeded(dial.backend);
       this.#end(dial.socket);
     } else if (outcome === 'own-failure') {
       this.#end(null);

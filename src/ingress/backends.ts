@@ -18,14 +18,14 @@ import type { Backend } from './table.ts';
 
 export class PortBackends {
   readonly #clock: Clock;
-  readonly #restMs: number;
+  readonly #ejectMs: number;
   #backends: readonly Backend[] = [];
-  #turn: BalancerState = initialBalancer;
+  #state: BalancerState = initialBalancer;
   #sticky = false;
   readonly #waiting = new Set<() => void>();
 
-  constructor(options: { readonly restMs: number }, deps: { readonly clock: Clock }) {
-    this.#restMs = options.restMs;
+  constructor(options: { readonly ejectMs: number }, deps: { readonly clock: Clock }) {
+    this.#ejectMs = options.ejectMs;
     this.#clock = deps.clock;
   }
 
@@ -37,33 +37,33 @@ export class PortBackends {
   set(backends: readonly Backend[], sticky = false): void {
     this.#backends = backends;
     this.#sticky = sticky;
-    this.#turn = retainBackends(this.#turn, backends);
+    this.#state = retainBackends(this.#state, backends);
     this.wakeWaiting();
   }
 
   /** The next backend for `client` whose key is not in `tried`; null if none is left. */
   choose(tried: ReadonlySet<string>, client: { readonly remote: SocketEndpoint }): Backend | null {
     const nowMs = this.#clock.monotonicMs();
-    const { backend, turn } = this.#sticky
-      ? chooseSticky(this.#turn, this.#backends, tried, nowMs, client.remote.address)
-      : chooseBackend(this.#turn, this.#backends, tried, nowMs);
-    const isTrial = backend !== null && turn.restingUntilMs.has(backendKey(backend));
+    const { backend, state } = this.#sticky
+      ? chooseSticky(this.#state, this.#backends, tried, nowMs, client.remote.address)
+      : chooseBackend(this.#state, this.#backends, tried, nowMs);
+    const isTrial = backend !== null && state.ejectedUntilMs.has(backendKey(backend));
     // Half-open circuit: one connection tests a backend that failed before, and the others avoid it until that
     // succeeds.
-    this.#turn = isTrial ? ejectBackend(turn, backend, nowMs + this.#restMs) : turn;
+    this.#state = isTrial ? ejectBackend(state, backend, nowMs + this.#ejectMs) : state;
     return backend;
   }
 
   failed(backend: Backend): void {
-    this.#turn = ejectBackend(this.#turn, backend, this.#clock.monotonicMs() + this.#restMs);
+    this.#state = ejectBackend(this.#state, backend, this.#clock.monotonicMs() + this.#ejectMs);
   }
 
-  answered(backend: Backend): void {
-    this.#turn = restoreBackend(this.#turn, backend);
+  succeeded(backend: Backend): void {
+    this.#state = restoreBackend(this.#state, backend);
   }
 
   /** Resolves when the backends change or after `delayMs`. */
-  change(delayMs: number): Promise<void> {
+  waitForChange(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         timer.cancel();

@@ -12,10 +12,10 @@ export interface BalancerState {
   /** Index at which the next search starts. */
   readonly next: number;
   /** Monotonic time at which each ejected backend may be chosen again, by backend key. */
-  readonly restingUntilMs: ReadonlyMap<string, number>;
+  readonly ejectedUntilMs: ReadonlyMap<string, number>;
 }
 
-export const initialBalancer: BalancerState = { next: 0, restingUntilMs: new Map() };
+export const initialBalancer: BalancerState = { next: 0, ejectedUntilMs: new Map() };
 
 /** Identifies a backend. A task whose address or port changes becomes a new backend. */
 export function backendKey(backend: Backend): string {
@@ -24,24 +24,24 @@ export function backendKey(backend: Backend): string {
 
 /** The next backend whose key is not in `tried`; null if all were tried. */
 export function chooseBackend(
-  turn: BalancerState,
+  state: BalancerState,
   backends: readonly Backend[],
   tried: ReadonlySet<string>,
   nowMs: number,
-): { readonly backend: Backend | null; readonly turn: BalancerState } {
+): { readonly backend: Backend | null; readonly state: BalancerState } {
   let oldest: { readonly backend: Backend; readonly untilMs: number; readonly index: number } | null = null;
   for (let offset = 0; offset < backends.length; offset++) {
-    const index = (turn.next + offset) % backends.length;
+    const index = (state.next + offset) % backends.length;
     const backend = backends[index] as Backend;
     // Fast path without building keys: usually nothing was tried and nothing is ejected.
-    if (tried.size === 0 && turn.restingUntilMs.size === 0) return chosen(turn, backend, index);
+    if (tried.size === 0 && state.ejectedUntilMs.size === 0) return chosen(state, backend, index);
     const key = backendKey(backend);
     if (tried.has(key)) continue;
-    const untilMs = turn.restingUntilMs.get(key) ?? 0;
-    if (untilMs <= nowMs) return chosen(turn, backend, index);
+    const untilMs = state.ejectedUntilMs.get(key) ?? 0;
+    if (untilMs <= nowMs) return chosen(state, backend, index);
     if (oldest === null || untilMs < oldest.untilMs) oldest = { backend, untilMs, index };
   }
-  return oldest === null ? { backend: null, turn } : chosen(turn, oldest.backend, oldest.index);
+  return oldest === null ? { backend: null, state } : chosen(state, oldest.backend, oldest.index);
 }
 
 /**
@@ -49,20 +49,20 @@ export function chooseBackend(
  * and adding or removing a task moves only that task's clients.
  */
 export function chooseSticky(
-  turn: BalancerState,
+  state: BalancerState,
   backends: readonly Backend[],
   tried: ReadonlySet<string>,
   nowMs: number,
   client: string,
-): { readonly backend: Backend | null; readonly turn: BalancerState } {
+): { readonly backend: Backend | null; readonly state: BalancerState } {
   const left = backends.filter((backend) => !tried.has(backendKey(backend)));
-  const awake = left.filter((backend) => (turn.restingUntilMs.get(backendKey(backend)) ?? 0) <= nowMs);
+  const healthy = left.filter((backend) => (state.ejectedUntilMs.get(backendKey(backend)) ?? 0) <= nowMs);
   let best: { readonly backend: Backend; readonly score: number } | null = null;
-  for (const backend of awake.length > 0 ? awake : left) {
+  for (const backend of healthy.length > 0 ? healthy : left) {
     const score = scoreOf(`${client} ${backend.taskId}`);
     if (best === null || score > best.score) best = { backend, score };
   }
-  return { backend: best?.backend ?? null, turn };
+  return { backend: best?.backend ?? null, state };
 }
 
 /** 32-bit FNV-1a with a final mix, without which the last characters would barely affect the high bits. */
@@ -74,33 +74,33 @@ function scoreOf(text: string): number {
 }
 
 function chosen(
-  turn: BalancerState,
+  state: BalancerState,
   backend: Backend,
   index: number,
-): { readonly backend: Backend; readonly turn: BalancerState } {
-  return { backend, turn: { ...turn, next: index + 1 } };
+): { readonly backend: Backend; readonly state: BalancerState } {
+  return { backend, state: { ...state, next: index + 1 } };
 }
 
 /** Ejects a failed backend until `untilMs`. */
-export function ejectBackend(turn: BalancerState, backend: Backend, untilMs: number): BalancerState {
-  return { ...turn, restingUntilMs: new Map(turn.restingUntilMs).set(backendKey(backend), untilMs) };
+export function ejectBackend(state: BalancerState, backend: Backend, untilMs: number): BalancerState {
+  return { ...state, ejectedUntilMs: new Map(state.ejectedUntilMs).set(backendKey(backend), untilMs) };
 }
 
 /** Ends the ejection of a backend that responded. */
-export function restoreBackend(turn: BalancerState, backend: Backend): BalancerState {
+export function restoreBackend(state: BalancerState, backend: Backend): BalancerState {
   const key = backendKey(backend);
-  if (!turn.restingUntilMs.has(key)) return turn;
-  const restingUntilMs = new Map(turn.restingUntilMs);
-  restingUntilMs.delete(key);
-  return { ...turn, restingUntilMs };
+  if (!state.ejectedUntilMs.has(key)) return state;
+  const ejectedUntilMs = new Map(state.ejectedUntilMs);
+  ejectedUntilMs.delete(key);
+  return { ...state, ejectedUntilMs };
 }
 
 /** Forgets the ejections of removed backends. */
-export function retainBackends(turn: BalancerState, backends: readonly Backend[]): BalancerState {
-  if (turn.restingUntilMs.size === 0) return turn;
+export function retainBackends(state: BalancerState, backends: readonly Backend[]): BalancerState {
+  if (state.ejectedUntilMs.size === 0) return state;
   const keys = new Set(backends.map(backendKey));
   return {
-    ...turn,
-    restingUntilMs: new Map([...turn.restingUntilMs].filter(([key]) => keys.has(key))),
+    ...state,
+    ejectedUntilMs: new Map([...state.ejectedUntilMs].filter(([key]) => keys.has(key))),
   };
 }

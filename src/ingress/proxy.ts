@@ -32,7 +32,7 @@ export interface IngressOptions {
   /** How long a client waits for a reachable backend before it is reset. Default 5,000. */
   readonly waitMs?: number;
   /** How long a failed backend is ejected. Default 2,000. */
-  readonly restMs?: number;
+  readonly ejectMs?: number;
   /** Idle timeout of a UDP session. Default 60,000. */
   readonly sessionIdleMs?: number;
   /** Interval between attempts to bind a port. Default 2,000. */
@@ -94,7 +94,7 @@ export class IngressProxy {
   constructor(options: IngressOptions, deps: IngressDependencies) {
     this.#options = options;
     this.#deps = deps;
-    this.#sockets = deps.sockets ?? quickestSockets(deps.clock);
+    this.#sockets = deps.sockets ?? defaultSockets(deps.clock);
   }
 
   /** Opens and closes ports for a new routing state. New connections use it at once. */
@@ -173,7 +173,7 @@ export class IngressProxy {
       if (known.listener instanceof UdpPort) known.listener.dropRemoved();
       return;
     }
-    const backends = new PortBackends({ restMs: this.#options.restMs ?? 2_000 }, this.#deps);
+    const backends = new PortBackends({ ejectMs: this.#options.ejectMs ?? 2_000 }, this.#deps);
     backends.set(published.backends, published.sticky);
     const open: OpenPort = {
       protocol: published.protocol,
@@ -260,9 +260,9 @@ export class IngressProxy {
         error,
       });
     }
-    const isNews = error.code === 'PORT_IN_USE' && open.error?.code !== 'PORT_IN_USE';
+    const isNewConflict = error.code === 'PORT_IN_USE' && open.error?.code !== 'PORT_IN_USE';
     open.error = error;
-    if (isNews) this.#deps.onForeignPort?.();
+    if (isNewConflict) this.#deps.onForeignPort?.();
     if (open.closed) return;
     // Retry sooner if this proxy may itself still be releasing the port.
     const delayMs = this.#closings.size > 0 ? 50 : (this.#options.retryMs ?? 2_000);
@@ -296,7 +296,7 @@ export class IngressProxy {
   }
 }
 
-function quickestSockets(clock: Clock): TcpSockets {
+function defaultSockets(clock: Clock): TcpSockets {
   const library = loadLibc();
   return library === null ? nodeSockets : new Relay({ library, clock });
 }
@@ -317,11 +317,10 @@ function portError({ protocol, port, serviceName }: OpenPort, cause: unknown): S
         { cause, details },
       );
     case 'EACCES':
-      return new SwarmdError(
-        'PERMISSION_DENIED',
-        `${where} requires root; publish a port above 1023`,
-        { cause, details },
-      );
+      return new SwarmdError('PERMISSION_DENIED', `${where} requires root; publish a port above 1023`, {
+        cause,
+        details,
+      });
     default:
       return new SwarmdError('INTERNAL', `cannot listen on ${where}`, {
         cause,

@@ -91,19 +91,19 @@ export class TcpPort {
       return;
     }
     const { backends, clock, sockets } = this.#deps;
-    const reach = new BackendDialer(
+    const dialer = new BackendDialer(
       client,
       this.#options,
       { backends, clock, sockets, isClosed: this.#isClosed },
       (upstream) => this.#serve(client, upstream),
     );
     const slot = this.#clients.add(client);
-    client.onGone = () => {
-      reach.stop();
+    client.onClose = () => {
+      dialer.stop();
       this.#clients.remove(slot);
       if (this.#closed && this.#clients.size === 0) this.#drained.resolve();
     };
-    reach.next();
+    dialer.next();
   }
 
   #serve(client: TcpSocket, upstream: TcpSocket | null): void {

@@ -18,7 +18,7 @@ export interface TcpSocket {
   readonly remote: SocketEndpoint;
   readonly local: SocketEndpoint;
   /** Called once, when the connection is closed. */
-  onGone: (() => void) | null;
+  onClose: (() => void) | null;
   /** Relays data in both directions until both have ended. `first` is sent to `upstream` before any other data. */
   join(upstream: TcpSocket, first: Buffer | null): void;
   /** Resets this connection and the one it is joined with. */
@@ -91,12 +91,12 @@ export const nodeSockets: TcpSockets = {
 
 class NodeSocket implements TcpSocket {
   readonly #socket: Socket;
-  onGone: (() => void) | null = null;
+  onClose: (() => void) | null = null;
 
   constructor(socket: Socket) {
     this.#socket = socket;
     socket.on('error', () => socket.destroy());
-    socket.once('close', () => this.onGone?.());
+    socket.once('close', () => this.onClose?.());
   }
 
   get remote(): SocketEndpoint {

@@ -122,7 +122,7 @@ export class UdpPort {
         this.unserved++;
         return;
       }
-      this.#makeRoom();
+      this.#evictIfFull();
       session = this.#begin(client, from, backend);
     } else {
       this.#sessions.delete(client);
@@ -141,11 +141,11 @@ export class UdpPort {
       this.#backends.failed(backend);
       this.#end(client, session);
     });
-    socket.on('message', (answer) => {
+    socket.on('message', (reply) => {
       session.lastUsedMs = this.#clock.monotonicMs();
-      this.#backends.answered(backend);
+      this.#backends.succeeded(backend);
       try {
-        this.#socket?.send(answer, from.port, from.address, () => {});
+        this.#socket?.send(reply, from.port, from.address, () => {});
       } catch {
         // The client's address is unusable; drop the datagram.
       }
@@ -158,7 +158,7 @@ export class UdpPort {
     return session;
   }
 
-  #makeRoom(): void {
+  #evictIfFull(): void {
     if (this.#sessions.size < this.#options.sessionsMax) return;
     const oldest = this.#sessions.entries().next();
     if (oldest.done !== true) this.#end(...oldest.value);

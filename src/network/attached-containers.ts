@@ -12,7 +12,7 @@ import type { EngineNetworks } from './engine-networks.ts';
 import { engineNetworkName } from './plan/networks.ts';
 import { bareAddress, taskMac } from './plan/family.ts';
 
-interface Attached {
+interface Attachment {
   readonly network: string;
   readonly container: string;
   readonly address: string;
@@ -24,7 +24,7 @@ export class AttachedContainers {
   readonly #engine: EngineNetworks;
   readonly #logger: Logger;
   /** Current attachments, keyed by network, container and address. */
-  readonly #attached = new Map<string, Attached>();
+  readonly #attached = new Map<string, Attachment>();
   /** Ids of containers that no longer exist in the engine, by attachment key. */
   readonly #gone = new Map<string, string>();
   /** The last connect or disconnect error, by attachment key. */
@@ -53,12 +53,12 @@ export class AttachedContainers {
    * Applies the attachments of `networks`, which must all exist. With `check`, existing attachments are connected
    * again.
    */
-  async follow(networks: Iterable<AssignedNetwork>, check: boolean, signal: AbortSignal): Promise<void> {
-    const wanted = new Map<string, Attached>();
+  async apply(networks: Iterable<AssignedNetwork>, check: boolean, signal: AbortSignal): Promise<void> {
+    const desired = new Map<string, Attachment>();
     for (const network of networks) {
       const name = engineNetworkName(network);
       for (const { container, address } of network.containers ?? []) {
-        wanted.set(`${name} ${container} ${address}`, {
+        desired.set(`${name} ${container} ${address}`, {
           network: name,
           container,
           address: bareAddress(address),
@@ -67,15 +67,15 @@ export class AttachedContainers {
       }
     }
     for (const [key, { network, container }] of this.#attached) {
-      if (wanted.has(key)) continue;
-      this.#followGateways(container, wanted);
+      if (desired.has(key)) continue;
+      this.#updateGateways(container, desired);
       await this.#try(key, () => this.#engine.disconnect(network, container, signal));
       if (!this.#failures.has(key)) this.#attached.delete(key);
     }
     for (const key of this.#failures.keys())
-      if (!wanted.has(key) && !this.#attached.has(key)) this.#failures.delete(key);
-    for (const key of this.#gone.keys()) if (!wanted.has(key)) this.#gone.delete(key);
-    for (const [key, one] of wanted) {
+      if (!desired.has(key) && !this.#attached.has(key)) this.#failures.delete(key);
+    for (const key of this.#gone.keys()) if (!desired.has(key)) this.#gone.delete(key);
+    for (const [key, one] of desired) {
       if (this.#gone.has(key) || (this.#attached.has(key) && !check)) continue;
       const { network, container, address } = one;
       await this.#try(key, async () => {
@@ -84,16 +84,16 @@ export class AttachedContainers {
         const endpoint = { container, address, mac: taskMac(address) };
         if ((await this.#engine.connect(network, endpoint, signal)) === 'gone')
           this.#gone.set(key, container);
-        else if (failure !== null && !this.#attached.has(key)) this.#warnOfDns(container, failure);
+        else if (failure !== null && !this.#attached.has(key)) this.#warnAboutDns(container, failure);
       });
       if (this.#gone.has(key)) this.#attached.delete(key);
       else if (!this.#failures.has(key)) this.#attached.set(key, one);
-      this.#followGateways(container, wanted);
+      this.#updateGateways(container, desired);
     }
-    const containers = new Set([...wanted.values()].map(({ container }) => container));
+    const containers = new Set([...desired.values()].map(({ container }) => container));
     for (const [container, resolver] of this.#resolvers) {
       if (containers.has(container)) continue;
-      resolver.follow([]);
+      resolver.setGateways([]);
       resolver.close();
       this.#resolvers.delete(container);
     }
@@ -108,7 +108,7 @@ export class AttachedContainers {
   async #openResolver(container: string, signal: AbortSignal): Promise<unknown> {
     if (this.#resolvers.has(container)) return null;
     const inspect = async () => (await this.#engine.containerDns?.(container, signal)) ?? null;
-    const onError = (error: unknown): void => this.#warnOfDns(container, error);
+    const onError = (error: unknown): void => this.#warnAboutDns(container, error);
     try {
       const dns = await inspect();
       const deps = { inspect, onError, canEnter: this.#redirectsDns };
@@ -119,14 +119,14 @@ export class AttachedContainers {
     }
   }
 
-  #followGateways(container: string, wanted: ReadonlyMap<string, Attached>): void {
-    const usable = [...wanted].filter(
+  #updateGateways(container: string, desired: ReadonlyMap<string, Attachment>): void {
+    const usable = [...desired].filter(
       ([key, one]) => one.container === container && (this.#attached.has(key) || !this.#failures.has(key)),
     );
-    this.#resolvers.get(container)?.follow(usable.map(([, { gateway }]) => gateway));
+    this.#resolvers.get(container)?.setGateways(usable.map(([, { gateway }]) => gateway));
   }
 
-  #warnOfDns(container: string, error: unknown): void {
+  #warnAboutDns(container: string, error: unknown): void {
     this.#logger.warn("a container's resolv.conf cannot be updated, so it may not resolve services", {
       container,
       error,

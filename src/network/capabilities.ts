@@ -21,7 +21,7 @@ import type { KernelFeatures } from './plan/types.ts';
 
 /** The network mode and kernel features of a node. */
 export interface NetworkCapabilities {
-  readonly rung: NodeDescription['networkRung'];
+  readonly mode: NodeDescription['networkRung'];
   /** Why overlay mode is unavailable; empty in overlay mode. */
   readonly reason: string;
   /** Null if service rules cannot be used at all. */
@@ -66,22 +66,22 @@ export async function detectCapabilities(
   for (let attempt = 1; attempt < PROBE_ATTEMPTS_MAX; attempt++) {
     timeouts = 0;
     try {
-      const capabilities = await probeRung(facts, counting, signal);
+      const capabilities = await probeCapabilities(facts, counting, signal);
       if (timeouts === 0) return capabilities;
     } catch (error) {
       if (timeouts === 0) throw error;
     }
   }
-  return await probeRung(facts, commands, signal);
+  return await probeCapabilities(facts, commands, signal);
 }
 
-async function probeRung(
+async function probeCapabilities(
   facts: CapabilityFacts,
   commands: CommandRunner,
   signal: AbortSignal,
 ): Promise<NetworkCapabilities> {
   const hostPorts = (reason: string): NetworkCapabilities => ({
-    rung: 'host-ports',
+    mode: 'host-ports',
     reason,
     features: null,
     missing: [],
@@ -96,8 +96,8 @@ async function probeRung(
   try {
     for (const tool of ['ip', 'bridge']) await commands([tool, '-V'], { signal });
     await commands(remove, { signal });
-    const made = await commands(['ip', 'link', 'add', PROBE_DEVICE, ...type], { signal });
-    if (made.exitCode !== 0) return hostPorts(`cannot create a VXLAN device: ${made.stderr}`);
+    const created = await commands(['ip', 'link', 'add', PROBE_DEVICE, ...type], { signal });
+    if (created.exitCode !== 0) return hostPorts(`cannot create a VXLAN device: ${created.stderr}`);
     await commands(remove, { signal });
   } catch (error) {
     if (error instanceof SwarmdError && error.code === 'CANCELLED') throw error;
@@ -105,10 +105,10 @@ async function probeRung(
   }
   if (isLoopback) {
     const missing = ['no rules for services: nodes with a loopback address may share the kernel'];
-    return { rung: 'overlay', reason: '', pathMtu: ETHERNET_MTU, features: null, missing };
+    return { mode: 'overlay', reason: '', pathMtu: ETHERNET_MTU, features: null, missing };
   }
   const pathMtu = await readPathMtu(facts.address, commands, signal);
-  return { rung: 'overlay', reason: '', pathMtu, ...(await detectFeatures(commands, signal)) };
+  return { mode: 'overlay', reason: '', pathMtu, ...(await detectFeatures(commands, signal)) };
 }
 
 async function readPathMtu(address: string, commands: CommandRunner, signal: AbortSignal): Promise<number> {
@@ -146,7 +146,7 @@ async function detectFeatures(
   if (!(await works('no rules for services', check, sampleRules(false)))) {
     return { features: null, missing };
   }
-  const connectionTimes = await works(
+  const conntrackTimeouts = await works(
     'closed connections keep the default conntrack timeouts',
     check,
     sampleRules(true),
@@ -164,11 +164,11 @@ async function detectFeatures(
     ['ip', '-batch', '-'],
     `${batchLine({ kind: 'add-entry', entry })}\n${batchLine({ kind: 'delete-entry', entry })}\n`,
   );
-  return { features: { bridgeNetfilter, policyRouting, connectionTimes }, missing };
+  return { features: { bridgeNetfilter, policyRouting, conntrackTimeouts: conntrackTimeouts }, missing };
 }
 
 /** A rule set with every kind of expression that the plan uses, for a dry run with `nft -c`. */
-function sampleRules(connectionTimes: boolean): string {
+function sampleRules(conntrackTimeouts: boolean): string {
   const network = (id: string, vni: number): AssignedNetwork =>
     ({
       id,
@@ -215,7 +215,7 @@ function sampleRules(connectionTimes: boolean): string {
     {
       nodeId: 'a',
       address: '198.51.100.1',
-      features: { bridgeNetfilter: false, policyRouting: true, connectionTimes },
+      features: { bridgeNetfilter: false, policyRouting: true, conntrackTimeouts: conntrackTimeouts },
     },
   );
   return tables.map(loadTable).join('');

@@ -66,7 +66,7 @@ export class ContainerResolver {
   }
 
   /** Sets the gateways of the container's cluster networks. An empty list reverts the edit. */
-  follow(gateways: readonly string[]): void {
+  setGateways(gateways: readonly string[]): void {
     if (gateways.join() === this.#gateways?.join()) return;
     this.#gateways = gateways;
     this.#apply();

@@ -7,9 +7,9 @@ import type { KernelEvent } from './kernel/monitor.ts';
 import { entryId } from './plan/operations.ts';
 
 /** Debounce delay, from the first event of a burst. */
-const GROUP_MS = 200;
+const DEBOUNCE_MS = 200;
 /** Minimum time between two repairs. */
-const PAUSE_MS = 1_000;
+const REPAIR_INTERVAL_MIN_MS = 1_000;
 
 export interface DriftRepairDependencies {
   readonly clock: Clock;
@@ -33,7 +33,7 @@ export class DriftRepair {
     if (event.kind === 'deleted') this.#deletedIds.add(entryId(event.entry));
     else this.#hasDrift = true;
     const { clock } = this.#deps;
-    const delayMs = Math.max(GROUP_MS, this.#nextMs - clock.monotonicMs());
+    const delayMs = Math.max(DEBOUNCE_MS, this.#nextMs - clock.monotonicMs());
     this.#timer ??= clock.setTimer(delayMs, () => void this.#flush());
   }
 
@@ -47,7 +47,7 @@ export class DriftRepair {
     this.#hasDrift = false;
     this.#deletedIds = new Set();
     if (!hasDrift && !(await this.#deps.isAnyDesired(deletedIds))) return;
-    this.#nextMs = this.#deps.clock.monotonicMs() + PAUSE_MS;
+    this.#nextMs = this.#deps.clock.monotonicMs() + REPAIR_INTERVAL_MIN_MS;
     this.#deps.repair();
   }
 }

@@ -39,7 +39,7 @@ export interface OverlayOptions {
   readonly nodeId: string;
   /** This node's IPv4 data-path address. */
   readonly address: string;
-  readonly rung: NetworkCapabilities;
+  readonly capabilities: NetworkCapabilities;
   /** Default {@link DATA_PATH_PORT}. */
   readonly vxlanPort?: number;
   /** Interval between periodic full checks. Default 10,000. */
@@ -67,7 +67,7 @@ export interface OverlayDependencies {
   /** Null disables service rules, whatever the capabilities. */
   readonly nft: NftSession | null;
   /** Starts a kernel monitor. If null, only the periodic check detects drift. */
-  readonly watch: ((listener: (event: KernelEvent) => void) => KernelMonitor) | null;
+  readonly monitor: ((listener: (event: KernelEvent) => void) => KernelMonitor) | null;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Published ports, such as `tcp/80`, that another program has bound. Call `refresh` when they change. */
@@ -88,7 +88,7 @@ export interface NetworkStatus {
 /** Default interval between periodic full checks. */
 const CHECK_MS = 10_000;
 /** After this many checks without a change the interval triples, since kernel events report most drift. */
-const CHECKS_SOON = 6;
+const IDLE_AFTER_CHECKS = 6;
 
 /**
  * The node's task networks. The first `update` starts the reconciler; `close` stops it, optionally after `removeAll`.
@@ -101,14 +101,14 @@ export class OverlayNetworks implements TaskNetworkProvider {
   #routing: RoutingState = { networks: new Map(), services: new Map(), endpoints: new Map() };
   readonly #services: ServiceRules | null;
   readonly containers: AttachedContainers | null;
-  #watch: KernelMonitor | null = null;
-  readonly #losses: DriftRepair;
+  #monitor: KernelMonitor | null = null;
+  readonly #drift: DriftRepair;
   /** Null on a node without overlay networks. */
   readonly #firewall: HostFirewall | null;
   /** Separate from the passes, which wait for an engine that is starting while it rearranges the firewall. */
   readonly #firewallChanges: DriftRepair;
   /** Periodic checks since the last update or drift. */
-  #calmChecks = 0;
+  #idleChecks = 0;
   /** Networks that tasks have requested, by network id. */
   readonly #prepared = new Map<string, { readonly network: AssignedNetwork; keepUntilMs: number }>();
   /** Outcome of the last full pass by network id; null means success. */
@@ -123,7 +123,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   #running: Promise<void> | null = null;
   #next: Promise<void> | null = null;
   #timer: Timer | null = null;
-  #followed: Promise<void> = Promise.resolve();
+  #synced: Promise<void> = Promise.resolve();
 
   constructor(options: OverlayOptions, deps: OverlayDependencies) {
     this.#options = options;
@@ -131,11 +131,11 @@ export class OverlayNetworks implements TaskNetworkProvider {
     this.#settings = {
       nodeId: options.nodeId,
       address: options.address,
-      pathMtu: options.rung.pathMtu,
+      pathMtu: options.capabilities.pathMtu,
       encrypts: deps.wireguard !== null,
       vxlanPort: options.vxlanPort ?? DATA_PATH_PORT,
-      overlay: options.rung.rung === 'overlay',
-      filtersIngress: options.rung.features !== null && deps.nft !== null,
+      overlay: options.capabilities.mode === 'overlay',
+      filtersIngress: options.capabilities.features !== null && deps.nft !== null,
     };
     const engine = options.ownBridges === true ? null : deps.engine;
     this.#firewall = this.#settings.overlay ? new HostFirewall({ ...deps, engine }) : null;
@@ -144,18 +144,18 @@ export class OverlayNetworks implements TaskNetworkProvider {
       isAnyDesired: async () => false,
       repair: () => void this.#repairFirewall(),
     });
-    this.#losses = new DriftRepair({
+    this.#drift = new DriftRepair({
       clock: deps.clock,
       isAnyDesired: (entryIds) => this.#isAnyDesired(entryIds),
       repair: () => {
-        this.#calmChecks = 0;
+        this.#idleChecks = 0;
         void this.reconcile();
       },
     });
     const { nodeId, address, redirectsDns = false } = options;
     this.containers =
       deps.engine === null ? null : new AttachedContainers(deps.engine, deps.logger, redirectsDns);
-    const features = options.rung.features;
+    const features = options.capabilities.features;
     this.#services =
       features === null || deps.nft === null
         ? null
@@ -180,16 +180,16 @@ export class OverlayNetworks implements TaskNetworkProvider {
       if (this.#routing.networks.has(id) && !routing.networks.has(id)) this.#prepared.delete(id);
     }
     this.#routing = routing;
-    this.#calmChecks = 0;
+    this.#idleChecks = 0;
     if (this.#settings.overlay && (routing.networks.size > 0 || this.#services !== null)) {
-      this.#watch ??= this.#deps.watch?.((event) => this.#onKernelEvent(event)) ?? null;
+      this.#monitor ??= this.#deps.monitor?.((event) => this.#onKernelEvent(event)) ?? null;
     }
-    this.#followed = this.#request();
+    this.#synced = this.#request();
   }
 
   /** Resolves when the pass for the last `update` has finished, successfully or not. */
-  get followed(): Promise<void> {
-    return this.#followed;
+  get synced(): Promise<void> {
+    return this.#synced;
   }
 
   /** Creates the networks of `task` and returns how to attach it. Rejects with the error of a network that failed. */
@@ -210,12 +210,12 @@ export class OverlayNetworks implements TaskNetworkProvider {
         { details: { taskId: task.id, networkId: missing?.networkId } },
       );
     }
-    const answer = taskNetworking(task, assigned, {
+    const networking = taskNetworking(task, assigned, {
       overlay: this.#settings.overlay,
       gatewayDns: this.#options.gatewayDns ?? this.#settings.overlay,
       mtuOf: (network) => networkMtu(network, this.#settings),
     });
-    if (answer.attachments.length === 0 && answer.namespace === undefined) return answer;
+    if (networking.attachments.length === 0 && networking.namespace === undefined) return networking;
     this.#remember(assigned);
     const isReady =
       this.#failure === null && assigned.every((network) => this.#outcomes.get(network.id) === null);
@@ -224,7 +224,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
       const failed = this.#outcomes.get(network.id) ?? this.#failure;
       if (failed !== null) throw failed;
     }
-    return answer;
+    return networking;
   }
 
   /** Requests a pass, to pick up a change in the dependencies. */
@@ -257,7 +257,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
   /** The state of every desired network, and of those whose removal failed. */
   status(): NetworkStatus[] {
     if (this.#deps.engine === null) return [];
-    const wanted = [...this.#wanted()].map(({ id }): NetworkStatus => {
+    const assigned = [...this.#assignedNetworks()].map(({ id }): NetworkStatus => {
       const error = this.#outcomes.get(id) ?? this.#failure;
       const state = error !== null ? 'failed' : this.#outcomes.has(id) ? 'ready' : 'pending';
       return { networkId: id, state, error: error?.message ?? '' };
@@ -265,7 +265,7 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const leaving = [...this.#leaving].map(
       ([networkId, error]): NetworkStatus => ({ networkId, state: 'leaving', error: error.message }),
     );
-    return [...wanted, ...leaving];
+    return [...assigned, ...leaving];
   }
 
   /** Removes all of this node's networks and rules. Returns the names of engine networks that containers still use. */
@@ -287,8 +287,8 @@ export class OverlayNetworks implements TaskNetworkProvider {
     this.containers?.close();
     await this.#services?.close();
     this.#timer?.cancel();
-    await this.#watch?.close();
-    this.#losses.close();
+    await this.#monitor?.close();
+    this.#drift.close();
     this.#firewallChanges.close();
     await this.#firewall?.settled();
     await this.#deps.nft?.close();
@@ -301,15 +301,15 @@ export class OverlayNetworks implements TaskNetworkProvider {
   }
 
   /** The networks of the routing state, which take precedence, and those prepared for starting tasks. */
-  #wanted(): Iterable<AssignedNetwork> {
+  #assignedNetworks(): Iterable<AssignedNetwork> {
     const now = this.#deps.clock.monotonicMs();
-    const wanted = new Map<string, AssignedNetwork>();
+    const assigned = new Map<string, AssignedNetwork>();
     for (const [id, { network, keepUntilMs }] of this.#prepared) {
-      if (keepUntilMs > now) wanted.set(id, network);
+      if (keepUntilMs > now) assigned.set(id, network);
       else this.#prepared.delete(id);
     }
-    for (const [id, network] of this.#routing.networks) wanted.set(id, network);
-    return wanted.values();
+    for (const [id, network] of this.#routing.networks) assigned.set(id, network);
+    return assigned.values();
   }
 
   async #pass(): Promise<void> {
@@ -317,39 +317,41 @@ export class OverlayNetworks implements TaskNetworkProvider {
     const applied = this.#applied;
     // Set before the work, so that a `reconcile` during this pass can reset it and force another full pass.
     this.#applied = desired;
-    await this.#followTunnel();
-    const moves = applied === null ? null : planForwarding(applied, desired);
-    const listing = moves === null ? this.#deps.engine?.list(this.#closing.signal) : undefined;
+    await this.#syncTunnel();
+    const forwardingSteps = applied === null ? null : planForwarding(applied, desired);
+    const listing = forwardingSteps === null ? this.#deps.engine?.list(this.#closing.signal) : undefined;
     if (listing !== undefined && (await this.#routeUntil(listing))) {
       desired = this.#desired();
       this.#applied &&= desired;
     }
     const complete =
-      moves === null ? await this.#wholePass(desired, listing) : (await this.#apply(moves)).size === 0;
-    await this.#followFirewall(moves === null);
-    const ready = await this.#followServices(applied === null);
+      forwardingSteps === null
+        ? await this.#fullPass(desired, listing)
+        : (await this.#apply(forwardingSteps)).size === 0;
+    await this.#syncFirewall(forwardingSteps === null);
+    const ready = await this.#syncServices(applied === null);
     // Last, so that a container that has joined can use names and virtual IPs at once.
-    if (ready !== null) await this.containers?.follow(ready, applied === null, this.#closing.signal);
+    if (ready !== null) await this.containers?.apply(ready, applied === null, this.#closing.signal);
     if (this.#closing.signal.aborted) return;
     if (complete) this.#built = desired;
     if (!complete) this.#applied = null;
-    if (!complete && moves !== null) void this.#request();
+    if (!complete && forwardingSteps !== null) void this.#request();
     this.#scheduleCheck();
   }
 
   /** An engine that is starting accepts a request and responds seconds later; routing must not wait for that. */
   #routeUntil(listing: Promise<unknown>): Promise<boolean> {
-    let followed: RoutingState | null = null;
+    let synced: RoutingState | null = null;
     return whilePending(listing, this.#deps.clock, async () => {
-      if (followed === this.#routing || this.#outcomes.size === 0) return;
-      followed = this.#routing;
-      await this.#followBuilt(this.#desired());
-      await this.#followServices(false);
+      if (synced === this.#routing || this.#outcomes.size === 0) return;
+      synced = this.#routing;
+      await this.#syncForwarding(this.#desired());
+      await this.#syncServices(false);
     });
   }
 
   /** Observes, plans and applies. Returns whether every step succeeded. */
-  async #wholePass(desired: DesiredNetworks, listing?: Promise<EngineNetwork[]>): Promise<boolean> {
+  async #fullPass(desired: DesiredNetworks, listing?: Promise<EngineNetwork[]>): Promise<boolean> {
     const { view, logger } = this.#deps;
     const signal = this.#closing.signal;
     try {
@@ -375,42 +377,43 @@ export class OverlayNetworks implements TaskNetworkProvider {
         logger.warn('failed to check task networks', { code: failure.code, error: failure });
       }
       this.#failure = failure;
-      await this.#followBuilt(desired);
+      await this.#syncForwarding(desired);
       return false;
     }
   }
 
   /** Updates the forwarding entries of the networks that are already built, without observing. */
-  async #followBuilt(desired: DesiredNetworks): Promise<void> {
-    const moves = this.#built === null ? null : planForwarding(this.#built, desired);
-    if (moves !== null && (await this.#apply(moves)).size === 0) this.#built = desired;
+  async #syncForwarding(desired: DesiredNetworks): Promise<void> {
+    const forwardingSteps = this.#built === null ? null : planForwarding(this.#built, desired);
+    if (forwardingSteps !== null && (await this.#apply(forwardingSteps)).size === 0) this.#built = desired;
   }
 
   /** Configures the WireGuard tunnel, before the encrypted networks that need it. */
-  async #followTunnel(): Promise<void> {
+  async #syncTunnel(): Promise<void> {
     const { wireguard, logger } = this.#deps;
     const { signal } = this.#closing;
     if (wireguard === null || signal.aborted) return;
     const peers = new Map<string, TunnelPeer>();
-    const encrypted = [...this.#wanted()].filter((network) => network.encrypted === true);
+    const encrypted = [...this.#assignedNetworks()].filter((network) => network.encrypted === true);
     for (const { nodeId, address, wireguardKey: key } of encrypted.flatMap((network) => network.peers)) {
       if (key !== undefined) peers.set(nodeId, { address, key, tunnel: tunnelAddress(nodeId) });
     }
     try {
       const { nodeId, pathMtu } = this.#settings;
       const sorted = [...peers.values()].toSorted((a, b) => (a.tunnel < b.tunnel ? -1 : 1));
-      if (encrypted.length > 0) await wireguard.follow(tunnelAddress(nodeId), pathMtu, sorted, signal);
+      if (encrypted.length > 0) await wireguard.configure(tunnelAddress(nodeId), pathMtu, sorted, signal);
       else await wireguard.remove(signal);
     } catch (error) {
-      if (!signal.aborted) logger.warn('failed to configure WireGuard; encrypted networks cannot reach other nodes', { error });
+      if (!signal.aborted)
+        logger.warn('failed to configure WireGuard; encrypted networks cannot reach other nodes', { error });
     }
   }
 
-  async #followFirewall(check: boolean): Promise<void> {
+  async #syncFirewall(check: boolean): Promise<void> {
     // Nodes without service rules may share a kernel, and its INPUT chain.
     const services = this.#services === null ? [] : this.#routing.services.values();
-    const needs = firewallNeeds(this.#wanted(), services, this.#deps.foreignPorts?.() ?? new Set());
-    await this.#firewall?.follow(needs, check, this.#closing.signal);
+    const needs = firewallNeeds(this.#assignedNetworks(), services, this.#deps.foreignPorts?.() ?? new Set());
+    await this.#firewall?.apply(needs, check, this.#closing.signal);
   }
 
   async #repairFirewall(): Promise<void> {
@@ -420,27 +423,27 @@ export class OverlayNetworks implements TaskNetworkProvider {
   }
 
   /** Loads service rules for the networks that are built, since only they have a bridge. Returns them; null when closing. */
-  async #followServices(check: boolean): Promise<AssignedNetwork[] | null> {
+  async #syncServices(check: boolean): Promise<AssignedNetwork[] | null> {
     const { signal } = this.#closing;
     if (signal.aborted) return null;
-    const ready = [...this.#wanted()].filter(({ id }) => this.#outcomes.get(id) === null);
+    const ready = [...this.#assignedNetworks()].filter(({ id }) => this.#outcomes.get(id) === null);
     const networks = new Map(ready.map((network) => [network.id as string, network]));
     const before = this.virtualIps;
     const host = {
       foreignPorts: this.#deps.foreignPorts?.() ?? new Set<string>(),
       translated: this.#firewall?.translated ?? { ip: [], ip6: [] },
     };
-    await this.#services?.follow({ ...this.#routing, networks }, host, check, signal);
+    await this.#services?.apply({ ...this.#routing, networks }, host, check, signal);
     if (this.virtualIps !== before) this.#deps.onChange?.();
     return ready;
   }
 
   #onKernelEvent(event: KernelEvent): void {
     if (event.kind === 'port') {
-      this.#services?.welcome(event.device, event.bridge, this.#closing.signal);
+      this.#services?.enableHairpin(event.device, event.bridge, this.#closing.signal);
       return;
     }
-    (event.kind === 'firewall' ? this.#firewallChanges : this.#losses).add(event);
+    (event.kind === 'firewall' ? this.#firewallChanges : this.#drift).add(event);
   }
 
   /** Whether any of these entries should exist, once the running passes have finished. */
@@ -456,18 +459,18 @@ export class OverlayNetworks implements TaskNetworkProvider {
 
   #scheduleCheck(): void {
     const { checkMs = CHECK_MS } = this.#options;
-    const isWhole = this.problems.length === 0 && this.status().every(({ state }) => state === 'ready');
-    const isCalm = isWhole && this.#calmChecks >= CHECKS_SOON;
-    this.#timer ??= this.#deps.clock.setTimer(isCalm ? 3 * checkMs : checkMs, () => {
+    const isHealthy = this.problems.length === 0 && this.status().every(({ state }) => state === 'ready');
+    const isIdle = isHealthy && this.#idleChecks >= IDLE_AFTER_CHECKS;
+    this.#timer ??= this.#deps.clock.setTimer(isIdle ? 3 * checkMs : checkMs, () => {
       this.#timer = null;
-      this.#calmChecks += 1;
+      this.#idleChecks += 1;
       void this.reconcile();
     });
   }
 
   #desired(): DesiredNetworks {
     if (this.#deps.engine === null) return desiredNetworks([], [], this.#settings);
-    return desiredNetworks(this.#wanted(), this.#routing.endpoints.values(), this.#settings);
+    return desiredNetworks(this.#assignedNetworks(), this.#routing.endpoints.values(), this.#settings);
   }
 
   #apply(steps: readonly NetworkStep[]): Promise<ReadonlyMap<string, SwarmdError>> {

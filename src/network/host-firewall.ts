@@ -62,7 +62,7 @@ export class HostFirewall {
   }
 
   /** Applies `needs` if they have changed, or always with `check`. */
-  follow(needs: FirewallNeeds, check: boolean, signal: AbortSignal): Promise<void> {
+  apply(needs: FirewallNeeds, check: boolean, signal: AbortSignal): Promise<void> {
     if (!check && JSON.stringify(needs) === JSON.stringify(this.#needs)) return Promise.resolve();
     this.#needs = needs;
     return this.#enqueue(check, signal);
@@ -138,8 +138,8 @@ export class HostFirewall {
     const key = `${tool} ${table}`;
     const saved = this.#saved.get(key);
     let listing = (await this.#iptables(tool, table, signal)) ?? [];
-    const isLost = saved !== undefined && engineRules(listing) === null;
-    if (isLost && restores && (await this.#engineAnswers(signal))) {
+    const isFlushed = saved !== undefined && engineRules(listing) === null;
+    if (isFlushed && restores && (await this.#engineResponds(signal))) {
       listing = await this.#restoreEngine(tool, table, saved, signal);
     }
     const current = engineRules(listing);
@@ -164,9 +164,9 @@ export class HostFirewall {
     return (await this.#iptables(tool, table, signal)) ?? [];
   }
 
-  async #engineAnswers(signal: AbortSignal): Promise<boolean> {
-    const answer = this.#deps.engine?.list(AbortSignal.any([signal, AbortSignal.timeout(ENGINE_WAIT_MS)]));
-    return (await answer?.catch(() => undefined)) !== undefined;
+  async #engineResponds(signal: AbortSignal): Promise<boolean> {
+    const response = this.#deps.engine?.list(AbortSignal.any([signal, AbortSignal.timeout(ENGINE_WAIT_MS)]));
+    return (await response?.catch(() => undefined)) !== undefined;
   }
 
   /**

@@ -26,7 +26,7 @@ export class LoopbackRoute {
    * Selects `bridge` ('' for none). Reads the setting for a new bridge, where a previous daemon may have set it, and
    * with `check`.
    */
-  async turnTo(bridge: string, check: boolean, signal: AbortSignal): Promise<void> {
+  async setBridge(bridge: string, check: boolean, signal: AbortSignal): Promise<void> {
     if (bridge === this.#bridge && !check) return;
     if (bridge !== this.#bridge) await this.close(signal);
     this.#bridge = bridge;

@@ -39,7 +39,7 @@ export class ServiceRules {
   readonly #rules: KernelRules;
   #tasks: TaskGroups = new Map();
   /** Task devices with hairpin mode enabled, and their bridges. */
-  readonly #welcomed = new Map<string, string>();
+  readonly #hairpinPorts = new Map<string, string>();
   readonly #connections: TrackedConnections;
   readonly #loopback: LoopbackRoute;
   #state: 'new' | 'working' | SwarmdError = 'new';
@@ -68,7 +68,7 @@ export class ServiceRules {
   }
 
   /** Applies the rules for `routing`. With `check`, also repairs drift. */
-  async follow(
+  async apply(
     routing: RoutingState,
     host: Pick<RuleSettings, 'foreignPorts' | 'translated'>,
     check: boolean,
@@ -78,18 +78,18 @@ export class ServiceRules {
     try {
       this.#tasks = groupTasks(routing.endpoints.values(), this.#tasks);
       const ingress = [...routing.networks.values()].find((network) => network.ingress);
-      await this.#loopback.turnTo(ingress === undefined ? '' : bridgeName(ingress), check, signal);
+      await this.#loopback.setBridge(ingress === undefined ? '' : bridgeName(ingress), check, signal);
       const planned = (): RulePlan =>
         planRules(routing, { ...this.#settings, ...host, loopback: this.#loopback.isOpen }, this.#tasks);
       const plan = planned();
       if (check && this.working && !(await this.#rules.verify(plan, signal))) {
         logger.warn('service rules were changed by another program; restoring them');
       }
-      if (check) await this.#welcomeAll(signal);
-      const gone = await this.#rules.apply(plan, signal);
+      if (check) await this.#repairPorts(signal);
+      const removed = await this.#rules.apply(plan, signal);
       if (await this.#loopback.open(signal)) await this.#rules.apply(planned(), signal);
       this.#state = 'working';
-      this.#dropConnections(gone, routing, signal);
+      this.#dropConnections(removed, routing, signal);
     } catch (error) {
       if (signal.aborted) return;
       const failure = toSwarmdError(error, 'RUNTIME');
@@ -104,10 +104,10 @@ export class ServiceRules {
   }
 
   /** Enables hairpin mode on a new bridge port, so that a task's connection to its own service can come back to it. */
-  welcome(device: string, bridge: string, signal: AbortSignal): void {
+  enableHairpin(device: string, bridge: string, signal: AbortSignal): void {
     // Enabling it causes another event for the same port.
-    if (this.#welcomed.has(device)) return;
-    this.#welcomed.set(device, bridge);
+    if (this.#hairpinPorts.has(device)) return;
+    this.#hairpinPorts.set(device, bridge);
     this.#setLinks([{ kind: 'enable-hairpin', device }], signal);
   }
 
@@ -119,11 +119,11 @@ export class ServiceRules {
   }
 
   /** Handles ports whose events were missed, for example while the daemon was down. */
-  async #welcomeAll(signal: AbortSignal): Promise<void> {
+  async #repairPorts(signal: AbortSignal): Promise<void> {
     const ports = await this.#deps.view.ports(signal);
     const names = new Set(ports.map(({ name }) => name));
-    const lost = [...this.#welcomed].filter(([name]) => !names.has(name));
-    for (const [name] of lost) this.#welcomed.delete(name);
+    const lost = [...this.#hairpinPorts].filter(([name]) => !names.has(name));
+    for (const [name] of lost) this.#hairpinPorts.delete(name);
     // Most of these were deleted with their tasks. Any that still exist lost their bridge when it was recreated.
     this.#setLinks(
       lost.map(([device, bridge]) => ({ kind: 'set-master', device, bridge })),
@@ -131,7 +131,7 @@ export class ServiceRules {
     );
     for (const { name, bridge, hairpin } of ports) {
       const isTask = /^sw\d+$/.test(bridge) && !/^vx\d+$/.test(name);
-      if (isTask && !hairpin) this.welcome(name, bridge, signal);
+      if (isTask && !hairpin) this.enableHairpin(name, bridge, signal);
     }
   }
 

@@ -70,8 +70,8 @@ async function createNetwork(
     });
   } catch (error) {
     // After a timeout the engine may still be creating the network.
-    const isRefused = error instanceof SwarmdError && error.code === 'RUNTIME';
-    if (isRefused && isBridgeNew)
+    const isRejected = error instanceof SwarmdError && error.code === 'RUNTIME';
+    if (isRejected && isBridgeNew)
       await executor.execute([{ kind: 'delete-link', device: spec.bridge }], signal);
     throw error;
   }

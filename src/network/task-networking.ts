@@ -77,14 +77,14 @@ function taskNamespace(
     })
     .toSorted((a, b) => Number(b.network.ingress) - Number(a.network.ingress));
   if (joined.length === 0) return null;
-  const way = joined.find(({ network }) => !network.internal);
+  const defaultRoute = joined.find(({ network }) => !network.internal);
   const links = joined.map((one) => ({
     bridge: bridgeName(one.network),
     address: one.attachment.address,
     ...(one.attachment.address6 === undefined ? {} : { address6: one.attachment.address6 }),
     mac: taskMac(bareAddress(one.attachment.address)),
     mtu: facts.mtuOf(one.network),
-    ...(one === way ? { gateway: bareAddress(one.network.gateway) } : {}),
+    ...(one === defaultRoute ? { gateway: bareAddress(one.network.gateway) } : {}),
   }));
   return { links, dnsServers: dnsServersOn(joined.map(({ network }) => network)) };
 }

@@ -20,15 +20,15 @@ import type { NetworkCapabilities } from './capabilities.ts';
 const ENGINE_CONFIG = '/etc/docker/daemon.json';
 
 export interface TaskResolversDependencies {
-  readonly networks: Pick<OverlayNetworks, 'prepare' | 'followed' | 'virtualIps' | 'problems'>;
+  readonly networks: Pick<OverlayNetworks, 'prepare' | 'synced' | 'virtualIps' | 'problems'>;
   readonly tasks: () => readonly Pick<LocalTask, 'task' | 'status'>[];
   /** Sends the current state and settings to the data plane; resolves once it has applied them. */
   readonly publish: () => Promise<void>;
 }
 
 /** Whether the DNS server of this node gets bridge ports of its own, and the rules that redirect queries there. */
-export function redirectsDns({ rung, features }: NetworkCapabilities): boolean {
-  return rung === 'overlay' && features !== null && canCreateNetworkNamespace();
+export function redirectsDns({ mode, features }: NetworkCapabilities): boolean {
+  return mode === 'overlay' && features !== null && canCreateNetworkNamespace();
 }
 
 function readOrEmpty(path: string): string {
@@ -40,23 +40,23 @@ function readOrEmpty(path: string): string {
 }
 
 export class TaskResolvers implements TaskNetworkProvider {
-  readonly #rung: NetworkCapabilities;
+  readonly #capabilities: NetworkCapabilities;
   readonly #isRedirected: boolean;
   readonly #deps: TaskResolversDependencies;
   #engine = parseEngineDns(readOrEmpty(ENGINE_CONFIG));
 
-  constructor(rung: NetworkCapabilities, deps: TaskResolversDependencies) {
-    this.#rung = rung;
-    this.#isRedirected = redirectsDns(rung);
+  constructor(capabilities: NetworkCapabilities, deps: TaskResolversDependencies) {
+    this.#capabilities = capabilities;
+    this.#isRedirected = redirectsDns(capabilities);
     this.#deps = deps;
   }
 
   facts({ networks }: RoutingState): DnsSettings {
     const { virtualIps: hasVirtualIps, problems } = this.#deps.networks;
-    if (this.#rung.rung !== 'overlay') return { hasVirtualIps, gateways: [], clients: [] };
+    if (this.#capabilities.mode !== 'overlay') return { hasVirtualIps, gateways: [], clients: [] };
     const onBridge = this.#isRedirected;
     const hasRulesFailed = !hasVirtualIps && problems.length > 0;
-    const settings = { onBridge, onHost: !onBridge || hasRulesFailed, pathMtu: this.#rung.pathMtu };
+    const settings = { onBridge, onHost: !onBridge || hasRulesFailed, pathMtu: this.#capabilities.pathMtu };
     // The addresses of stopped tasks may have been reallocated.
     const live = this.#deps
       .tasks()
@@ -77,7 +77,7 @@ export class TaskResolvers implements TaskNetworkProvider {
     if (usesGateway) {
       this.#engine = parseEngineDns(readOrEmpty(ENGINE_CONFIG));
       // A network counts as ready a moment before its rules are loaded.
-      await this.#deps.networks.followed;
+      await this.#deps.networks.synced;
     }
     await this.#deps.publish();
     if (!usesGateway) return networking;

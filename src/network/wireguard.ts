@@ -28,7 +28,7 @@ export class Wireguard {
   /** Public key, base64. */
   readonly publicKey: string;
   readonly #privateKey: string;
-  readonly #maker: readonly string[];
+  readonly #createArgv: readonly string[];
   readonly #commands: CommandRunner;
   /** The configuration that was last applied. */
   #applied = '';
@@ -37,12 +37,12 @@ export class Wireguard {
 
   private constructor(
     keys: { readonly publicKey: string; readonly privateKey: string },
-    maker: readonly string[],
+    createArgv: readonly string[],
     commands: CommandRunner,
   ) {
     this.publicKey = keys.publicKey;
     this.#privateKey = keys.privateKey;
-    this.#maker = maker;
+    this.#createArgv = createArgv;
     this.#commands = commands;
   }
 
@@ -56,15 +56,17 @@ export class Wireguard {
     const inKernel = await works('ip', 'link', 'add', PROBE_DEVICE, 'type', 'wireguard');
     if (inKernel) await works('ip', 'link', 'del', 'dev', PROBE_DEVICE);
     else if (!(await works('wireguard-go', '--version'))) return null;
-    const maker = inKernel ? ['ip', 'link', 'add', DEVICE, 'type', 'wireguard'] : ['wireguard-go', DEVICE];
+    const createArgv = inKernel
+      ? ['ip', 'link', 'add', DEVICE, 'type', 'wireguard']
+      : ['wireguard-go', DEVICE];
     // A slow command must not stop the daemon. If the key cannot be read, the node generates a new one, which its peers
     // learn.
     const shown = await commands(['wg', 'show', DEVICE, 'private-key'], { signal }).catch(() => null);
-    return new Wireguard(keysOf(privateKeyOf(shown?.stdout.trim() ?? '')), maker, commands);
+    return new Wireguard(keysOf(privateKeyOf(shown?.stdout.trim() ?? '')), createArgv, commands);
   }
 
   /** Creates the device with the address `own` if necessary, and sets its peers to exactly `peers`. */
-  async follow(
+  async configure(
     own: string,
     pathMtu: number,
     peers: readonly TunnelPeer[],
@@ -86,7 +88,7 @@ export class Wireguard {
     const exists = (await this.#commands(['ip', 'link', 'show', 'dev', DEVICE], { signal })).exitCode === 0;
     if (exists && config === this.#applied) return;
     if (!exists) {
-      await this.#run(signal, this.#maker);
+      await this.#run(signal, this.#createArgv);
       // This prefix contains all tunnel addresses, so it also provides the route to the peers.
       await this.#run(signal, ['ip', '-6', 'addr', 'add', `${own}/16`, 'dev', DEVICE, 'nodad']);
     }
@@ -117,10 +119,7 @@ export class Wireguard {
   async #run(signal: AbortSignal, argv: readonly string[], input = ''): Promise<void> {
     const { exitCode, stderr } = await this.#commands(argv, { signal, input });
     if (exitCode === 0) return;
-    throw new SwarmdError(
-      'RUNTIME',
-      `cannot configure the WireGuard tunnel: ${argv[0]}: ${stderr}`,
-    );
+    throw new SwarmdError('RUNTIME', `cannot configure the WireGuard tunnel: ${argv[0]}: ${stderr}`);
   }
 }
 

@@ -71,20 +71,20 @@ async function openPlain(
     socket.close();
     throw error;
   }
-  const send = (answer: Buffer | null, to: { readonly port: number; readonly address: string }): void => {
-    if (answer === null) return;
+  const send = (reply: Buffer | null, to: { readonly port: number; readonly address: string }): void => {
+    if (reply === null) return;
     try {
       // No callback: it would cost an event loop iteration.
-      socket.send(answer, to.port, to.address);
+      socket.send(reply, to.port, to.address);
     } catch {
       // The socket was closed while the reply was being computed.
     }
   };
   socket.on('message', (message, from) => {
     if (message.length > DATAGRAM_BYTES_MAX) return;
-    const answer = handler(message, from.address);
-    if (answer instanceof Promise) void answer.then((late) => send(late, from));
-    else send(answer, from);
+    const reply = handler(message, from.address);
+    if (reply instanceof Promise) void reply.then((late) => send(late, from));
+    else send(reply, from);
   });
   socket.on('error', () => {});
   return {
@@ -157,19 +157,19 @@ class Batch {
   }
 
   /** Stores `reply` at `index`, addressed to the sender of datagram `from` in `request`. */
-  answer(index: number, answer: Buffer, question: Batch, from: number): void {
+  reply(index: number, reply: Buffer, request: Batch, from: number): void {
     const header = index * HEADER_WORDS;
-    const asked = from * HEADER_WORDS;
+    const requestHeader = from * HEADER_WORDS;
     const words = this.#words;
     for (const word of [HEADER.name, HEADER.name + 1, HEADER.nameBytes]) {
-      words[header + word] = question.#words[asked + word] as number;
+      words[header + word] = request.#words[requestHeader + word] as number;
     }
-    words[PARTS_AT + index * PART_WORDS + PART.bytes] = answer.length;
-    this.#bytes.set(answer, DATA_AT + index * DATAGRAM_BYTES_MAX);
+    words[PARTS_AT + index * PART_WORDS + PART.bytes] = reply.length;
+    this.#bytes.set(reply, DATA_AT + index * DATAGRAM_BYTES_MAX);
   }
 }
 
-let batches: { readonly questions: Batch; readonly answers: Batch } | undefined;
+let batches: { readonly requests: Batch; readonly replies: Batch } | undefined;
 
 function bindSocket(library: Libc, host: string, port: number): number {
   const { functions } = library;
@@ -196,7 +196,7 @@ class BatchSocket implements DatagramSocket {
   readonly #library: Libc;
   readonly #handler: DatagramHandler;
   readonly #fd: number;
-  readonly #leave: () => void;
+  readonly #stopPolling: () => void;
   readonly #withdraw: () => void;
   #isClosed = false;
 
@@ -205,47 +205,47 @@ class BatchSocket implements DatagramSocket {
     const length = Buffer.alloc(4);
     length.writeUInt32LE(NAME_BYTES);
     library.functions.getsockname(fd, address, length);
-    batches ??= { questions: new Batch(library), answers: new Batch(library) };
+    batches ??= { requests: new Batch(library), replies: new Batch(library) };
     this.port = address.readUInt16BE(2);
     this.#library = library;
     this.#handler = handler;
     this.#fd = fd;
-    this.#leave = library.onReadable(fd, () => this.#answerBatch());
+    this.#stopPolling = library.onReadable(fd, () => this.#handleBatch());
     // The descriptor stays open for replies that are still pending.
-    this.#withdraw = offer(name, fd, this.#leave);
+    this.#withdraw = offer(name, fd, this.#stopPolling);
   }
 
   close(): Promise<void> {
     if (!this.#isClosed) {
       this.#isClosed = true;
       this.#withdraw();
-      this.#leave();
+      this.#stopPolling();
       this.#library.functions.close(this.#fd);
     }
     return Promise.resolve();
   }
 
-  #answerBatch(): void {
-    const { questions, answers } = batches as NonNullable<typeof batches>;
-    questions.clear();
+  #handleBatch(): void {
+    const { requests, replies } = batches as NonNullable<typeof batches>;
+    requests.clear();
     // -1 means no data, or a socket error that this call has cleared. The event loop calls again when there is more.
-    const taken = this.#library.functions.recvmmsg(this.#fd, questions.pointer, BATCH, MSG_DONTWAIT, null);
-    let given = 0;
-    for (let i = 0; i < taken && !this.#isClosed; i++) {
-      const message = questions.message(i);
+    const received = this.#library.functions.recvmmsg(this.#fd, requests.pointer, BATCH, MSG_DONTWAIT, null);
+    let replyCount = 0;
+    for (let i = 0; i < received && !this.#isClosed; i++) {
+      const message = requests.message(i);
       if (message === null) continue;
-      const answer = this.#handler(message, this.#addressOf(questions.sender(i)));
-      if (answer === null) continue;
-      if (answer instanceof Promise) {
-        const sender = Buffer.from(questions.sender(i));
-        void answer.then((late) => this.#send(late, sender));
-      } else if (answer.length > DATAGRAM_BYTES_MAX) {
-        this.#send(answer, questions.sender(i));
+      const reply = this.#handler(message, this.#addressOf(requests.sender(i)));
+      if (reply === null) continue;
+      if (reply instanceof Promise) {
+        const sender = Buffer.from(requests.sender(i));
+        void reply.then((late) => this.#send(late, sender));
+      } else if (reply.length > DATAGRAM_BYTES_MAX) {
+        this.#send(reply, requests.sender(i));
       } else {
-        answers.answer(given++, answer, questions, i);
+        replies.reply(replyCount++, reply, requests, i);
       }
     }
-    if (!this.#isClosed) this.#sendBatch(answers, given);
+    if (!this.#isClosed) this.#sendBatch(replies, replyCount);
   }
 
   #sendBatch({ pointer }: Batch, count: number): void {
@@ -257,10 +257,10 @@ class BatchSocket implements DatagramSocket {
     }
   }
 
-  #send(answer: Buffer | null, to: Buffer): void {
-    if (answer === null || this.#isClosed) return;
+  #send(reply: Buffer | null, to: Buffer): void {
+    if (reply === null || this.#isClosed) return;
     const { sendto } = this.#library.functions;
-    sendto(this.#fd, answer, BigInt(answer.length), MSG_DONTWAIT, to, to.length);
+    sendto(this.#fd, reply, BigInt(reply.length), MSG_DONTWAIT, to, to.length);
   }
 
   #addressOf(sender: Buffer): string {

@@ -23,8 +23,8 @@ const EPOLL_CTL_MOD = 3;
 /** `struct epoll_event` in 32-bit words: the flags, then slot and generation. It is packed only on x86-64. */
 const EVENT_WORDS = process.arch === 'x64' ? 3 : 4;
 const SLOT_AT = EVENT_WORDS - 2;
-const NUMBER_AT = EVENT_WORDS - 1;
-const NUMBER_MAX = 2 ** 31 - 1;
+const GENERATION_AT = EVENT_WORDS - 1;
+const GENERATION_MAX = 2 ** 31 - 1;
 /** Events handled per event loop iteration. */
 const EVENTS_MAX = 64;
 
@@ -33,8 +33,8 @@ export interface EpollTarget {
   /** Set to -1 by {@link Epoll} when it closes the descriptor. */
   fd: number;
   /** Managed by {@link Epoll}: the slot, and a generation that is 0 while the target is not registered. */
-  watchSlot: number;
-  watchNumber: number;
+  slot: number;
+  generation: number;
   onEvent(flags: number): void;
 }
 
@@ -47,8 +47,8 @@ export class Epoll {
   readonly #event = new Uint32Array(EVENT_WORDS);
   readonly #eventAt: bigint;
   #epoll = -1;
-  #leave: (() => void) | null = null;
-  #lastNumber = 0;
+  #stopPolling: (() => void) | null = null;
+  #lastGeneration = 0;
 
   constructor(library: Libc) {
     this.#library = library;
@@ -59,16 +59,16 @@ export class Epoll {
   /** Registers `watched` for the events in `flags`. Returns false if the kernel rejects that. */
   add(watched: EpollTarget, flags: number): boolean {
     if (this.#epoll < 0 && !this.#open()) return false;
-    this.#lastNumber = (this.#lastNumber % NUMBER_MAX) + 1;
-    watched.watchNumber = this.#lastNumber;
-    watched.watchSlot = this.#watched.add(watched);
+    this.#lastGeneration = (this.#lastGeneration % GENERATION_MAX) + 1;
+    watched.generation = this.#lastGeneration;
+    watched.slot = this.#watched.add(watched);
     if (this.#control(EPOLL_CTL_ADD, watched, flags)) return true;
     this.#forget(watched);
     return false;
   }
 
   /** Replaces the event mask. Conditions that already hold are reported again. */
-  again(watched: EpollTarget, flags: number): void {
+  modify(watched: EpollTarget, flags: number): void {
     this.#control(EPOLL_CTL_MOD, watched, flags);
   }
 
@@ -83,7 +83,7 @@ export class Epoll {
 
   /** As {@link release}, for a descriptor that another process may share: closing alone leaves that one in the epoll set. */
   releaseShared(watched: EpollTarget): void {
-    if (watched.fd >= 0 && watched.watchNumber > 0) this.#control(EPOLL_CTL_DEL, watched, 0);
+    if (watched.fd >= 0 && watched.generation > 0) this.#control(EPOLL_CTL_DEL, watched, 0);
     this.release(watched);
   }
 
@@ -91,36 +91,36 @@ export class Epoll {
   close(): void {
     for (const watched of this.#watched.all()) this.release(watched);
     if (this.#epoll < 0) return;
-    this.#leave?.();
+    this.#stopPolling?.();
     this.#library.functions.close(this.#epoll);
     this.#epoll = -1;
   }
 
   #forget(watched: EpollTarget): void {
-    if (watched.watchNumber > 0) this.#watched.remove(watched.watchSlot);
-    watched.watchNumber = 0;
+    if (watched.generation > 0) this.#watched.remove(watched.slot);
+    watched.generation = 0;
   }
 
   #open(): boolean {
     const epoll = this.#library.functions.epoll_create1(EPOLL_CLOEXEC);
     if (epoll < 0) return false;
     this.#epoll = epoll;
-    this.#leave = this.#library.onReadable(epoll, () => this.#turn());
+    this.#stopPolling = this.#library.onReadable(epoll, () => this.#dispatch());
     return true;
   }
 
   #control(operation: number, watched: EpollTarget, flags: number): boolean {
     this.#event[0] = flags;
-    this.#event[SLOT_AT] = watched.watchSlot;
-    this.#event[NUMBER_AT] = watched.watchNumber;
+    this.#event[SLOT_AT] = watched.slot;
+    this.#event[GENERATION_AT] = watched.generation;
     return this.#library.functions.epoll_ctl(this.#epoll, operation, watched.fd, this.#eventAt) === 0;
   }
 
-  #turn(): void {
+  #dispatch(): void {
     const count = this.#library.functions.epoll_wait(this.#epoll, this.#eventsAt, EVENTS_MAX, 0);
     for (let at = 0; at < count * EVENT_WORDS; at += EVENT_WORDS) {
       const watched = this.#watched.get(this.#events[at + SLOT_AT] ?? 0);
-      if (watched !== undefined && watched.watchNumber === this.#events[at + NUMBER_AT]) {
+      if (watched !== undefined && watched.generation === this.#events[at + GENERATION_AT]) {
         watched.onEvent(this.#events[at] ?? 0);
       }
     }

@@ -26,7 +26,7 @@ export const EAGAIN = 11;
 export const ECONNREFUSED = 111;
 
 /** All structure layouts here assume a 64-bit little-endian CPU. */
-const PROCESSORS: readonly string[] = ['x64', 'arm64'];
+const ARCHITECTURES: readonly string[] = ['x64', 'arm64'];
 const UV_POLL = 8;
 const UV_READABLE = 1;
 
@@ -99,7 +99,7 @@ export function loadLibc(): Libc | null {
 }
 
 function load(): Libc | null {
-  if (process.platform !== 'linux' || !PROCESSORS.includes(process.arch)) return null;
+  if (process.platform !== 'linux' || !ARCHITECTURES.includes(process.arch)) return null;
   const ffi = foreignFunctions();
   if (ffi === undefined) return null;
   try {
@@ -108,7 +108,7 @@ function load(): Libc | null {
     const errnoAt = functions.__errno_location();
     // The event loop runs once more after exit, and must not invoke callbacks then.
     process.once('exit', () => {
-      for (const leave of listening) leave();
+      for (const stop of listening) stop();
     });
     return {
       functions,
@@ -151,7 +151,7 @@ function poll(
     throw new Error(`the event loop cannot watch descriptor ${fd}: error ${code}`);
   }
   const listen = (): void => {
-    if (listening.has(leave)) listener();
+    if (listening.has(stop)) listener();
   };
   // The listener is deferred: inside an FFI callback an exception would abort the process, and microtasks would not
   // run.
@@ -163,14 +163,14 @@ function poll(
       setImmediate(listen);
     },
   );
-  const leave = (): void => {
-    if (!listening.delete(leave)) return;
+  const stop = (): void => {
+    if (!listening.delete(stop)) return;
     // The close callback is C's `free`, because it may run after the thread has stopped running JavaScript.
     functions.uv_close(handle, functions.free.pointer);
     library.unregisterCallback(onEvent);
   };
   functions.uv_poll_start(handle, UV_READABLE, onEvent);
   functions.uv_unref(handle);
-  listening.add(leave);
-  return leave;
+  listening.add(stop);
+  return stop;
 }

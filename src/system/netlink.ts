@@ -32,7 +32,7 @@ const [LOAD_HALF, JUMP_IF_EQUAL, RETURN] = [0x28, 0x15, 0x06];
 /** Offset of the type in a message header. */
 const TYPE_AT = 4;
 /** Receive buffer for notifications while the event loop is busy; loading a large table produces thousands. */
-const HEARD_BYTES = 8 * 1024 * 1024;
+const NOTIFICATION_BUFFER_BYTES = 8 * 1024 * 1024;
 const SOL_NETLINK = 270;
 const NETLINK_ADD_MEMBERSHIP = 1;
 const NETLINK_CAP_ACK = 10;
@@ -184,17 +184,17 @@ export class NetlinkSocket {
 
   /** Sends a dump request and returns all objects. Throws RUNTIME if the kernel rejects it. */
   dump(type: number, header: Uint8Array, fill?: (request: NetlinkWriter) => void): NetlinkMessage[] {
-    for (let turn = 1; ; turn++) {
+    for (let attempt = 1; ; attempt++) {
       const request = new NetlinkWriter().message(type, NLM_F_DUMP, header, ++this.#sequence);
       fill?.(request);
       this.#send(request.bytes);
-      const { messages, isWhole } = this.#collect();
-      if (isWhole || turn === DUMPS_MAX) return messages;
+      const { messages, isConsistent: isWhole } = this.#collect();
+      if (isWhole || attempt === DUMPS_MAX) return messages;
     }
   }
 
   /** Sends one request with NLM_F_ACK and returns its replies. Throws RUNTIME if the kernel rejects it. */
-  ask(type: number, header: Uint8Array, fill?: (request: NetlinkWriter) => void): NetlinkMessage[] {
+  request(type: number, header: Uint8Array, fill?: (request: NetlinkWriter) => void): NetlinkMessage[] {
     const request = new NetlinkWriter().message(type, NLM_F_ACK, header, ++this.#sequence);
     fill?.(request);
     this.#send(request.bytes);
@@ -202,11 +202,11 @@ export class NetlinkSocket {
   }
 
   /** Sends independent messages, without acknowledgements. Returns the errno of each one that failed. */
-  carryOut(bytes: Buffer): number[] {
+  sendBatch(bytes: Buffer): number[] {
     this.#send(bytes);
     const errnos: number[] = [];
-    for (let answers = this.#receive(); answers !== null; answers = this.#receive()) {
-      for (const { refusal } of answers) if (refusal !== null) errnos.push(refusal.errno);
+    for (let replies = this.#receive(); replies !== null; replies = this.#receive()) {
+      for (const { rejection } of replies) if (rejection !== null) errnos.push(rejection.errno);
     }
     return errnos;
   }
@@ -216,7 +216,7 @@ export class NetlinkSocket {
    * were dropped. The kernel filters out the `ignored` message types. The socket must not be used for requests
    * afterwards.
    */
-  hear(
+  subscribe(
     groups: readonly number[],
     ignored: readonly number[],
     listener: (messages: readonly NetlinkMessage[] | null) => void,
@@ -227,7 +227,7 @@ export class NetlinkSocket {
       bytes.writeUInt32LE(value);
       return functions.setsockopt(this.#fd, level, option, bytes, bytes.length);
     };
-    set(SOL_SOCKET, SO_RCVBUFFORCE, HEARD_BYTES);
+    set(SOL_SOCKET, SO_RCVBUFFORCE, NOTIFICATION_BUFFER_BYTES);
     this.#ignore(ignored);
     // An unbound socket receives no multicast; port id 0 lets the kernel choose one.
     const address = Buffer.from([AF_NETLINK, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
@@ -239,7 +239,8 @@ export class NetlinkSocket {
     }
     return this.#library.onReadable(this.#fd, () => {
       try {
-        for (let heard = this.#receive(); heard !== null; heard = this.#receive()) listener(heard);
+        for (let messages = this.#receive(); messages !== null; messages = this.#receive())
+          listener(messages);
       } catch {
         listener(null);
       }
@@ -283,10 +284,10 @@ export class NetlinkSocket {
   }
 
   /** The messages of the next datagram; null if none is queued. */
-  #receive(): Answer[] | null {
+  #receive(): Reply[] | null {
     for (;;) {
       const length = Number(this.#library.functions.recv(this.#fd, this.#part, BigInt(this.#part.length), 0));
-      if (length >= 0) return readAnswers(Buffer.from(this.#part.subarray(0, length)));
+      if (length >= 0) return readReplies(Buffer.from(this.#part.subarray(0, length)));
       const errno = this.#library.errno();
       if (errno === EAGAIN) return null;
       if (errno !== EINTR) throw this.#failure('cannot receive a netlink message');
@@ -294,20 +295,19 @@ export class NetlinkSocket {
   }
 
   /** Reads the replies to the last request. */
-  #collect(): { readonly messages: NetlinkMessage[]; readonly isWhole: boolean } {
+  #collect(): { readonly messages: NetlinkMessage[]; readonly isConsistent: boolean } {
     const messages: NetlinkMessage[] = [];
-    let isWhole = true;
+    let isConsistent = true;
     for (;;) {
-      const answers = this.#receive();
-      if (answers === null)
-        throw new SwarmdError('UNAVAILABLE', 'no reply to a netlink request');
-      for (const answer of answers) {
+      const replies = this.#receive();
+      if (replies === null) throw new SwarmdError('UNAVAILABLE', 'no reply to a netlink request');
+      for (const reply of replies) {
         // A leftover from an abandoned request.
-        if (answer.sequence !== this.#sequence) continue;
-        if ((answer.flags & NLM_F_DUMP_INTR) !== 0) isWhole = false;
-        if (answer.refusal !== null) throw answer.refusal.reason;
-        if (answer.type === NLMSG_ERROR || answer.type === NLMSG_DONE) return { messages, isWhole };
-        messages.push(answer);
+        if (reply.sequence !== this.#sequence) continue;
+        if ((reply.flags & NLM_F_DUMP_INTR) !== 0) isConsistent = false;
+        if (reply.rejection !== null) throw reply.rejection.reason;
+        if (reply.type === NLMSG_ERROR || reply.type === NLMSG_DONE) return { messages, isConsistent };
+        messages.push(reply);
       }
     }
   }
@@ -317,38 +317,38 @@ export class NetlinkSocket {
   }
 }
 
-interface Refusal {
+interface Rejection {
   readonly errno: number;
   readonly reason: SwarmdError;
 }
 
-interface Answer extends NetlinkMessage {
+interface Reply extends NetlinkMessage {
   readonly flags: number;
   readonly sequence: number;
-  readonly refusal: Refusal | null;
+  readonly rejection: Rejection | null;
 }
 
-function readAnswers(bytes: Buffer): Answer[] {
-  const answers: Answer[] = [];
+function readReplies(bytes: Buffer): Reply[] {
+  const replies: Reply[] = [];
   for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
     const size = Math.max(bytes.readUInt32LE(at), HEADER_BYTES);
     const type = bytes.readUInt16LE(at + 4);
     const flags = bytes.readUInt16LE(at + 6);
     const body = bytes.subarray(at + HEADER_BYTES, at + size);
     const isEnd = type === NLMSG_ERROR || type === NLMSG_DONE;
-    const refusal = isEnd ? readRefusal(type, flags, body) : null;
-    answers.push({ type, flags, sequence: bytes.readUInt32LE(at + 8), body, refusal });
+    const rejection = isEnd ? readRejection(type, flags, body) : null;
+    replies.push({ type, flags, sequence: bytes.readUInt32LE(at + 8), body, rejection });
     at += align(size);
   }
-  return answers;
+  return replies;
 }
 
 /** Null for success. The errno is followed by the header of the rejected message, then by extended ACK attributes. */
-function readRefusal(type: number, flags: number, body: Buffer): Refusal | null {
+function readRejection(type: number, flags: number, body: Buffer): Rejection | null {
   const errno = body.length < 4 ? 0 : -body.readInt32LE(0);
   if (errno === 0) return null;
   const words = (flags & NLM_F_ACK_TLVS) === 0 ? undefined : body.subarray(type === NLMSG_ERROR ? 20 : 4);
-  const said = readText(readAttributes(words).get(NLMSGERR_ATTR_MSG));
-  const message = `the kernel rejected a netlink message: error ${errno}${said === '' ? '' : `, ${said}`}`;
+  const detail = readText(readAttributes(words).get(NLMSGERR_ATTR_MSG));
+  const message = `the kernel rejected a netlink message: error ${errno}${detail === '' ? '' : `, ${detail}`}`;
   return { errno, reason: new SwarmdError('RUNTIME', message, { details: { errno } }) };
 }

@@ -29,7 +29,7 @@ export class NetworkNamespace {
     this.#fd =
       path !== undefined
         ? openSync(path, 'r')
-        : this.#visit(
+        : this.#runInside(
             () => this.#syscall('unshare', CLONE_NEWNET, 0n),
             () => openSync(CURRENT, 'r'),
           );
@@ -42,7 +42,7 @@ export class NetworkNamespace {
 
   /** Sockets that `work` creates and processes that it spawns, before any `await`, belong to the namespace. */
   run<Value>(work: () => Value): Value {
-    return this.#visit(() => this.#syscall('setns', BigInt(this.#fd), CLONE_NEWNET), work);
+    return this.#runInside(() => this.#syscall('setns', BigInt(this.#fd), CLONE_NEWNET), work);
   }
 
   /** Descriptor of a TCP socket in the namespace, bound to an IPv4 address, for `server.listen({ fd })`. */
@@ -62,7 +62,7 @@ export class NetworkNamespace {
     closeSync(this.#fd);
   }
 
-  #visit<Value>(enter: () => void, work: () => Value): Value {
+  #runInside<Value>(enter: () => void, work: () => Value): Value {
     const original = openSync(CURRENT, 'r');
     try {
       // Fails here, before it is too late, if this process may leave its namespace but not return to it.

@@ -1,6 +1,7 @@
 /**
- * Whatever a node is told, one state after the other, its kernel is the same by netlink and by the tools, and the same as on
- * a node that was told the last state only. `node test/compliance/kernel-sequences.test.ts RUNS [SEED]` draws more.
+ * After any sequence of routing states, the kernel is the same with the netlink executor, with the iproute executor,
+ * and on a node that received only the last state. `node test/compliance/kernel-sequences.test.ts RUNS [SEED]` runs
+ * more cases.
  * @needs hosts
  */
 import assert from 'node:assert/strict';
@@ -22,8 +23,8 @@ const [RUNS = '2', SEED = '1'] = process.argv.slice(2);
 const ADDRESS = '192.0.2.1';
 const program = join(projectRoot, 'test/support/network-agent.ts');
 
-/** What others may do to the kernel's network, and the kernel tells of. */
-const TOLD_HANDS = [
+/** Changes by other programs for which the kernel sends a notification. */
+const NOTIFIED_DRIFTS = [
   'nft flush ruleset',
   'nft delete table ip swarmd',
   'nft flush table bridge swarmd',
@@ -40,19 +41,19 @@ const TOLD_HANDS = [
   'ip neigh flush nud permanent',
   'bridge fdb flush dev vx4096',
 ] as const;
-const HANDS = [
-  // As many elements as before.
+const DRIFTS = [
+  // Keeps the number of elements, so only the digest can detect it.
   'nft flush map ip swarmd ways; add element ip swarmd ways { 02:00:00:00:00:02 : 0x5d000002 }',
   'iptables -D FORWARD -j SWARMD-FORWARD',
   'ip link set vx4097 nomaster',
   'ip link set sw4096 address 02:00:00:00:00:01',
   'ip neigh replace 10.16.0.2 lladdr 02:00:00:00:00:02 dev sw4096 nud permanent',
-  ...TOLD_HANDS,
+  ...NOTIFIED_DRIFTS,
 ] as const;
 
 /** The data plane of one node in a network namespace of its own. */
 class PlainNode {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'swarmd-kernel-'));
+  readonly #directory = mkdtempSync(join(tmpdir(), 'swarmd-kernel-'));
   readonly #flags: readonly string[];
   #process: ChildProcess | null = null;
 
@@ -65,7 +66,7 @@ class PlainNode {
   }
 
   get log(): string {
-    return readFileSync(join(this.#folder, 'log'), 'utf8');
+    return readFileSync(join(this.#directory, 'log'), 'utf8');
   }
 
   async start(): Promise<void> {
@@ -74,12 +75,12 @@ class PlainNode {
       process.execPath,
       ...this.#flags,
       program,
-      `${this.#folder}/socket`,
+      `${this.#directory}/socket`,
       'none',
       'node-a',
       ADDRESS,
     ];
-    const script = `${setup}; exec ${agent.join(' ')} 2>${this.#folder}/log`;
+    const script = `${setup}; exec ${agent.join(' ')} 2>${this.#directory}/log`;
     this.#process = spawn('setpriv', ['--pdeathsig', 'KILL', '--', 'unshare', '--net', 'sh', '-c', script], {
       stdio: 'ignore',
       env: { ...process.env, NETWORK_AGENT_DNS: 'rules-only' },
@@ -107,7 +108,7 @@ class PlainNode {
     return kernelStateOf(this.pid);
   }
 
-  /** Runs a command beside the node; gives what was there then, before the node could mend it. */
+  /** Runs a command in the node's namespace, and returns the state before the node can repair it. */
   undo(command: string): KernelState {
     this.#process?.kill('SIGSTOP');
     execFileSync('nsenter', ['-t', String(this.pid), '-n', ...command.split(' ')]);
@@ -118,11 +119,11 @@ class PlainNode {
 
   end(): void {
     this.#process?.kill('SIGKILL');
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   async #call(method: 'GET' | 'POST', path: string, json?: unknown): Promise<void> {
-    await callEngine(`${this.#folder}/socket`, { method, path, json, timeoutMs: 60_000 });
+    await callEngine(`${this.#directory}/socket`, { method, path, json, timeoutMs: 60_000 });
   }
 }
 
@@ -142,7 +143,7 @@ after(() => {
   for (const node of nodes) node.end();
 });
 
-test('property: states one after the other leave what the last one alone does, and nothing in the end', async () => {
+test('property: a sequence of states gives the same kernel as the last state alone, and removal leaves nothing', async () => {
   const states = fc.array(routingStates, { minLength: 2, maxLength: 5 });
   const each = async (all: readonly RoutingLists[]): Promise<void> => {
     for (const state of all) {
@@ -157,7 +158,7 @@ test('property: states one after the other leave what the last one alone does, a
     }
   };
   await fc.assert(fc.asyncProperty(states, each), {
-    // A smaller example would take minutes to find.
+    // Shrinking would take minutes.
     endOnFailure: true,
     numRuns: Number(RUNS),
     seed: Number(SEED),
@@ -165,7 +166,7 @@ test('property: states one after the other leave what the last one alone does, a
   for (const node of nodes) assert.doesNotMatch(node.log, / (WARN|ERROR) /);
 });
 
-test('what others undo is as it was after the next look', async () => {
+test('changes by other programs are repaired by the next check', async () => {
   const [state] = fc.sample(
     routingStates.filter(
       ({ networks, endpoints }) => networks.length === 3 && endpoints.length > 5 && endpoints.length < 100,
@@ -175,15 +176,17 @@ test('what others undo is as it was after the next look', async () => {
   const both = [byNetlink, byTools];
   await Promise.all(both.map((node) => node.update(state as RoutingLists)));
   const planned = byNetlink.state();
-  // What is in the rules, beside how many there are, is known once nothing has changed from one look to the next.
+  // Table digests are recorded only after a check interval without changes.
   for (const _ of [1, 2]) await Promise.all(both.map((node) => node.check()));
-  for (const hand of HANDS) {
-    for (const node of both) assert.notDeepEqual(node.undo(hand), planned, hand);
+  for (const command of DRIFTS) {
+    for (const node of both) assert.notDeepEqual(node.undo(command), planned, command);
     await Promise.all(both.map((node) => node.check()));
-    for (const node of both) assert.deepEqual(node.state(), planned, hand);
+    for (const node of both) assert.deepEqual(node.state(), planned, command);
   }
-  for (const hand of TOLD_HANDS) {
-    assert.notDeepEqual(byNetlink.undo(hand), planned, hand);
-    await waitFor(`${hand}, mended without a look`, () => isDeepStrictEqual(byNetlink.state(), planned));
+  for (const command of NOTIFIED_DRIFTS) {
+    assert.notDeepEqual(byNetlink.undo(command), planned, command);
+    await waitFor(`${command}, repaired without a periodic check`, () =>
+      isDeepStrictEqual(byNetlink.state(), planned),
+    );
   }
 });

@@ -1,6 +1,5 @@
 /**
- * Losses and new devices of tasks are heard of, from the kernel itself and through the tools alike; single rules,
- * routes and neighbours from the kernel alone.
+ * Both monitors report drift and new task devices. Only netlink reports single rules, routes and neighbours.
  * @needs hosts
  */
 import assert from 'node:assert/strict';
@@ -32,7 +31,7 @@ for (const [way, flags, expected] of [
   ['by netlink', [], byNetlink],
   ['through the tools', ['--no-experimental-ffi'], byTools],
 ] as const) {
-  test(`what goes and what comes is heard of ${way}`, () => {
+  test(`deletions and new bridge ports are reported ${way}`, () => {
     const argv = ['--net', process.execPath, ...flags, program];
     assert.deepEqual(
       JSON.parse(execFileSync('unshare', argv, { encoding: 'utf8', timeout: 60_000 })),

@@ -86,7 +86,7 @@ export function buildNames(routing: RoutingState): Names {
     },
     host: scoped(hostScope(routing)),
     serviceState: (name) => services.get(name),
-    asker: (address) => askers.get(address),
+    clientAt: (address) => askers.get(address),
     subnets,
   };
 }

@@ -97,7 +97,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
     {
       nodeId,
       address,
-      rung: capabilities,
+      capabilities,
       // Without an engine by `/check` alone.
       checkMs: hasEngine ? 500 : 3_600_000,
       preparedKeepMs: 1_000,
@@ -111,7 +111,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
       executor,
       nft: nftSession(commands),
       wireguard,
-      watch: (listener) => kernelMonitor(clock, listener),
+      monitor: (listener) => kernelMonitor(clock, listener),
       clock,
       logger,
       onChange: () => void publish(),
@@ -129,7 +129,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
   });
   const publish = (): Promise<void> =>
     rulesOnly ? Promise.resolve() : dns.update(state, resolvers.facts(state));
-  const ingress = new IngressProxy({ nodeId, overlay: capabilities.rung === 'overlay' }, { clock, logger });
+  const ingress = new IngressProxy({ nodeId, overlay: capabilities.mode === 'overlay' }, { clock, logger });
   await dns.start();
   let state = routing({});
   let followedMs = Promise.resolve(0);
@@ -144,7 +144,7 @@ async function main([socket, engineSocket, nodeId, address, lacks = '']: readonl
         };
         followedMs = timeUntil(() => {
           networks.update(state);
-          return networks.followed;
+          return networks.synced;
         });
         void publish();
         ingress.update(state);

@@ -34,9 +34,9 @@ export const BUFFER_BYTES = 64 * 1024;
 
 export interface RelayContext {
   readonly library: Libc;
-  readonly watcher: Epoll;
+  readonly epoll: Epoll;
   /** All open sockets. */
-  readonly sockets: Slab<TcpSocket & { stay(): void }>;
+  readonly sockets: Slab<TcpSocket & { markLongLived(): void }>;
   readonly clock: Clock;
   /** Scratch buffer that holds bytes between a read and the following write. */
   readonly buffer: Buffer;
@@ -45,7 +45,7 @@ export interface RelayContext {
   readonly option: Int32Array;
   readonly optionAt: bigint;
   /** Open splice pipes; at most `PIPES_MAX`. */
-  pipes: number;
+  openPipes: number;
 }
 
 export function createRelayContext(library: Libc, clock: Clock): RelayContext {
@@ -53,14 +53,14 @@ export function createRelayContext(library: Libc, clock: Clock): RelayContext {
   const option = new Int32Array(2);
   return {
     library,
-    watcher: new Epoll(library),
+    epoll: new Epoll(library),
     sockets: new Slab(),
     clock,
     buffer,
     bufferAt: library.addressOf(buffer),
     option,
     optionAt: library.addressOf(option),
-    pipes: 0,
+    openPipes: 0,
   };
 }
 
@@ -72,37 +72,37 @@ export interface SystemAddress {
 }
 
 /** Converts an endpoint to a `sockaddr`; null if its address is not an IP address. */
-export function systemAddress(library: Libc, end: SocketEndpoint): SystemAddress | null {
+export function systemAddress(library: Libc, endpoint: SocketEndpoint): SystemAddress | null {
   const bytes = Buffer.alloc(SOCKET_ADDRESS_BYTES);
-  const family = writeSocketAddress(library, bytes, end);
+  const family = writeSocketAddress(library, bytes, endpoint);
   return family === null ? null : { family, bytes, at: library.addressOf(bytes) };
 }
 
 /** Sets a socket option to an integer, or to a structure of two integers. */
 export function setOption(
-  kit: RelayContext,
+  context: RelayContext,
   fd: number,
   level: number,
   name: number,
   value: number,
   second?: number,
 ): void {
-  kit.option[0] = value;
-  kit.option[1] = second ?? 0;
-  kit.library.functions.setsockopt(fd, level, name, kit.optionAt, second === undefined ? 4 : 8);
+  context.option[0] = value;
+  context.option[1] = second ?? 0;
+  context.library.functions.setsockopt(fd, level, name, context.optionAt, second === undefined ? 4 : 8);
 }
 
 /** Enables TCP keepalive. */
-export function keepAlive(kit: RelayContext, fd: number): void {
-  setOption(kit, fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-  setOption(kit, fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEP_ALIVE_S);
+export function keepAlive(context: RelayContext, fd: number): void {
+  setOption(context, fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+  setOption(context, fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEP_ALIVE_S);
   // The same values as Node: ten probes, one second apart.
-  setOption(kit, fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
-  setOption(kit, fd, IPPROTO_TCP, TCP_KEEPCNT, 10);
+  setOption(context, fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
+  setOption(context, fd, IPPROTO_TCP, TCP_KEEPCNT, 10);
 }
 
 /** The remote or local endpoint of the connection `fd`. */
-export function endOf(
+export function endpointOf(
   { library }: RelayContext,
   fd: number,
   call: 'getpeername' | 'getsockname',

@@ -17,7 +17,7 @@ import { EPOLLIN, type EpollTarget } from '../../system/epoll.ts';
 import type { SocketEndpoint } from '../proxy-protocol.ts';
 import {
   createRelayContext,
-  endOf,
+  endpointOf,
   IPPROTO_IPV6,
   IPPROTO_TCP,
   IPV6_V6ONLY,
@@ -43,7 +43,7 @@ import {
 /** ENOMEM, ENFILE, EMFILE and ENOBUFS: resource shortages, which an immediate retry does not fix. */
 const SHORTAGES: ReadonlySet<number> = new Set([12, 23, 24, 105]);
 /** Interval of the sweep that sets the options for long-lived connections on those still open. */
-const SETTLED_MS = 15_000;
+const SWEEP_MS = 15_000;
 /** Connections accepted per port and event loop iteration. */
 const ACCEPTED_MAX = 64;
 /** How long a port pauses accepting after a resource shortage. */
@@ -55,41 +55,41 @@ export interface RelayDependencies {
 }
 
 export class Relay implements TcpSockets {
-  readonly #kit: RelayContext;
+  readonly #context: RelayContext;
   readonly #addresses = new WeakMap<Target, SystemAddress>();
   #sweep: Timer | null = null;
 
   constructor({ library, clock }: RelayDependencies) {
-    this.#kit = createRelayContext(library, clock);
+    this.#context = createRelayContext(library, clock);
   }
 
   async listen(at: SocketEndpoint, onClient: (client: TcpSocket) => void): Promise<TcpListener> {
-    return new RelayListener(this.#kit, at, onClient);
+    return new RelayListener(this.#context, at, onClient);
   }
 
   connect(to: Target, onOutcome: (outcome: DialOutcome) => void): TcpSocket {
-    const socket = new RelaySocket(this.#kit, -1, onOutcome);
+    const socket = new RelaySocket(this.#context, -1, onOutcome);
     const address = this.#addresses.get(to) ?? this.#find(to);
     if (address !== null) {
       socket.dial(address);
     } else {
       lookup(to.host, (error, found) => {
         const known =
-          error === null ? systemAddress(this.#kit.library, { address: found, port: to.port }) : null;
-        if (known === null) socket.refuse('failed');
+          error === null ? systemAddress(this.#context.library, { address: found, port: to.port }) : null;
+        if (known === null) socket.failConnect('failed');
         else socket.dial(known);
       });
     }
-    this.#sweep ??= this.#kit.clock.setTimer(SETTLED_MS, () => {
+    this.#sweep ??= this.#context.clock.setTimer(SWEEP_MS, () => {
       this.#sweep = null;
-      for (const socket of this.#kit.sockets.all()) socket.stay();
+      for (const socket of this.#context.sockets.all()) socket.markLongLived();
     });
     return socket;
   }
 
   /** Converts `to` to a `sockaddr`, cached for the lifetime of `to`; null if it is a host name. */
   #find(to: Target): SystemAddress | null {
-    const address = systemAddress(this.#kit.library, { address: to.host, port: to.port });
+    const address = systemAddress(this.#context.library, { address: to.host, port: to.port });
     if (address !== null) this.#addresses.set(to, address);
     return address;
   }
@@ -97,8 +97,8 @@ export class Relay implements TcpSockets {
   close(): void {
     this.#sweep?.cancel();
     this.#sweep = null;
-    for (const socket of this.#kit.sockets.all()) socket.reset();
-    this.#kit.watcher.close();
+    for (const socket of this.#context.sockets.all()) socket.reset();
+    this.#context.epoll.close();
   }
 }
 
@@ -107,74 +107,74 @@ function systemError(call: string, number: number): Error {
   return Object.assign(new Error(`${call} ${code}`), { code, syscall: call });
 }
 
-function listeningSocket(kit: RelayContext, at: SocketEndpoint): number {
-  const { library } = kit;
+function listeningSocket(context: RelayContext, at: SocketEndpoint): number {
+  const { library } = context;
   const { functions } = library;
   const address = systemAddress(library, at);
   if (address === null) throw new Error(`invalid listen address '${at.address}'`);
   const { family } = address;
   const fd = functions.socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) throw systemError('socket', library.errno());
-  const demand = (call: string, succeeded: boolean): void => {
+  const check = (call: string, succeeded: boolean): void => {
     if (succeeded) return;
     const error = systemError(call, library.errno());
     functions.close(fd);
     throw error;
   };
-  setOption(kit, fd, SOL_SOCKET, SO_REUSEADDR, 1);
-  if (family === AF_INET6) setOption(kit, fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
+  setOption(context, fd, SOL_SOCKET, SO_REUSEADDR, 1);
+  if (family === AF_INET6) setOption(context, fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
   // Accepted sockets inherit these options from the listener.
-  setOption(kit, fd, IPPROTO_TCP, TCP_NODELAY, 1);
-  keepAlive(kit, fd);
-  demand('bind', functions.bind(fd, address.at, socketAddressBytes(family)) === 0);
-  demand('listen', functions.listen(fd, BACKLOG) === 0);
+  setOption(context, fd, IPPROTO_TCP, TCP_NODELAY, 1);
+  keepAlive(context, fd);
+  check('bind', functions.bind(fd, address.at, socketAddressBytes(family)) === 0);
+  check('listen', functions.listen(fd, BACKLOG) === 0);
   return fd;
 }
 
 class RelayListener implements TcpListener, EpollTarget {
-  readonly #kit: RelayContext;
+  readonly #context: RelayContext;
   readonly #onClient: (client: TcpSocket) => void;
   readonly #withdraw: () => void;
   #pause: Timer | null = null;
   fd: number;
-  watchSlot = 0;
-  watchNumber = 0;
+  slot = 0;
+  generation = 0;
   readonly port: number;
 
-  constructor(kit: RelayContext, at: SocketEndpoint, onClient: (client: TcpSocket) => void) {
-    this.#kit = kit;
+  constructor(context: RelayContext, at: SocketEndpoint, onClient: (client: TcpSocket) => void) {
+    this.#context = context;
     this.#onClient = onClient;
     const name = listenerName(at);
-    this.fd = inherit(name) ?? listeningSocket(kit, at);
-    if (!kit.watcher.add(this, EPOLLIN)) {
-      const error = systemError('epoll_ctl', kit.library.errno());
-      kit.watcher.release(this);
+    this.fd = inherit(name) ?? listeningSocket(context, at);
+    if (!context.epoll.add(this, EPOLLIN)) {
+      const error = systemError('epoll_ctl', context.library.errno());
+      context.epoll.release(this);
       throw error;
     }
-    this.port = endOf(kit, this.fd, 'getsockname').port;
+    this.port = endpointOf(context, this.fd, 'getsockname').port;
     this.#withdraw = offer(name, this.fd, () => void this.close());
   }
 
   close(): Promise<void> {
     this.#pause?.cancel();
     this.#withdraw();
-    this.#kit.watcher.releaseShared(this);
+    this.#context.epoll.releaseShared(this);
     return Promise.resolve();
   }
 
   onEvent(): void {
-    const { library, watcher, clock } = this.#kit;
+    const { library, epoll, clock } = this.#context;
     for (let accepted = 0; accepted < ACCEPTED_MAX && this.fd >= 0; accepted++) {
       const fd = library.functions.accept4(this.fd, 0n, 0n, SOCK_NONBLOCK | SOCK_CLOEXEC);
       if (fd >= 0) {
-        this.#onClient(new RelaySocket(this.#kit, fd, null));
+        this.#onClient(new RelaySocket(this.#context, fd, null));
         continue;
       }
       const error = library.errno();
       if (error === EAGAIN) return;
       if (SHORTAGES.has(error)) {
-        watcher.again(this, 0);
-        this.#pause = clock.setTimer(SHORTAGE_MS, () => watcher.again(this, EPOLLIN));
+        epoll.modify(this, 0);
+        this.#pause = clock.setTimer(SHORTAGE_MS, () => epoll.modify(this, EPOLLIN));
         return;
       }
       // Any other error concerns only the one connection, which failed before it was accepted.

@@ -26,7 +26,7 @@ import {
 import type { SocketEndpoint } from '../proxy-protocol.ts';
 import {
   BUFFER_BYTES,
-  endOf,
+  endpointOf,
   IPPROTO_TCP,
   keepAlive,
   type RelayContext,
@@ -54,8 +54,8 @@ const PIPES_MAX = 128;
 /** Full reads after which a direction switches to splice, which keeps the data in the kernel. */
 const FULL_BUFFERS_MAX = 8;
 
-const EVERYTHING = EPOLLIN + EPOLLOUT + EPOLLRDHUP + EPOLLET;
-const LAST_WORDS = EPOLLRDHUP | EPOLLHUP | EPOLLERR;
+const ALL_EVENTS = EPOLLIN + EPOLLOUT + EPOLLRDHUP + EPOLLET;
+const CLOSE_EVENTS = EPOLLRDHUP | EPOLLHUP | EPOLLERR;
 
 const BUFFER_SIZE = BigInt(BUFFER_BYTES);
 const SPLICED_SIZE = BigInt(EVENT_BYTES);
@@ -70,72 +70,72 @@ interface Pipe {
 
 /** A connection from a client or to a backend. */
 export class RelaySocket implements TcpSocket, EpollTarget {
-  readonly #kit: RelayContext;
+  readonly #context: RelayContext;
   /** Index in the context's sockets; NONE once released. */
   #slot: number;
   /** Set while the socket is connecting. */
   #onOutcome: ((outcome: DialOutcome) => void) | null;
   #peer: RelaySocket | null = null;
   /** Output that this socket has not accepted yet. */
-  #kept: Buffer | null = null;
+  #pending: Buffer | null = null;
   /** The splice pipe for output to this socket, opened once it carries bulk data. */
   #pipe: Pipe | null = null;
   #fullBuffers = 0;
   #written = false;
   /** Whether the options for long-lived connections are set. A client inherits them from its listener. */
-  #stays: boolean;
+  #isLongLived: boolean;
   /** Whether EOF was read from this socket. */
   #ended = false;
   fd: number;
-  watchSlot = 0;
-  watchNumber = 0;
-  onGone: (() => void) | null = null;
+  slot = 0;
+  generation = 0;
+  onClose: (() => void) | null = null;
 
-  constructor(kit: RelayContext, fd: number, onOutcome: ((outcome: DialOutcome) => void) | null) {
-    this.#kit = kit;
+  constructor(context: RelayContext, fd: number, onOutcome: ((outcome: DialOutcome) => void) | null) {
+    this.#context = context;
     this.fd = fd;
     this.#onOutcome = onOutcome;
-    this.#stays = onOutcome === null;
-    this.#slot = kit.sockets.add(this);
+    this.#isLongLived = onOutcome === null;
+    this.#slot = context.sockets.add(this);
   }
 
   get remote(): SocketEndpoint {
-    return endOf(this.#kit, this.fd, 'getpeername');
+    return endpointOf(this.#context, this.fd, 'getpeername');
   }
 
   get local(): SocketEndpoint {
-    return endOf(this.#kit, this.fd, 'getsockname');
+    return endpointOf(this.#context, this.fd, 'getsockname');
   }
 
   /** Starts connecting to the address, unless the socket was reset in the meantime. */
   dial({ family, at }: SystemAddress): void {
     if (this.#onOutcome === null) return;
-    const { library, watcher } = this.#kit;
+    const { library, epoll } = this.#context;
     const { functions } = library;
     this.fd = functions.socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     const begun =
       this.fd >= 0 &&
       (functions.connect(this.fd, at, socketAddressBytes(family)) === 0 || library.errno() === EINPROGRESS);
     if (!begun) {
-      this.refuse(outcomeOf(getSystemErrorName(-library.errno())));
+      this.failConnect(outcomeOf(getSystemErrorName(-library.errno())));
       return;
     }
-    if (!watcher.add(this, EVERYTHING)) this.refuse('own-failure');
+    if (!epoll.add(this, ALL_EVENTS)) this.failConnect('own-failure');
   }
 
   /**
    * Sets TCP_NODELAY and keepalive. Short connections skip these calls, since Nagle's algorithm never delays the first
    * write.
    */
-  stay(): void {
-    if (this.#stays || this.fd < 0) return;
-    this.#stays = true;
-    setOption(this.#kit, this.fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    keepAlive(this.#kit, this.fd);
+  markLongLived(): void {
+    if (this.#isLongLived || this.fd < 0) return;
+    this.#isLongLived = true;
+    setOption(this.#context, this.fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    keepAlive(this.#context, this.fd);
   }
 
   /** Reports a failed connect asynchronously. */
-  refuse(outcome: DialOutcome): void {
+  failConnect(outcome: DialOutcome): void {
     setImmediate(() => this.#settle(outcome));
   }
 
@@ -143,19 +143,19 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     this.#peer = upstream;
     upstream.#peer = this;
     if (first !== null) {
-      first.copy(this.#kit.buffer);
-      upstream.#take(first.length);
+      first.copy(this.#context.buffer);
+      upstream.#write(first.length);
     }
-    if (this.fd < 0 || !this.#kit.watcher.add(this, EVERYTHING)) this.reset();
+    if (this.fd < 0 || !this.#context.epoll.add(this, ALL_EVENTS)) this.reset();
   }
 
   reset(): void {
     this.#onOutcome = null;
-    this.#break(true);
+    this.#abort(true);
   }
 
   /** Closes this socket, with a reset if `isReset`, and resets its peer. */
-  #break(isReset = false): void {
+  #abort(isReset = false): void {
     const peer = this.#peer;
     this.#release(isReset);
     if (peer !== null) peer.#release(true);
@@ -167,16 +167,16 @@ export class RelaySocket implements TcpSocket, EpollTarget {
     const peer = this.#peer;
     if (peer === null) return;
     // An error normally surfaces in a read; a socket that is not being read must handle it here.
-    if ((flags & EPOLLERR) !== 0 && (this.#ended || peer.#owes)) {
-      this.#break();
+    if ((flags & EPOLLERR) !== 0 && (this.#ended || peer.#hasPending)) {
+      this.#abort();
       return;
     }
-    if ((flags & EPOLLOUT) !== 0 && this.#owes) this.#takeRest();
-    if ((flags & (EPOLLIN | LAST_WORDS)) !== 0) this.#giveAll((flags & LAST_WORDS) !== 0);
+    if ((flags & EPOLLOUT) !== 0 && this.#hasPending) this.#flush();
+    if ((flags & (EPOLLIN | CLOSE_EVENTS)) !== 0) this.#forward((flags & CLOSE_EVENTS) !== 0);
   }
 
-  get #owes(): boolean {
-    return this.#kept !== null || (this.#pipe !== null && this.#pipe.bytes > 0);
+  get #hasPending(): boolean {
+    return this.#pending !== null || (this.#pipe !== null && this.#pipe.bytes > 0);
   }
 
   #settle(outcome: DialOutcome): void {
@@ -190,71 +190,71 @@ export class RelaySocket implements TcpSocket, EpollTarget {
    * Forwards the readable data to the peer. A short read means that the socket is drained, unless an EOF may follow
    * (`toTheEnd`), for which edge-triggered epoll would send no further event.
    */
-  #giveAll(toTheEnd: boolean): void {
+  #forward(toTheEnd: boolean): void {
     const peer = this.#peer;
     if (peer === null || this.#ended) return;
     for (let moved = 0; moved < EVENT_BYTES; ) {
-      if (peer.#owes) return;
+      if (peer.#hasPending) return;
       const bytes = peer.#pipe === null ? this.#read() : this.#readInto(peer.#pipe);
       if (bytes <= 0) {
-        if (bytes === 0) this.#end(peer);
-        else if (this.#kit.library.errno() !== EAGAIN) this.#break();
+        if (bytes === 0) this.#propagateEof(peer);
+        else if (this.#context.library.errno() !== EAGAIN) this.#abort();
         return;
       }
       const isAll = peer.#pipe === null && bytes < BUFFER_BYTES && !toTheEnd;
-      if (!peer.#take(bytes) || isAll) return;
+      if (!peer.#write(bytes) || isAll) return;
       moved += bytes;
     }
-    this.#kit.watcher.again(this, EVERYTHING);
+    this.#context.epoll.modify(this, ALL_EVENTS);
   }
 
   #read(): number {
-    const { library, bufferAt } = this.#kit;
+    const { library, bufferAt } = this.#context;
     return library.functions.read(this.fd, bufferAt, BUFFER_SIZE);
   }
 
   #readInto(pipe: Pipe): number {
-    const { functions } = this.#kit.library;
+    const { functions } = this.#context.library;
     return functions.splice(this.fd, 0n, pipe.input, 0n, SPLICED_SIZE, SPLICE_F_NONBLOCK);
   }
 
   /** Writes the `bytes` just read from the peer, and keeps the rest as pending. Returns whether all were written. */
-  #take(bytes: number): boolean {
-    if (this.#written) this.stay();
+  #write(bytes: number): boolean {
+    if (this.#written) this.markLongLived();
     this.#written = true;
     if (this.#pipe !== null) {
       this.#pipe.bytes = bytes;
-      return this.#empty(this.#pipe);
+      return this.#drain(this.#pipe);
     }
-    const { library, buffer, bufferAt } = this.#kit;
+    const { library, buffer, bufferAt } = this.#context;
     const sent = library.functions.write(this.fd, bufferAt, BigInt(bytes));
     if (sent < 0 && library.errno() !== EAGAIN) {
-      this.#break();
+      this.#abort();
       return false;
     }
-    if (sent < bytes) this.#kept = Buffer.from(buffer.subarray(Math.max(sent, 0), bytes));
+    if (sent < bytes) this.#pending = Buffer.from(buffer.subarray(Math.max(sent, 0), bytes));
     if (bytes === BUFFER_BYTES && ++this.#fullBuffers >= FULL_BUFFERS_MAX && sent === bytes) this.#openPipe();
     return sent === bytes;
   }
 
   /** Writes pending output, and resumes reading from the peer once none is left. */
-  #takeRest(): void {
-    const { library } = this.#kit;
-    if (this.#kept !== null) {
-      const sent = library.functions.write(this.fd, this.#kept, BigInt(this.#kept.length));
+  #flush(): void {
+    const { library } = this.#context;
+    if (this.#pending !== null) {
+      const sent = library.functions.write(this.fd, this.#pending, BigInt(this.#pending.length));
       if (sent < 0 && library.errno() !== EAGAIN) {
-        this.#break();
+        this.#abort();
         return;
       }
-      this.#kept = sent === this.#kept.length ? null : this.#kept.subarray(Math.max(sent, 0));
+      this.#pending = sent === this.#pending.length ? null : this.#pending.subarray(Math.max(sent, 0));
     }
-    if (this.#pipe !== null) this.#empty(this.#pipe);
-    if (this.#peer !== null && !this.#owes) this.#peer.#giveAll(true);
+    if (this.#pipe !== null) this.#drain(this.#pipe);
+    if (this.#peer !== null && !this.#hasPending) this.#peer.#forward(true);
   }
 
   /** Splices `pipe` into this socket. Returns whether it was emptied. */
-  #empty(pipe: Pipe): boolean {
-    const { library } = this.#kit;
+  #drain(pipe: Pipe): boolean {
+    const { library } = this.#context;
     while (pipe.bytes > 0) {
       const bytes = BigInt(pipe.bytes);
       const sent = library.functions.splice(pipe.output, 0n, this.fd, 0n, bytes, SPLICE_F_NONBLOCK);
@@ -262,7 +262,7 @@ export class RelaySocket implements TcpSocket, EpollTarget {
         pipe.bytes -= sent;
         continue;
       }
-      if (library.errno() !== EAGAIN) this.#break();
+      if (library.errno() !== EAGAIN) this.#abort();
       return false;
     }
     return true;
@@ -270,9 +270,9 @@ export class RelaySocket implements TcpSocket, EpollTarget {
 
   #openPipe(): void {
     const ends = new Int32Array(2);
-    const { functions } = this.#kit.library;
-    if (this.#kit.pipes >= PIPES_MAX || functions.pipe2(ends, O_NONBLOCK | O_CLOEXEC) !== 0) return;
-    this.#kit.pipes++;
+    const { functions } = this.#context.library;
+    if (this.#context.openPipes >= PIPES_MAX || functions.pipe2(ends, O_NONBLOCK | O_CLOEXEC) !== 0) return;
+    this.#context.openPipes++;
     const [output = -1, input = -1] = ends;
     // This fails if the user's pipe memory limit is reached; the pipe then keeps its default size.
     functions.fcntl(output, F_SETPIPE_SZ, PIPE_BYTES);
@@ -280,34 +280,34 @@ export class RelaySocket implements TcpSocket, EpollTarget {
   }
 
   /** Propagates EOF to `peer`. EOF is only read when `peer` has no pending output. */
-  #end(peer: RelaySocket): void {
+  #propagateEof(peer: RelaySocket): void {
     this.#ended = true;
     if (peer.#ended) {
       this.#release(false);
       peer.#release(false);
     } else {
-      this.#kit.library.functions.shutdown(peer.fd, SHUT_WR);
+      this.#context.library.functions.shutdown(peer.fd, SHUT_WR);
     }
   }
 
   /** Closes the socket, with a TCP reset if `isReset`. */
   #release(isReset: boolean): void {
     if (this.#slot === NONE) return;
-    const { library, watcher, sockets } = this.#kit;
+    const { library, epoll, sockets } = this.#context;
     sockets.remove(this.#slot);
     this.#slot = NONE;
-    if (isReset && this.fd >= 0) setOption(this.#kit, this.fd, SOL_SOCKET, SO_LINGER, 1, 0);
-    watcher.release(this);
+    if (isReset && this.fd >= 0) setOption(this.#context, this.fd, SOL_SOCKET, SO_LINGER, 1, 0);
+    epoll.release(this);
     if (this.#pipe !== null) {
       library.functions.close(this.#pipe.output);
       library.functions.close(this.#pipe.input);
-      this.#kit.pipes--;
+      this.#context.openPipes--;
     }
     this.#pipe = null;
-    this.#kept = null;
+    this.#pending = null;
     this.#peer = null;
-    const { onGone } = this;
-    this.onGone = null;
-    onGone?.();
+    const { onClose } = this;
+    this.onClose = null;
+    onClose?.();
   }
 }

@@ -11,8 +11,8 @@ import type { Logger } from '../../base/log.ts';
 import type { CommandRunner } from './commands.ts';
 
 /** Sweeps for entries created by a removed backend start at the first delay, which doubles up to the last. */
-const FIRST_LOOK_MS = 1_000;
-const LAST_LOOK_MS = 64_000;
+const SWEEP_DELAY_FIRST_MS = 1_000;
+const SWEEP_DELAY_LAST_MS = 64_000;
 
 export interface TrackedConnectionsDependencies {
   readonly commands: CommandRunner;
@@ -26,7 +26,7 @@ export class TrackedConnections {
   readonly #toDrop: string[][] = [];
   #dropping: Promise<void> | null = null;
   /** Removed backends by address, with the time of the next sweep and the delay that preceded it. */
-  readonly #former = new Map<string, { readonly atMs: number; readonly stepMs: number }>();
+  readonly #removedBackends = new Map<string, { readonly atMs: number; readonly stepMs: number }>();
   #timer: Timer | null = null;
 
   constructor(deps: TrackedConnectionsDependencies) {
@@ -36,18 +36,19 @@ export class TrackedConnections {
   /** Deletes the UDP entries, or all entries, of connections to each address. */
   drop(addresses: ReadonlyMap<string, 'datagrams' | 'all'>, signal: AbortSignal): void {
     if (addresses.size === 0) return;
-    const atMs = this.#deps.clock.monotonicMs() + FIRST_LOOK_MS;
+    const atMs = this.#deps.clock.monotonicMs() + SWEEP_DELAY_FIRST_MS;
     for (const [address, what] of addresses) {
       this.#toDrop.push(['-D', '--reply-src', address, ...(what === 'all' ? [] : ['-p', 'udp'])]);
-      this.#former.set(address, { atMs, stepMs: FIRST_LOOK_MS });
+      this.#removedBackends.set(address, { atMs, stepMs: SWEEP_DELAY_FIRST_MS });
     }
     this.#run(signal);
     this.#arm(signal);
   }
 
   /** Stops sweeping addresses that are backends again. */
-  keep(targets: () => Iterable<string>): void {
-    if (this.#former.size > 0) for (const address of targets()) this.#former.delete(address);
+  keep(backends: () => Iterable<string>): void {
+    if (this.#removedBackends.size > 0)
+      for (const address of backends()) this.#removedBackends.delete(address);
   }
 
   /** Resolves when the queued deletions are done. */
@@ -57,26 +58,26 @@ export class TrackedConnections {
 
   close(): void {
     this.#timer?.cancel();
-    this.#former.clear();
+    this.#removedBackends.clear();
   }
 
   #arm(signal: AbortSignal): void {
-    if (this.#former.size === 0 || signal.aborted) return;
-    this.#timer ??= this.#deps.clock.setTimer(FIRST_LOOK_MS, () => {
+    if (this.#removedBackends.size === 0 || signal.aborted) return;
+    this.#timer ??= this.#deps.clock.setTimer(SWEEP_DELAY_FIRST_MS, () => {
       this.#timer = null;
-      this.#look(signal);
+      this.#sweep(signal);
       this.#arm(signal);
     });
   }
 
-  #look(signal: AbortSignal): void {
+  #sweep(signal: AbortSignal): void {
     const now = this.#deps.clock.monotonicMs();
-    for (const [address, { atMs, stepMs }] of this.#former) {
+    for (const [address, { atMs, stepMs }] of this.#removedBackends) {
       if (atMs > now) continue;
       this.#toDrop.push(['-D', '--orig-src', address, '-p', 'udp']);
       const next = 2 * stepMs;
-      if (next > LAST_LOOK_MS) this.#former.delete(address);
-      else this.#former.set(address, { atMs: now + next, stepMs: next });
+      if (next > SWEEP_DELAY_LAST_MS) this.#removedBackends.delete(address);
+      else this.#removedBackends.set(address, { atMs: now + next, stepMs: next });
     }
     if (this.#toDrop.length > 0) this.#run(signal);
   }
@@ -93,12 +94,12 @@ export class TrackedConnections {
       while (this.#toDrop.length > 0) {
         const selectors = this.#toDrop.splice(0);
         if (selectors.length > 1) {
-          const input = `${selectors.map((words) => words.join(' ')).join('\n')}\n`;
+          const input = `${selectors.map((args) => args.join(' ')).join('\n')}\n`;
           const { exitCode } = await commands(['conntrack', '-R', '-'], { signal, input });
           if (exitCode === 0) continue;
         }
         // A single selector, or a conntrack without batch support. It exits with 1 if nothing matched.
-        for (const words of selectors) await commands(['conntrack', ...words], { signal });
+        for (const args of selectors) await commands(['conntrack', ...args], { signal });
       }
     } catch (error) {
       this.#toDrop.length = 0;

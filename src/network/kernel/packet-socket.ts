@@ -19,7 +19,7 @@ const SO_RCVBUFFORCE = 33;
 const RECEIVE_BUFFER_BYTES = 4 * 1024 * 1024;
 const FRAME_BYTES_MAX = 65_536;
 /** Frames read per event loop iteration, so that a flood cannot starve the loop. */
-const FRAMES_PER_TURN_MAX = 4_096;
+const FRAMES_PER_ITERATION_MAX = 4_096;
 /** Size of `struct sockaddr_ll`. */
 const LINK_ADDRESS_BYTES = 20;
 
@@ -40,7 +40,7 @@ export function openPacketSocket(etherType: number, onFrame: (payload: Buffer) =
   if (fd < 0) throw new SwarmdError('UNAVAILABLE', `cannot open a packet socket (errno ${library.errno()})`);
   functions.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, Int32Array.of(RECEIVE_BUFFER_BYTES), 4);
   const drain = (): void => {
-    for (let count = 0; count < FRAMES_PER_TURN_MAX; count++) {
+    for (let count = 0; count < FRAMES_PER_ITERATION_MAX; count++) {
       const length = functions.read(fd, received, BigInt(received.length));
       if (length < 0) return;
       onFrame(received.subarray(0, length));

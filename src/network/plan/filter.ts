@@ -28,14 +28,14 @@ export function forwardFilter(
   endpoints: TaskGroups,
   networks: readonly FamilyNetwork[],
   settings: RuleSettings,
-  refusals: readonly string[],
+  rejectRules: readonly string[],
 ): TablePart {
   const names = (some: readonly FamilyNetwork[]): string[] => some.map((one) => `"${bridgeName(one)}"`);
   const ingress = networks.find((network) => network.ingress);
   const toIngress = ingress === undefined ? null : ingressFilter(routing, endpoints, ingress, settings);
   const rules = [
     'ct state established,related accept',
-    ...refusals,
+    ...rejectRules,
     'oifname @ingress goto to_ingress',
     'iifname . oifname @within accept',
     'iifname @internal drop',

@@ -23,13 +23,13 @@ export interface Frontend {
   readonly id: string;
   /** Protocol and target port; null keeps those of the connection. */
   readonly port: { readonly protocol: string; readonly number: number } | null;
-  readonly targets: readonly Backend[];
+  readonly backends: readonly Backend[];
   readonly sticky: boolean;
   /** An nft statement to put before the DNAT, with a trailing space. Default: none. */
   readonly mark?: string;
 }
 
-const knownTargets = new Memo<readonly EndpointRecord[], readonly Backend[]>();
+const backendMemo = new Memo<readonly EndpointRecord[], readonly Backend[]>();
 
 /** The backends that `endpoints` have on `network`, sorted by task id. */
 export function backendsOn(
@@ -38,12 +38,12 @@ export function backendsOn(
   nodeId: string,
 ): readonly Backend[] {
   const { family, id } = network;
-  return knownTargets.of(endpoints, `${family} ${id} ${nodeId}`, () =>
-    findTargets(network, endpoints, nodeId),
+  return backendMemo.of(endpoints, `${family} ${id} ${nodeId}`, () =>
+    findBackends(network, endpoints, nodeId),
   );
 }
 
-function findTargets(
+function findBackends(
   network: FamilyNetwork,
   endpoints: readonly EndpointRecord[],
   nodeId: string,
@@ -72,32 +72,32 @@ export function isFrontendChain(name: string): boolean {
   return name.startsWith('d_');
 }
 
-const knownChains = new Memo<readonly Backend[], NftChain>();
+const chainMemo = new Memo<readonly Backend[], NftChain>();
 
 /** The sets and chains of all frontends. */
 export function frontendChains(
-  doors: readonly Frontend[],
+  frontends: readonly Frontend[],
   family: 'ip' | 'ip6',
 ): readonly [Iterable<readonly [string, NftSet]>, Iterable<readonly [string, NftChain]>] {
   const sets = new Map<string, NftSet>();
   const chains = new Map<string, NftChain>();
-  for (const door of doors) {
-    const name = frontendChain(door.id);
-    if (door.targets.length === 0) continue;
-    if (!door.sticky || door.targets.length === 1) {
-      const { mark, port } = door;
+  for (const frontend of frontends) {
+    const name = frontendChain(frontend.id);
+    if (frontend.backends.length === 0) continue;
+    if (!frontend.sticky || frontend.backends.length === 1) {
+      const { mark, port } = frontend;
       const rest = `${family} ${mark} ${port?.protocol} ${port?.number}`;
       const chain = (): NftChain => ({
         hook: '',
-        rules: [translation(door, door.targets, family)],
+        rules: [dnatRule(frontend, frontend.backends, family)],
       });
-      chains.set(name, knownChains.of(door.targets, rest, chain));
+      chains.set(name, chainMemo.of(frontend.backends, rest, chain));
       continue;
     }
     const rules: string[] = [];
     const choices: string[] = [];
-    for (const [index, target] of door.targets.entries()) {
-      const own = `${name}_${target.address.replaceAll(/[.:]/g, '_')}`;
+    for (const [index, backend] of frontend.backends.entries()) {
+      const own = `${name}_${backend.address.replaceAll(/[.:]/g, '_')}`;
       const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
       const options = [
         `type ${type}`,
@@ -108,30 +108,32 @@ export function frontendChains(
       sets.set(own, { kind: 'set', options, elements: new Map() });
       chains.set(own, {
         hook: '',
-        rules: [`update @${own} { ${family} saddr } ${translation(door, [target], family)}`],
+        rules: [`update @${own} { ${family} saddr } ${dnatRule(frontend, [backend], family)}`],
       });
       rules.push(`${family} saddr @${own} goto ${own}`);
       choices.push(`${index} : goto ${own}`);
     }
-    rules.push(`jhash ${family} saddr mod ${door.targets.length} seed 0x5d vmap { ${choices.join(', ')} }`);
+    rules.push(
+      `jhash ${family} saddr mod ${frontend.backends.length} seed 0x5d vmap { ${choices.join(', ')} }`,
+    );
     chains.set(name, { hook: '', rules });
   }
   return [sets, chains];
 }
 
-function translation(door: Frontend, targets: readonly Backend[], family: 'ip' | 'ip6'): string {
-  const { port, mark = '' } = door;
+function dnatRule(frontend: Frontend, backends: readonly Backend[], family: 'ip' | 'ip6'): string {
+  const { port, mark = '' } = frontend;
   const protocol = port === null ? '' : `meta l4proto ${port.protocol} `;
   const bare = port === null ? 'dnat to' : `dnat ${family} addr . port to`;
-  const target = ({ address }: Backend): string => (port === null ? address : `${address} . ${port.number}`);
-  const [first] = targets;
-  if (targets.length === 1 && first !== undefined) {
+  const backend = ({ address }: Backend): string => (port === null ? address : `${address} . ${port.number}`);
+  const [first] = backends;
+  if (backends.length === 1 && first !== undefined) {
     const one =
       port === null
         ? first.address
         : `${family === 'ip' ? first.address : `[${first.address}]`}:${port.number}`;
     return `${mark}${protocol}dnat to ${one}`;
   }
-  const choices = targets.map((one, index) => `${index} : ${target(one)}`).join(', ');
-  return `${mark}${protocol}${bare} numgen inc mod ${targets.length} map { ${choices} }`;
+  const choices = backends.map((one, index) => `${index} : ${backend(one)}`).join(', ');
+  return `${mark}${protocol}${bare} numgen inc mod ${backends.length} map { ${choices} }`;
 }

@@ -7,11 +7,11 @@
 export class Memo<Source extends object, Value> {
   readonly #values = new WeakMap<Source, Map<string, Value>>();
 
-  of(source: Source, rest: string, make: () => Value): Value {
+  of(source: Source, key: string, compute: () => Value): Value {
     let values = this.#values.get(source);
     if (values === undefined) this.#values.set(source, (values = new Map()));
-    let value = values.get(rest);
-    if (value === undefined) values.set(rest, (value = make()));
+    let value = values.get(key);
+    if (value === undefined) values.set(key, (value = compute()));
     return value;
   }
 }

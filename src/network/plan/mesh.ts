@@ -20,11 +20,11 @@ import type { TaskGroups } from './endpoints.ts';
 /** The first octet of mesh connection marks. The rest identifies the entry node, and is 0 on the entry node itself. */
 export const MESH_MARK = 0x5d000000;
 export const MESH_MASK = '0xff000000';
-const CALLED_HERE = `0x${MESH_MARK.toString(16)}`;
+const ENTERED_HERE = `0x${MESH_MARK.toString(16)}`;
 
 /** The part of the rules that the mesh adds. */
 export interface MeshPlan {
-  readonly doors: readonly Frontend[];
+  readonly frontends: readonly Frontend[];
   readonly sets: readonly (readonly [string, NftSet])[];
   readonly prerouting: readonly string[];
   readonly output: readonly string[];
@@ -34,7 +34,7 @@ export interface MeshPlan {
 }
 
 const NOTHING: MeshPlan = {
-  doors: [],
+  frontends: [],
   sets: [],
   prerouting: [],
   output: [],
@@ -54,27 +54,27 @@ export function planMesh(
   const ingress = networks.find((network) => network.ingress);
   if (ingress === undefined) return NOTHING;
   const bridge = bridgeName(ingress);
-  const doors = meshDoors(routing, endpoints, ingress, settings);
+  const frontends = meshFrontends(routing, endpoints, ingress, settings);
   const nodes = family === 'ip' ? [settings.address, ...ingress.peers.map(({ address }) => address)] : [];
   const known = new Set(nodes.filter((address) => !address.includes(':') && address !== ''));
   const type = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
-  const published = portMaps(doors, type);
+  const published = portMaps(frontends, type);
   // Gateway addresses are excluded: the DNS server and, for published ports, the proxy serve them.
-  const called = `${family} daddr != @networks fib daddr type local meta l4proto . th dport vmap @published`;
+  const toPublished = `${family} daddr != @networks fib daddr type local meta l4proto . th dport vmap @published`;
   const bound = `fib daddr type local ${family} daddr . meta l4proto . th dport vmap @bound`;
   // A neighbour can address a packet to 127.0.0.1, which must not count as the host's own.
   const outside = family === 'ip' ? 'ip daddr != 127.0.0.0/8 ' : 'ip6 daddr != ::1 ';
-  const sent = `ct mark ${CALLED_HERE} oifname "${bridge}"`;
+  const sent = `ct mark ${ENTERED_HERE} oifname "${bridge}"`;
   const { policyRouting } = settings.features;
   // IPv6 never routes a packet from the loopback address off the loopback device.
   const proxied = family === 'ip' && settings.loopback === true ? '' : outside;
   const own = {
-    doors,
-    prerouting: [`${outside}${bound}`, called],
-    output: [`${proxied}${bound}`, `${proxied}${called}`],
+    frontends,
+    prerouting: [`${outside}${bound}`, toPublished],
+    output: [`${proxied}${bound}`, `${proxied}${toPublished}`],
   };
   if (!policyRouting) return { ...NOTHING, ...own, sets: published, postrouting: [`${sent} masquerade`] };
-  const ways = ingress.peers.map((peer) => ({
+  const returnPaths = ingress.peers.map((peer) => ({
     ...peer,
     mark: MESH_MARK + hostPart(peer.mac),
   }));
@@ -87,11 +87,12 @@ export function planMesh(
         { kind: 'set', options: [`type ${type}`], elements: new Map([...known].map((one) => [one, ''])) },
       ],
       [
+        // The return path's mark by the MAC address of the entry node's bridge.
         'ways',
         {
           kind: 'map',
           options: ['type ether_addr : mark'],
-          elements: new Map(ways.map(({ mac, mark }) => [mac, `0x${mark.toString(16)}`])),
+          elements: new Map(returnPaths.map(({ mac, mark }) => [mac, `0x${mark.toString(16)}`])),
         },
       ],
     ],
@@ -107,25 +108,25 @@ export function planMesh(
           hook: 'type filter hook prerouting priority -150',
           rules: [
             // A task may reply through another of its networks, since engines choose its default route themselves.
-            `iifname "sw*" ct direction reply ct mark and ${MESH_MASK} == ${CALLED_HERE} ct mark != ${CALLED_HERE} meta mark set ct mark`,
+            `iifname "sw*" ct direction reply ct mark and ${MESH_MASK} == ${ENTERED_HERE} ct mark != ${ENTERED_HERE} meta mark set ct mark`,
             `iifname "${bridge}" ct state new ${family} saddr != ${ingress.subnet} ct mark set ether saddr map @ways`,
           ],
         },
       ],
     ],
-    routes: meshRoutes(endpoints, ingress, ways, family, settings),
+    routes: meshRoutes(endpoints, ingress, returnPaths, family, settings),
   };
 }
 
 /** A published port. `addresses` are the addresses of this family that it is bound to, or null for all. */
-interface MeshDoor extends Frontend {
+interface MeshFrontend extends Frontend {
   readonly addresses: readonly string[] | null;
 }
 
 /** The verdict maps from a port to its chain: `published` for all addresses, `bound` for specific ones. */
-function portMaps(doors: readonly MeshDoor[], addressType: string): MeshPlan['sets'] {
+function portMaps(frontends: readonly MeshFrontend[], addressType: string): MeshPlan['sets'] {
   const [published, bound] = [new Map<string, string>(), new Map<string, string>()];
-  for (const { id, addresses } of doors) {
+  for (const { id, addresses } of frontends) {
     const [port, verdict] = [id.replace('-', ' . '), `goto ${frontendChain(id)}`];
     if (addresses === null) published.set(port, verdict);
     for (const address of addresses ?? []) bound.set(`${address} . ${port}`, verdict);
@@ -137,38 +138,46 @@ function portMaps(doors: readonly MeshDoor[], addressType: string): MeshPlan['se
   ];
 }
 
-function meshDoors(
+function meshFrontends(
   routing: RoutingState,
   endpoints: TaskGroups,
   ingress: FamilyNetwork,
   settings: RuleSettings,
-): MeshDoor[] {
-  const doors = new Map<string, MeshDoor>();
+): MeshFrontend[] {
+  const frontends = new Map<string, MeshFrontend>();
   for (const service of [...routing.services.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
     const tasks = endpoints.get(service.id) ?? [];
     for (const config of allPorts(service)) {
       const { protocol, publishedPort, targetPort, publishMode, proxyProtocol, hostIps } = config;
       const id = `${protocol}-${publishedPort}`;
-      if (publishMode !== 'ingress' || publishedPort === 0 || doors.has(id)) continue;
+      if (publishMode !== 'ingress' || publishedPort === 0 || frontends.has(id)) continue;
       const all = backendsOn(ingress, tasks, settings.nodeId);
       // The proxy serves a port whose tasks are reached through a node port, or need the PROXY protocol.
       const isMapped = tasks.some(
         ({ ports }) => ports.length > 0 && mappingOf(service, config, ports) !== undefined,
       );
       const proxied = all.length < tasks.length || isMapped;
-      const local = all.filter((target) => target.local);
+      const local = all.filter((backend) => backend.local);
       const isFree = (suffix: string): boolean =>
         settings.foreignPorts?.has(`${protocol}/${publishedPort}${suffix}`) !== true;
       const addresses =
         hostIps?.filter((ip) => ip.includes(':') === (ingress.family === 'ip6') && isFree(`@${ip}`)) ?? null;
       const isOpen = addresses === null ? isFree('') : addresses.length > 0;
-      const targets = !isOpen || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
+      const backends =
+        !isOpen || proxied || proxyProtocol !== undefined ? [] : local.length > 0 ? local : all;
       const port = { protocol, number: targetPort };
       const sticky = service.sessionAffinity === 'client-ip';
-      doors.set(id, { id, port, addresses, targets, sticky, mark: `ct mark set ${CALLED_HERE} ` });
+      frontends.set(id, {
+        id,
+        port,
+        addresses,
+        backends,
+        sticky,
+        mark: `ct mark set ${ENTERED_HERE} `,
+      });
     }
   }
-  return [...doors.values()].filter(({ targets }) => targets.length > 0);
+  return [...frontends.values()].filter(({ backends }) => backends.length > 0);
 }
 
 /** Identifies a bridge within its network: the last three octets of its MAC address, and so of its IPv4 address. */
@@ -176,13 +185,13 @@ function hostPart(mac: string): number {
   return Number.parseInt(mac.split(':').slice(3).join(''), 16);
 }
 
-const knownRoutes = new Memo<readonly Backend[], readonly RoutingEntry[]>();
+const routeMemo = new Memo<readonly Backend[], readonly RoutingEntry[]>();
 
 /** Routes to remote tasks through their node, and return routes to clients through the entry node. */
 function meshRoutes(
   endpoints: TaskGroups,
   ingress: FamilyNetwork,
-  ways: readonly {
+  returnPaths: readonly {
     readonly nodeId: string;
     readonly gateway: string;
     readonly mac: string;
@@ -192,21 +201,21 @@ function meshRoutes(
   settings: RuleSettings,
 ): RoutingEntry[] {
   const bridge = bridgeName(ingress);
-  const gateways = new Map(ways.map(({ nodeId, gateway }) => [nodeId, gateway]));
-  const way = JSON.stringify([bridge, ...gateways]);
-  const there = [...endpoints.values()].flatMap((tasks) => {
-    const targets = backendsOn(ingress, tasks, settings.nodeId);
-    return knownRoutes.of(targets, way, () =>
-      targets.flatMap(({ nodeId, address, local }) => {
+  const gateways = new Map(returnPaths.map(({ nodeId, gateway }) => [nodeId, gateway]));
+  const memoKey = JSON.stringify([bridge, ...gateways]);
+  const toTasks = [...endpoints.values()].flatMap((tasks) => {
+    const backends = backendsOn(ingress, tasks, settings.nodeId);
+    return routeMemo.of(backends, memoKey, () =>
+      backends.flatMap(({ nodeId, address, local }) => {
         const gateway = gateways.get(nodeId);
         return local || gateway === undefined ? [] : [gatewayRoute(family, address, gateway, bridge)];
       }),
     );
   });
-  const back = ways.flatMap(({ gateway, mac, mark }) => [
+  const toClients = returnPaths.flatMap(({ gateway, mac, mark }) => [
     permanentNeighbour(family, gateway, mac, bridge),
     gatewayRoute(family, 'default', gateway, bridge, mark),
     markRule(family, mark, mark),
   ]);
-  return [...there, ...back, ownPacketsRule(family, MESH_MARK, Number(MESH_MASK))];
+  return [...toTasks, ...toClients, ownPacketsRule(family, MESH_MARK, Number(MESH_MASK))];
 }

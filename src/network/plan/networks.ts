@@ -89,8 +89,8 @@ export function desiredNetworks(
 
 /** The network's MTU option, which all nodes share, or else the largest MTU that fits this node's path. */
 export function networkMtu({ options, encrypted }: AssignedNetwork, { pathMtu }: OverlaySettings): number {
-  const asked = Number(options?.[MTU_OPTION]);
-  if (asked > 0) return asked;
+  const configured = Number(options?.[MTU_OPTION]);
+  if (configured > 0) return configured;
   return pathMtu - VXLAN_OVERHEAD_BYTES - (encrypted === true ? WIREGUARD_OVERHEAD_BYTES : 0);
 }
 
@@ -130,17 +130,17 @@ interface TaskEntry {
   readonly entry: ForwardingEntry;
 }
 
-const knownEntries = new WeakMap<EndpointRecord, readonly TaskEntry[]>();
+const entryMemo = new WeakMap<EndpointRecord, readonly TaskEntry[]>();
 
 /** The FDB entries for a task's addresses, memoised by record. */
 function taskEntries(endpoint: EndpointRecord): readonly TaskEntry[] {
-  const known = knownEntries.get(endpoint);
+  const known = entryMemo.get(endpoint);
   if (known !== undefined) return known;
   const entries = endpoint.networks.flatMap(({ networkId, address }) => {
     const bare = bareAddress(address);
     return isIPv4(bare) ? [{ networkId, entry: { mac: taskMac(bare), peer: endpoint.nodeAddress } }] : [];
   });
-  knownEntries.set(endpoint, entries);
+  entryMemo.set(endpoint, entries);
   return entries;
 }
 
@@ -187,9 +187,9 @@ function forwardingEntries(
 export function planNetworks(desired: DesiredNetworks, observed: ObservedNetworks): NetworkStep[] {
   const created = new Set<string>();
   const steps: NetworkStep[] = [];
-  const wanted = new Set(desired.networks.map((network) => network.networkId));
+  const desiredIds = new Set(desired.networks.map((network) => network.networkId));
   for (const network of observed.networks) {
-    if (network.nodeId !== desired.nodeId || wanted.has(network.networkId)) continue;
+    if (network.nodeId !== desired.nodeId || desiredIds.has(network.networkId)) continue;
     steps.push(removal(network, observed));
   }
   for (const [networkId, name] of desired.unencryptable) {
@@ -199,8 +199,8 @@ export function planNetworks(desired: DesiredNetworks, observed: ObservedNetwork
   steps.push(...strayDevices(desired, observed));
   for (const spec of desired.networks) steps.push(...planEngineNetwork(spec, desired, observed, created));
   // Devices that are deleted with an old network must be recreated.
-  const gone = new Set(steps.flatMap((step) => (step.kind === 'remove-network' ? step.devices : [])));
-  const left = { ...observed, devices: observed.devices.filter(({ name }) => !gone.has(name)) };
+  const deleted = new Set(steps.flatMap((step) => (step.kind === 'remove-network' ? step.devices : [])));
+  const left = { ...observed, devices: observed.devices.filter(({ name }) => !deleted.has(name)) };
   for (const device of desired.devices) {
     steps.push(...diffDevice(device, desired.nodeId, left, created.has(device.networkId)));
   }
@@ -272,7 +272,7 @@ function planEngineNetwork(
   const current = observed.networks.find((network) => sameNetwork(network, spec));
   // Without an engine the bridge is the network: if it is deleted, the next pass finds no network either.
   if (current?.engineId === spec.bridge) return [];
-  if (current !== undefined) return mendBridge(spec, desired, observed, created);
+  if (current !== undefined) return repairBridge(spec, desired, observed, created);
   const { networkId } = spec;
   const ownBridges = new Set([spec.bridge, ...observed.networks.map((network) => network.bridge)]);
   const addresses = desired.nodeAddresses.get(networkId) ?? [];
@@ -282,7 +282,7 @@ function planEngineNetwork(
   if (message !== null) return [{ kind: 'blocked', networkId, message }];
   created.add(networkId);
   // Conflicting networks, left by a former cluster or configuration, are removed first unless they are in use.
-  const obstacles = observed.networks.filter(
+  const conflicts = observed.networks.filter(
     (network) =>
       network.name === spec.name ||
       (spec.bridge !== '' && network.bridge === spec.bridge) ||
@@ -291,15 +291,15 @@ function planEngineNetwork(
   const isBridgeNew =
     desired.overlay &&
     spec.bridge !== '' &&
-    (!observed.bridges.has(spec.bridge) || obstacles.some((network) => network.bridge === spec.bridge));
+    (!observed.bridges.has(spec.bridge) || conflicts.some((network) => network.bridge === spec.bridge));
   return [
-    ...obstacles.map((network) => ({ ...removal(network, observed), networkId })),
+    ...conflicts.map((network) => ({ ...removal(network, observed), networkId })),
     { kind: 'create-network', networkId, spec, isBridgeNew },
   ];
 }
 
 /** Restores the bridge of an existing engine network if it was deleted or set down. */
-function mendBridge(
+function repairBridge(
   spec: EngineNetworkSpec,
   desired: DesiredNetworks,
   observed: ObservedNetworks,

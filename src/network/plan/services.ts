@@ -27,7 +27,7 @@ export interface RulePlan {
   readonly tables: readonly NftTable[];
   readonly routes: ReadonlyMap<string, RoutingEntry>;
   /** The backends of each frontend. */
-  readonly targets: ReadonlySet<readonly Backend[]>;
+  readonly backends: ReadonlySet<readonly Backend[]>;
 }
 
 /** Marks balanced connections for masquerading, which they need if bridge netfilter is unavailable. */
@@ -54,28 +54,28 @@ export function planRules(
 ): RulePlan {
   const tables: NftTable[] = [];
   const routes = new Map<string, RoutingEntry>();
-  const targets = new Set<readonly Backend[]>();
-  const silent = new Set<string>();
-  const silent6 = new Set<string>();
+  const backends = new Set<readonly Backend[]>();
+  const vips = new Set<string>();
+  const solicitedGroups = new Set<string>();
   const ingress: FamilyNetwork[] = [];
   for (const family of ['ip', 'ip6'] as const) {
     const networks = familyNetworks(routing.networks.values(), family);
     if (networks.length === 0) continue;
-    const doors = virtualDoors(routing, endpoints, networks, settings);
+    const frontends = vipFrontends(routing, endpoints, networks, settings);
     const mesh = planMesh(routing, endpoints, networks, family, settings);
-    const filter = forwardFilter(routing, endpoints, networks, settings, refusals(family));
+    const filter = forwardFilter(routing, endpoints, networks, settings, rejectRules(family));
     const guard = family === 'ip' ? [loopbackGuard(routing)] : [];
-    tables.push(withParts(serviceTable(family, networks, doors, mesh, settings), filter, ...guard));
+    tables.push(withParts(serviceTable(family, networks, frontends, mesh, settings), filter, ...guard));
     ingress.push(...networks.filter((network) => network.ingress));
-    for (const { network, address } of doors) {
+    for (const { network, address } of frontends) {
       const device = bridgeName(network);
       const entry = family === 'ip' ? localRoute(address) : proxiedNeighbour(address, device);
       routes.set(entry.key, entry);
-      if (family === 'ip') silent.add(address);
-      else silent6.add(`"vx${network.vni}" . ${solicitedAddress(address)}`);
+      if (family === 'ip') vips.add(address);
+      else solicitedGroups.add(`"vx${network.vni}" . ${solicitedAddress(address)}`);
     }
     for (const entry of mesh.routes) routes.set(entry.key, entry);
-    for (const door of [...doors, ...mesh.doors]) targets.add(door.targets);
+    for (const frontend of [...frontends, ...mesh.frontends]) backends.add(frontend.backends);
   }
   const [first, second] = ingress;
   if (first !== undefined && second === undefined) {
@@ -83,10 +83,14 @@ export function planRules(
     tables[1] = withParts(tables[1] ?? empty, linkLocalFilter(first));
   }
   if (tables.length > 0) {
-    tables.push(withParts(bridgeTable(silent, silent6), bridgeFilter(ingress, settings)));
+    tables.push(withParts(bridgeTable(vips, solicitedGroups), bridgeFilter(ingress, settings)));
   }
-  if (settings.redirectsDns !== true) return { tables, routes, targets };
-  return { tables: tables.map((table) => withDnsChains(table, routing.networks.values())), routes, targets };
+  if (settings.redirectsDns !== true) return { tables, routes, backends };
+  return {
+    tables: tables.map((table) => withDnsChains(table, routing.networks.values())),
+    routes,
+    backends,
+  };
 }
 
 function withParts(table: NftTable, ...parts: TablePart[]): NftTable {
@@ -98,45 +102,45 @@ function withParts(table: NftTable, ...parts: TablePart[]): NftTable {
 }
 
 /** The backends that are in `before` but not in `after`, as node ids by address. */
-export function lostTargets(before: RulePlan, after: RulePlan): ReadonlyMap<string, string> {
-  const lost = new Map<string, string>();
-  for (const targets of before.targets) {
-    if (after.targets.has(targets)) continue;
-    for (const { address, nodeId } of targets) lost.set(address, nodeId);
+export function removedBackends(before: RulePlan, after: RulePlan): ReadonlyMap<string, string> {
+  const removed = new Map<string, string>();
+  for (const backends of before.backends) {
+    if (after.backends.has(backends)) continue;
+    for (const { address, nodeId } of backends) removed.set(address, nodeId);
   }
-  if (lost.size === 0) return lost;
-  for (const targets of after.targets) for (const { address } of targets) lost.delete(address);
-  return lost;
+  if (removed.size === 0) return removed;
+  for (const backends of after.backends) for (const { address } of backends) removed.delete(address);
+  return removed;
 }
 
-interface VirtualDoor extends Frontend {
+interface VipFrontend extends Frontend {
   readonly network: FamilyNetwork;
   readonly address: string;
 }
 
 /** One frontend per network of each service in VIP mode, even if it has no backends. */
-function virtualDoors(
+function vipFrontends(
   routing: RoutingState,
   endpoints: TaskGroups,
   networks: readonly FamilyNetwork[],
   settings: RuleSettings,
-): VirtualDoor[] {
+): VipFrontend[] {
   const byId = new Map(networks.map((network) => [network.id as string, network]));
-  const doors: VirtualDoor[] = [];
+  const frontends: VipFrontend[] = [];
   for (const service of routing.services.values()) {
     if (service.mode !== 'vip') continue;
     for (const virtual of service.virtualIps) {
       const network = byId.get(virtual.networkId);
       const address = network === undefined ? '' : network.addressOf(virtual);
       if (network === undefined || network.ingress || address === '') continue;
-      const targets = backendsOn(network, endpoints.get(service.id) ?? [], settings.nodeId);
-      doors.push({ ...doorOf(service), id: address, network, address, targets });
+      const backends = backendsOn(network, endpoints.get(service.id) ?? [], settings.nodeId);
+      frontends.push({ ...frontendOf(service), id: address, network, address, backends });
     }
   }
-  return doors.toSorted((a, b) => (a.address < b.address ? -1 : 1));
+  return frontends.toSorted((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-function doorOf(service: ServiceRecord): Pick<Frontend, 'sticky' | 'port'> {
+function frontendOf(service: ServiceRecord): Pick<Frontend, 'sticky' | 'port'> {
   return { sticky: service.sessionAffinity === 'client-ip', port: null };
 }
 
@@ -151,16 +155,19 @@ function map(type: string, elements: Iterable<readonly [string, string]>): NftSe
 function serviceTable(
   family: 'ip' | 'ip6',
   networks: readonly FamilyNetwork[],
-  doors: readonly VirtualDoor[],
+  frontends: readonly VipFrontend[],
   mesh: MeshPlan,
   settings: RuleSettings,
 ): NftTable {
   const address = family === 'ip' ? 'ipv4_addr' : 'ipv6_addr';
-  const open = doors.filter(({ targets }) => targets.length > 0);
-  const itself = open.flatMap(({ targets }) => targets.filter(({ local }) => local));
+  const open = frontends.filter(({ backends }) => backends.length > 0);
+  const itself = open.flatMap(({ backends }) => backends.filter(({ local }) => local));
   const mark = settings.features.bridgeNetfilter ? '' : `ct mark set ${VIP_MARK} `;
   const chain = (hook: string, ...rules: string[]): NftChain => ({ hook, rules });
-  const [sets, chains] = frontendChains([...open.map((door) => ({ ...door, mark })), ...mesh.doors], family);
+  const [sets, chains] = frontendChains(
+    [...open.map((frontend) => ({ ...frontend, mark })), ...mesh.frontends],
+    family,
+  );
   return {
     family,
     name: TABLE,
@@ -169,7 +176,7 @@ function serviceTable(
         'virtual',
         set(
           address,
-          doors.map((door) => door.address),
+          frontends.map((frontend) => frontend.address),
         ),
       ],
       [
@@ -191,9 +198,9 @@ function serviceTable(
         'services',
         map(
           `ifname . ${address} : verdict`,
-          open.map((door) => [
-            `"${bridgeName(door.network)}" . ${door.address}`,
-            `goto ${frontendChain(door.id)}`,
+          open.map((frontend) => [
+            `"${bridgeName(frontend.network)}" . ${frontend.address}`,
+            `goto ${frontendChain(frontend.id)}`,
           ]),
         ),
       ],
@@ -201,10 +208,10 @@ function serviceTable(
         'host',
         map(
           `${address} : verdict`,
-          open.map((door) => [door.address, `goto ${frontendChain(door.id)}`]),
+          open.map((frontend) => [frontend.address, `goto ${frontendChain(frontend.id)}`]),
         ),
       ],
-      ...(settings.features.connectionTimes
+      ...(settings.features.conntrackTimeouts
         ? [['closed', policy(...CLOSED, `l3proto ${family}`)] as const]
         : []),
       ...mesh.sets,
@@ -232,24 +239,24 @@ function serviceTable(
         'postrouting',
         chain(
           'type nat hook postrouting priority 90',
-          ...(settings.features.connectionTimes
+          ...(settings.features.conntrackTimeouts
             ? [`${family} daddr @networks meta l4proto tcp ct timeout set "closed"`]
             : []),
           `${family} saddr . ${family} daddr @itself masquerade`,
           `${family} saddr @virtual masquerade`,
           ...(mark === '' ? [] : [`ct mark ${VIP_MARK} masquerade`]),
           ...mesh.postrouting,
-          ...leaving(family, networks, settings.translated?.[family] ?? []),
+          ...outboundRules(family, networks, settings.translated?.[family] ?? []),
         ),
       ],
-      ['input_refuse', chain('type filter hook input priority -10', ...refusals(family))],
+      ['input_refuse', chain('type filter hook input priority -10', ...rejectRules(family))],
       ...mesh.chains,
     ]),
   };
 }
 
 /** A virtual IP without backends rejects connections instead of letting them time out. */
-function refusals(family: 'ip' | 'ip6'): string[] {
+function rejectRules(family: 'ip' | 'ip6'): string[] {
   return [
     `${family} daddr @virtual ct state new meta l4proto tcp reject with tcp reset`,
     `${family} daddr @virtual ct state new meta l4proto { udp, sctp } reject`,
@@ -257,7 +264,7 @@ function refusals(family: 'ip' | 'ip6'): string[] {
 }
 
 /** Masquerades outbound traffic, except on the bridges in `translated`, for which the engine does. */
-function leaving(
+function outboundRules(
   family: 'ip' | 'ip6',
   networks: readonly FamilyNetwork[],
   translated: readonly string[],
@@ -268,7 +275,7 @@ function leaving(
 }
 
 /** Each node answers ARP and NDP for virtual IPs itself, so those requests must not cross the VXLAN. */
-function bridgeTable(silent: Iterable<string>, silent6: Iterable<string>): NftTable {
+function bridgeTable(vips: Iterable<string>, solicitedGroups: Iterable<string>): NftTable {
   const chain = (hook: string, device: string): NftChain => ({
     hook: `type filter hook ${hook} priority 0`,
     rules: [
@@ -280,8 +287,8 @@ function bridgeTable(silent: Iterable<string>, silent6: Iterable<string>): NftTa
     family: 'bridge',
     name: TABLE,
     sets: new Map([
-      ['virtual', set('ipv4_addr', silent)],
-      ['solicited', set('ifname . ipv6_addr', silent6)],
+      ['virtual', set('ipv4_addr', vips)],
+      ['solicited', set('ifname . ipv6_addr', solicitedGroups)],
     ]),
     chains: new Map([
       ['forward', chain('forward', 'oifname')],

@@ -26,7 +26,7 @@ export interface KernelFeatures {
   /** Routing by mark works, so replies to external clients can return through the entry node. */
   readonly policyRouting: boolean;
   /** Conntrack timeout policies work, so closed connections can expire early. */
-  readonly connectionTimes: boolean;
+  readonly conntrackTimeouts: boolean;
 }
 
 /** Facts of the node that the plan depends on. */

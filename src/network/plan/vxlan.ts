@@ -17,53 +17,53 @@ import type { BatchOperation, FdbEntry, KernelOperation } from './operations.ts'
 
 /** The steps for one VXLAN device. `fresh`: an earlier step of the same plan creates its bridge. */
 export function diffDevice(
-  wanted: VxlanDevice,
+  desired: VxlanDevice,
   nodeId: string,
   observed: ObservedNetworks,
   fresh: boolean,
 ): NetworkStep[] {
-  const { networkId, name } = wanted;
+  const { networkId, name } = desired;
   const alias = `swarmd:${nodeId}`;
   const found = observed.devices.find((device) => device.name === name);
   if (found !== undefined && !found.alias.startsWith('swarmd:')) {
     const message = `the network device ${name} exists and is not swarmd's; remove it with "ip link del ${name}"`;
     return [{ kind: 'blocked', networkId, message }];
   }
-  const current = found !== undefined && sameDevice(found, wanted, alias) ? found : undefined;
+  const current = found !== undefined && sameDevice(found, desired, alias) ? found : undefined;
   const steps: NetworkStep[] = [];
   const add = (operation: KernelOperation, optional = false): void => {
     steps.push({ kind: 'kernel', networkId, operations: [operation], optional });
   };
   if (current === undefined) {
     if (found !== undefined) add({ kind: 'delete-link', device: name });
-    const { vni, local, port, mtu } = wanted;
+    const { vni, local, port, mtu } = desired;
     add({ kind: 'add-vxlan', device: name, vni, local, port, mtu });
     add({ kind: 'set-link', device: name, alias });
   }
   if (current?.learning === false) add({ kind: 'enable-learning', device: name }, true);
-  if (current === undefined || fresh || current.master !== wanted.bridge || !current.up) {
-    add({ kind: 'set-link', device: name, master: wanted.bridge, up: true });
+  if (current === undefined || fresh || current.master !== desired.bridge || !current.up) {
+    add({ kind: 'set-link', device: name, master: desired.bridge, up: true });
   }
-  if (fresh || observed.bridges.get(wanted.bridge) !== wanted.bridgeMac) {
-    add({ kind: 'set-link', device: wanted.bridge, mac: wanted.bridgeMac });
+  if (fresh || observed.bridges.get(desired.bridge) !== desired.bridgeMac) {
+    add({ kind: 'set-link', device: desired.bridge, mac: desired.bridgeMac });
   }
-  steps.push(...forwardingSteps(wanted, current?.forwarding ?? []));
+  steps.push(...forwardingSteps(desired, current?.forwarding ?? []));
   return steps;
 }
 
 /** One step that turns a device's `current` FDB entries into the desired ones; empty if they are equal. */
-export function forwardingSteps(wanted: VxlanDevice, current: readonly ForwardingEntry[]): NetworkStep[] {
-  const operations = diffForwarding(wanted.name, wanted.forwarding, current);
-  return operations.length === 0 ? [] : [{ kind: 'kernel', networkId: wanted.networkId, operations }];
+export function forwardingSteps(desired: VxlanDevice, current: readonly ForwardingEntry[]): NetworkStep[] {
+  const operations = diffForwarding(desired.name, desired.forwarding, current);
+  return operations.length === 0 ? [] : [{ kind: 'kernel', networkId: desired.networkId, operations }];
 }
 
-function sameDevice(found: ObservedDevice, wanted: VxlanDevice, alias: string): boolean {
+function sameDevice(found: ObservedDevice, desired: VxlanDevice, alias: string): boolean {
   return (
     found.alias === alias &&
-    found.vni === wanted.vni &&
-    found.local === wanted.local &&
-    found.port === wanted.port &&
-    found.mtu === wanted.mtu
+    found.vni === desired.vni &&
+    found.local === desired.local &&
+    found.port === desired.port &&
+    found.mtu === desired.mtu
   );
 }
 

@@ -218,7 +218,10 @@ test('three hosts: overlay, names, virtual addresses, published ports', async (t
     for (const node of nodes) {
       const ready = await waitFor('networks and name servers', async () => {
         const now = await status(node);
-        assert.deepEqual([now.capabilities.mode, now.capabilities.missing, now.virtualIps], ['overlay', [], true]);
+        assert.deepEqual(
+          [now.capabilities.mode, now.capabilities.missing, now.virtualIps],
+          ['overlay', [], true],
+        );
         assert.deepEqual(
           now.networks.map(({ state }) => state),
           ['ready', 'ready'],

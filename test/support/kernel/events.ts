@@ -1,7 +1,4 @@
-/**
- * Prints what the kernel tells of changes to its network, as a program for a network namespace of its own, where it makes some:
- * a list of lists, one a change.
- */
+/** Runs in its own network namespace. Applies a list of changes, and prints the monitor's events for each. */
 import { execFileSync } from 'node:child_process';
 import { systemClock } from '../../../src/base/clock.ts';
 import { batchLine } from '../../../src/network/kernel/iproute/executor.ts';
@@ -64,10 +61,10 @@ function run(line: string): void {
 }
 
 for (const line of SETUP) run(line);
-let heard: KernelEvent[] = [];
-const watch = kernelMonitor(systemClock(), (event) => heard.push(event));
+let received: KernelEvent[] = [];
+const watch = kernelMonitor(systemClock(), (event) => received.push(event));
 
-/** A device that joins our bridge is heard of, and so is everything before it: there is one way for all of them. */
+/** A device that joins our bridge is received of, and so is everything before it: there is one way for all of them. */
 let marks = 0;
 async function settle(): Promise<void> {
   const name = `mark${++marks}`;
@@ -75,24 +72,25 @@ async function settle(): Promise<void> {
   await waitFor('the mark', async () => {
     run(`ip link set ${name} nomaster`);
     run(`ip link set ${name} master sw9`);
-    return heard.some((event) => event.kind === 'port' && event.device === name) || undefined;
+    return received.some((event) => event.kind === 'port' && event.device === name) || undefined;
   });
 }
 
-const told: string[][] = [];
+const results: string[][] = [];
 await settle();
 for (const line of CHANGES) {
-  heard = [];
+  received = [];
   run(line);
-  // The rules of nftables come by another way.
-  if (line === 'nft delete table ip swarmd') await waitFor('the table', () => heard.length > 0 || undefined);
+  // nftables events arrive on a separate socket, which the marker does not cover.
+  if (line === 'nft delete table ip swarmd')
+    await waitFor('the table', () => received.length > 0 || undefined);
   else await settle();
-  const events = heard.map((event) => {
+  const events = received.map((event) => {
     if (event.kind === 'deleted') return batchLine({ kind: 'delete-entry', entry: event.entry });
     return event.kind === 'port' ? `${event.device} on ${event.bridge}` : event.kind;
   });
-  // The kernel itself forgets whom it told of its groups, at any time.
-  told.push([...new Set(events.filter((event) => !/^mark|^neigh del (224|ff02)/.test(event)))]);
+  // The kernel itself forgets whom it results of its groups, at any time.
+  results.push([...new Set(events.filter((event) => !/^mark|^neigh del (224|ff02)/.test(event)))]);
 }
 await watch.close();
-process.stdout.write(JSON.stringify(told));
+process.stdout.write(JSON.stringify(results));

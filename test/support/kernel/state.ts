@@ -1,7 +1,4 @@
-/**
- * Everything that a network namespace holds of what a node makes for the cluster, in a form that can be compared: without
- * what the kernel numbers or chooses itself.
- */
+/** A comparable snapshot of a network namespace, without the values that the kernel assigns itself. */
 import { execFileSync } from 'node:child_process';
 import { text } from '../../../src/network/plan/json.ts';
 
@@ -17,13 +14,13 @@ const LISTS = [
   ['links', 'ip -j -d addr show'],
 ] as const;
 
-/** One text for each thing there is, by list. The rules of a chain are one thing: their order matters. */
+/** One string per object, by list. A chain's rules are one object, because their order matters. */
 export type KernelState = Readonly<Record<string, readonly string[]>>;
 
-/** Numbers, and what becomes of a device by and by. */
+/** Fields that the kernel assigns, or that change over time. */
 const CHOSEN = new Set(['handle', 'ifindex', 'link_index', 'flags', 'operstate', 'broadcast', 'pref']);
 
-/** Looks into the network namespace of process `pid`. */
+/** Reads the network namespace of process `pid`. */
 export function kernelStateOf(pid: number): KernelState {
   const script = LISTS.map(([, command]) => `${command} | tr -d '\\n'; echo`).join('\n');
   const argv = ['-t', String(pid), '-n', 'sh', '-c', script];
@@ -41,9 +38,9 @@ type Item = Readonly<Record<string, unknown>>;
 function readList(name: string, items: readonly Item[]): string[] {
   return items
     .flatMap((item) => {
-      // The addresses that devices have by themselves come from random numbers.
+      // Link-local addresses are random.
       if (text(item['dst']).startsWith('fe80:')) return [];
-      // So do their hardware addresses, which bridges know.
+      // So are the MAC addresses in the bridges' own FDB entries.
       if (name === 'forwarding' && item['dst'] === undefined) return [];
       return name === 'links' ? [describeLink(item)] : [plain(item)];
     })

@@ -17,7 +17,7 @@ const app = network('app', 4097, { subnet6: 'fd16:1::/64', gateway6: 'fd16:1::2/
 const settings = {
   nodeId: 'node-a',
   address: '192.0.2.1',
-  features: { bridgeNetfilter: true, policyRouting: true, connectionTimes: true },
+  features: { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true },
 };
 
 /** Services `from` up to `to`, of `tasks` tasks each. */
@@ -38,7 +38,7 @@ function plan(from: number, to: number, tasks: number) {
   return planRules(routing({ networks: [app], services, endpoints }), settings);
 }
 
-/** What the kernel has, whatever the order it came in. */
+/** The kernel's ruleset, sorted. */
 function listing(): string[] {
   const text = execFileSync('nft', ['-j', '-s', 'list', 'ruleset'], { encoding: 'utf8' });
   const { nftables } = JSON.parse(text.replaceAll(/"handle": \d+/g, '"handle": 0')) as {
@@ -59,7 +59,7 @@ async function applyAll(fromScratch: boolean): Promise<string[][]> {
     if (fromScratch) await rules.removeAll(signal);
     await rules.apply(next, signal);
     listings.push(listing());
-    // After somebody else's transaction the tables are looked at.
+    // A foreign transaction forces `verify` to list the tables.
     execFileSync('nft', ['add table ip other; delete table ip other']);
     if (!(await rules.verify(next, signal))) throw new Error('the rules are not as they were applied');
   }

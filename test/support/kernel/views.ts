@@ -1,7 +1,4 @@
-/**
- * Makes one of everything in the kernel's network and shows what the two ways to look at it see, as a program for a network
- * namespace of its own.
- */
+/** Runs in its own network namespace. Creates every kind of kernel object, and prints what both views report. */
 import { execFileSync } from 'node:child_process';
 import { systemCommands } from '../../../src/network/kernel/commands.ts';
 import { kernelExecutor } from '../../../src/network/kernel/netlink/executor.ts';
@@ -123,9 +120,9 @@ for (const batch of BATCHES) {
   outcomes.push((await executor.execute(batch, signal)).map(({ code }) => code).sort());
 }
 const byTools = processes;
-const asked: string[] = [];
+const toolsRun: string[] = [];
 const netlink = kernelView((argv, options) => {
-  asked.push(argv[0] ?? '');
+  toolsRun.push(argv[0] ?? '');
   return tools(argv, options);
 });
 const generations = [netlink.generation()];
@@ -137,7 +134,7 @@ process.stdout.write(
     byTools,
     tools: await show(iprouteView(tools)),
     netlink: await show(netlink),
-    asked,
+    toolsRun,
     generations,
   }),
 );

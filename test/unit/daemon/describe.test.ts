@@ -6,8 +6,8 @@ import { engineFacts } from '../../../src/worker/runtime/docker/engine.ts';
 import { ProcessRuntime } from '../../../src/worker/runtime/process/runtime.ts';
 import type { Runtime } from '../../../src/worker/types.ts';
 
-const rung = {
-  rung: 'overlay',
+const capabilities = {
+  mode: 'overlay',
   reason: '',
   pathMtu: 1500,
   features: null,
@@ -28,7 +28,7 @@ test('what the engine offers is told by a node that also runs processes', async 
     kind: 'process',
     describe: ProcessRuntime.prototype.describe,
   } as unknown as Runtime;
-  const describe = nodeDescriber([engine, processes], rung, new ManualClock(), () => [], {
+  const describe = nodeDescriber([engine, processes], capabilities, new ManualClock(), () => [], {
     generic: { ssd: 2 },
   });
   const { resources, platform, runtimes } = await describe();
@@ -49,7 +49,7 @@ test('an engine that does not answer any more is told of after a while, one that
     describe: () => (isUp ? Promise.resolve({}) : Promise.reject(new Error('no answer'))),
   } as unknown as Runtime;
   const clock = new ManualClock();
-  const describe = nodeDescriber([engine], rung, clock, () => ['another']);
+  const describe = nodeDescriber([engine], capabilities, clock, () => ['another']);
   assert.deepEqual((await describe()).warnings, ['another']);
   isUp = true;
   await describe();
@@ -65,7 +65,7 @@ test('the time in which the daemon was stalled does not count against its engine
   let facts: object | null = {};
   const engine = { kind: 'docker', describe: () => Promise.resolve(facts) } as unknown as Runtime;
   const clock = new ManualClock();
-  const describe = nodeDescriber([engine], rung, clock, () => []);
+  const describe = nodeDescriber([engine], capabilities, clock, () => []);
   await describe();
   clock.advance(10 * RUNTIME_GRACE_MS);
   facts = null;
@@ -81,7 +81,7 @@ test('an engine that is slow to give its first response is pending, and one that
   const clock = new ManualClock();
   const describe = nodeDescriber(
     [{ kind: 'docker', describe: respond } as unknown as Runtime],
-    rung,
+    capabilities,
     clock,
     () => [],
   );

@@ -159,7 +159,7 @@ test('answers over UDP and TCP follow every update', async (t) => {
   assert.deepEqual(parse(await udpExchange(port, question('web'))).addresses, []);
 });
 
-test('AAAA of a known name is an empty NOERROR, an unknown name of ours NXDOMAIN', async (t) => {
+test('AAAA of a known name is an empty NOERROR, an unknown cluster name is NXDOMAIN', async (t) => {
   const { server, port } = await startServer(t);
   await server.update(routing(webTasks(1)));
   const empty = parse(await udpExchange(port, question('web', TYPE_AAAA)));
@@ -167,7 +167,7 @@ test('AAAA of a known name is an empty NOERROR, an unknown name of ours NXDOMAIN
   assert.equal(parse(await udpExchange(port, question('tasks.nobody'))).rcode, 3);
 });
 
-test('an answer that does not fit is cut and marked; TCP gives all of it', async (t) => {
+test('an oversized response is truncated and marked; TCP returns all of it', async (t) => {
   const { server, port } = await startServer(t);
   await server.update(routing(webTasks(600)));
   for (const [ednsBytes, limit] of [
@@ -246,7 +246,7 @@ test('whatever bytes arrive, the server goes on answering', async (t) => {
   assert.equal(parse(await udpExchange(port, question('web'))).addresses.length, 2);
 });
 
-test('what is not a plain question is refused with the right code', async (t) => {
+test('an unsupported query gets the right response code', async (t) => {
   const { port } = await startServer(t);
   const change = (at: number, value: number): Buffer => {
     const message = question('web');
@@ -311,7 +311,7 @@ test('other names go to the resolvers of the machine, over the protocol they cam
   assert.notEqual(upstream.seen[0], 'udp 4711', 'the id sent on is our own');
 });
 
-test('answers of other servers are kept for as long as they say, and asked for once', async (t) => {
+test('upstream responses are cached for their TTL, and identical queries are sent once', async (t) => {
   const clock = new ManualClock();
   let asked = 0;
   const release = Promise.withResolvers<void>();
@@ -351,7 +351,7 @@ test('answers of other servers are kept for as long as they say, and asked for o
   assert.equal(asked, 2);
 });
 
-test('who waits for another server is answered as it asked, whatever is asked meanwhile', async (t) => {
+test('a client waiting for an upstream gets the response to its own query', async (t) => {
   const upstream = createSocket('udp4');
   t.after(() => upstream.close());
   const answers = Promise.withResolvers<void>();
@@ -379,7 +379,7 @@ test('who waits for another server is answered as it asked, whatever is asked me
   );
 });
 
-test('while no manager is heard, a task whose address is silent is in no answer', async (t) => {
+test('while no manager is reachable, a task whose address does not respond is omitted', async (t) => {
   const gone = new Set(['10.16.0.2']);
   const checked: string[] = [];
   const { server, port } = await startServer(
@@ -444,7 +444,7 @@ test('questions being forwarded are bounded', async (t) => {
   await server.close();
 });
 
-test('those who wait for the same answer of another server are bounded, too', async (t) => {
+test('the number of clients waiting for one upstream response is bounded', async (t) => {
   const silent = createSocket('udp4');
   t.after(() => silent.close());
   silent.bind(0, '127.0.0.1');
@@ -461,7 +461,7 @@ test('those who wait for the same answer of another server are bounded, too', as
   await Promise.all(waiting);
 });
 
-test('a resolver that is this server itself is not asked', async (t) => {
+test('the server does not forward to itself', async (t) => {
   const port = await freePort();
   await startServer(t, { host: { host: '127.0.0.1', port }, upstreams: [{ host: '127.0.0.1', port }] });
   assert.equal(parse(await udpExchange(port, question('example.com'))).rcode, 2);
@@ -473,7 +473,7 @@ test('resolvers understand where the ports of a service are, also while a task i
   const resolver = new Resolver({ timeout: 10_000 });
   resolver.setServers([`127.0.0.1:${port}`]);
   const app = network('app', 4097);
-  // The second name has the end of each place's name in the question.
+  // The second name is a suffix of the SRV targets, which invites name compression.
   for (const name of ['web', '1']) {
     const tasks = [1, 2, 2].map((slot, index) => ({
       ...endpoint(name, index + 1, { on: [[app, `10.16.0.${index + 1}`]] }),
@@ -504,7 +504,7 @@ test('an address in use is PORT_IN_USE and named', async (t) => {
   });
 });
 
-/** The facts of a node that listens on these gateways in its own network namespace. */
+/** The settings of a node that listens on these gateways in its own network namespace. */
 function factsOf(networks: readonly AssignedNetwork[], clients: readonly DnsClient[] = []): DnsSettings {
   const settings = { onBridge: false, onHost: true, pathMtu: 1_500 };
   return { ...NO_DNS_SETTINGS, gateways: dnsGateways(routing({ networks }).networks, settings), clients };
@@ -542,7 +542,7 @@ test('each gateway answers for its own network; listeners come and go with the n
   assert.equal(await rcode('127.12.0.1', 'db'), 0);
   // A task known to be on both networks sees both, whichever gateway it asks.
   assert.equal(await rcode('127.11.0.1', 'db', '127.11.0.77'), 0);
-  // A container has an address that a task of a network had which is no more.
+  // A container reuses the address of a task from a network that has been removed.
   assert.equal(await rcode('127.11.0.1', 'web', '127.11.0.78'), 0);
   await server.update(routing({ ...parts, networks: [front] }), factsOf([front]));
   assert.equal(listening(), 1);
@@ -562,7 +562,7 @@ test('an address that does not exist yet, or is taken, is tried again', async (t
     server.status().find(({ networkId }) => networkId === id);
   const state = (id: string): string | undefined => status(id)?.state;
   await waitFor('both errors', () => state(taken.id) === 'failed' && status(missing.id)?.error !== '');
-  // No failure: the address comes with its network, which tells itself why it is not made.
+  // Not a failure: the address is created with its network, which reports its own errors.
   assert.equal(state(missing.id), 'starting');
   await new Promise<void>((resolve) => occupant.close(() => resolve()));
   await waitFor('the address to be taken after all', () => state(taken.id) === 'listening');

@@ -58,7 +58,7 @@ const endpoints = fc
     return { ...record, taskId: `task-${index}` as EndpointRecord['taskId'] };
   });
 
-/** What is asked after each step; `null` lets the next change follow unasked. */
+/** The lookups after each step; `null` applies the next change without any. */
 const steps = fc.array(
   fc.oneof(
     { weight: 4, arbitrary: endpoints.map((record) => ({ kind: 'put-endpoint', record }) as const) },
@@ -92,12 +92,12 @@ function answers(names: Names): unknown {
     host: scopeAnswers(names.host),
     networks: NETWORKS.map(({ id }) => scopeAnswers(names.scope(id))),
     states: ASKED.map((name) => [name, names.serviceState(name)]),
-    askers: ADDRESSES.map((address) => [address, names.asker(address)]),
+    askers: ADDRESSES.map((address) => [address, names.clientAt(address)]),
     subnets: names.subnets,
   };
 }
 
-test('property: names that followed any changes are those of the state that these led to', () => {
+test('property: incremental updates give the same names as building from the final state', () => {
   fc.assert(
     fc.property(steps, (all) => {
       const table = new NameTable();
@@ -112,7 +112,7 @@ test('property: names that followed any changes are those of the state that thes
         else if (step.kind === 'networks') next.networks = routing({ networks: step.networks }).networks;
         else if (step.kind === 'virtual-addresses') works = step.works;
         else {
-          table.follow(state, works);
+          table.update(state, works);
           const without = [...state.services].map(([id, one]) => [id, { ...one, virtualIps: [] }] as const);
           const whole: RoutingState = works ? state : { ...state, services: new Map(without) };
           assert.deepEqual(answers(table), answers(buildNames(whole)));

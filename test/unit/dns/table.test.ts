@@ -27,7 +27,7 @@ function container(
 
 function namesOf(state: RoutingState): NameTable {
   const table = new NameTable();
-  table.follow(state);
+  table.update(state);
   return table;
 }
 
@@ -254,7 +254,7 @@ test('property: any name gets an answer', () => {
   );
 });
 
-test('a service with a virtual address answers with it; tasks. names, SRV and PTR know the tasks', () => {
+test('a service with a virtual IP resolves to it; tasks. names, SRV and PTR resolve to the tasks', () => {
   const dual = network('dual', 4099, { subnet6: 'fd00:1::/64' });
   const web = service('s_web', {
     stack: 's',
@@ -293,7 +293,7 @@ test('a service with a virtual address answers with it; tasks. names, SRV and PT
   assert.equal(ask(state, asker, '1.ip6.arpa', recordTypes.PTR).kind, 'forward');
 });
 
-test('on a network that stacks share, a name means the service of the asker’s own stack', () => {
+test('on a network shared by stacks, the client’s own stack takes precedence', () => {
   const state = routing({
     networks: [front],
     services: [
@@ -313,7 +313,7 @@ test('on a network that stacks share, a name means the service of the asker’s 
   assert.deepEqual(addresses(state, container(front.id, '10.16.1.99'), 'web'), ['10.16.1.1', '10.16.1.2']);
 });
 
-test('an alias leads to the virtual address of its own service, whatever else has that service’s name', () => {
+test('an alias resolves to the virtual IP of its own service, even if that service’s name is ambiguous', () => {
   const state = routing({
     networks: [front],
     services: [
@@ -325,7 +325,7 @@ test('an alias leads to the virtual address of its own service, whatever else ha
   assert.deepEqual(addresses(state, container(front.id), 'www'), ['10.16.1.200']);
 });
 
-test('addresses in one form', () => {
+test('addresses are canonicalised', () => {
   assert.equal(canonicalAddress('10.0.0.1/24'), '10.0.0.1');
   assert.equal(canonicalAddress('FD00:0:0::1/64'), 'fd00::1');
   for (const text of ['', '10.0.0', 'a.b.c.d', '1.2.3.4.5', '1..2.3'])

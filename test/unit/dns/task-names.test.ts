@@ -25,7 +25,7 @@ const app = withPeers(
   'self',
 );
 const table = new NameTable();
-table.follow(
+table.update(
   routing({
     networks: [app, back],
     services: [

@@ -26,11 +26,11 @@ function message(flags: number, answers: readonly Buffer[], authorities: readonl
   return Buffer.concat([header, QUESTION, ...answers, ...authorities]);
 }
 
-/** A start of authority whose last field, the life of a negative answer, is `minimumS`. */
+/** An SOA record whose last field, the negative TTL, is `minimumS`. */
 const authority = (ttlS: number, minimumS: number): Buffer =>
   record(6, ttlS, [0, 0, ...Array<number>(16).fill(0), 0, 0, minimumS >> 8, minimumS & 255]);
 
-test('an answer lives as long as the shortest of its records, one that says "nothing" as its authority says', () => {
+test('a response expires with its shortest TTL, a negative one according to its SOA record', () => {
   const a = (ttlS: number): Buffer => record(1, ttlS, [9, 9, 9, 9]);
   const cases: readonly (readonly [Buffer, number | null])[] = [
     [message(0, [a(60), a(20)]), 20],
@@ -46,7 +46,7 @@ test('an answer lives as long as the shortest of its records, one that says "not
   for (const [answer, ttlS] of cases) assert.equal(ttlOf(answer)?.ttlS ?? null, ttlS);
 });
 
-test('property: any bytes are read to an end', () => {
+test('property: parsing terminates on any input', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       ttlOf(Buffer.from(bytes));
@@ -55,22 +55,22 @@ test('property: any bytes are read to an end', () => {
   );
 });
 
-test('what is kept holds its own bytes and no others', () => {
+test('a cached response does not retain a shared buffer', () => {
   const answer = message(0, []);
   const kept = copyForCache(answer);
   assert.deepEqual(kept, answer);
   assert.equal(kept.buffer.byteLength, answer.length);
 });
 
-test('kept answers count down and are bounded, the longest unasked go first', () => {
+test('cached TTLs count down, and the cache evicts the least recently used', () => {
   const cache = new UpstreamCache();
   const answer = message(0, [record(1, 10, [9, 9, 9, 9])]);
-  cache.keep('first', answer, 0);
+  cache.store('first', answer, 0);
   assert.equal(cache.find('first', 3_500)?.readUInt32BE(12 + QUESTION.length + 6), 7);
   assert.equal(cache.find('first', 10_000), null);
-  for (let i = 0; i < CACHED_ANSWERS_MAX; i++) cache.keep(`${i}`, answer, 0);
+  for (let i = 0; i < CACHED_ANSWERS_MAX; i++) cache.store(`${i}`, answer, 0);
   assert.notEqual(cache.find('0', 1), null);
-  cache.keep('one more', answer, 0);
+  cache.store('one more', answer, 0);
   assert.deepEqual(
     ['0', '1', 'one more'].map((key) => cache.find(key, 1) !== null),
     [true, false, true],
@@ -78,7 +78,7 @@ test('kept answers count down and are bounded, the longest unasked go first', ()
   assert.equal(cache.size, CACHED_ANSWERS_MAX);
 });
 
-test('an address is asked once for all who want to know, again after a while, and only so many at a time', async () => {
+test('address checks are shared, expire, and are limited in number', async () => {
   const clock = new ManualClock();
   let probes = 0;
   const checks = new AddressChecks(clock, ({ port }) => {
@@ -86,16 +86,16 @@ test('an address is asked once for all who want to know, again after a while, an
     return Promise.resolve(port === 80 ? 'refused' : 'connected');
   });
   const target = { address: '10.0.0.1', port: 80 };
-  assert.deepEqual(await Promise.all([checks.answers(target, true), checks.answers(target, true)]), [
+  assert.deepEqual(await Promise.all([checks.isAlive(target, true), checks.isAlive(target, true)]), [
     false,
     false,
   ]);
   assert.equal(probes, 1);
   clock.advance(CHECK_TTL_MS);
-  assert.equal(await checks.answers(target, false), true);
+  assert.equal(await checks.isAlive(target, false), true);
   assert.equal(probes, 2);
   const all = Array.from({ length: CHECKS_MAX + 10 }, (_, port) =>
-    checks.answers({ address: '10.0.0.2', port: port + 100 }, true),
+    checks.isAlive({ address: '10.0.0.2', port: port + 100 }, true),
   );
   assert.ok((await Promise.all(all)).every((answer) => answer));
   assert.equal(probes, 1 + CHECKS_MAX);

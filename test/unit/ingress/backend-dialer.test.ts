@@ -14,25 +14,25 @@ interface Dialled {
   isReset: boolean;
 }
 
-/** A search among `hosts` with sockets that do as they are told. */
+/** A dialer for `hosts`, with scripted sockets. */
 function search(...hosts: string[]): {
   readonly reach: BackendDialer;
   readonly clock: ManualClock;
   readonly backends: PortBackends;
   readonly dialled: Dialled[];
-  /** What it ended with: the host that answered, null for none, undefined while it goes on. */
+  /** The host that connected; null for none, undefined while dialing. */
   readonly found: () => string | null | undefined;
   readonly close: () => void;
 } {
   const clock = new ManualClock();
-  const backends = new PortBackends({ restMs: 2_000 }, { clock });
+  const backends = new PortBackends({ ejectMs: 2_000 }, { clock });
   backends.set(hosts.map(backend));
   const dialled: Dialled[] = [];
   const bySocket = new Map<TcpSocket, string>();
   const socket = (reset: () => void): TcpSocket => ({
     remote: END,
     local: END,
-    onGone: null,
+    onClose: null,
     join() {},
     reset,
   });
@@ -75,7 +75,7 @@ function backend(host: string): Backend {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const hostsOf = (dialled: readonly Dialled[]): string[] => dialled.map(({ host }) => host);
 
-test('who refuses is followed by the next at once', () => {
+test('after a refused connection the next backend is tried at once', () => {
   const { reach, dialled, found } = search('a', 'b', 'c');
   reach.next();
   dialled[0]?.settle('failed');
@@ -85,7 +85,7 @@ test('who refuses is followed by the next at once', () => {
   assert.equal(found(), 'c');
 });
 
-test('who is silent is given company; who answers first is taken, the other given up and left out', () => {
+test('a slow backend is hedged; the first to connect wins, and the other is cancelled and ejected', () => {
   const { reach, clock, backends, dialled, found } = search('a', 'b');
   reach.next();
   clock.advance(249);
@@ -102,7 +102,7 @@ test('who is silent is given company; who answers first is taken, the other give
   assert.deepEqual([next(), next()], ['b', 'b']);
 });
 
-test('when all were tried they are tried again, until the time is over', async () => {
+test('all backends are retried until the wait is over', async () => {
   const { reach, clock, dialled, found } = search('a');
   reach.next();
   for (let tries = 1; found() === undefined; tries++) {
@@ -115,7 +115,7 @@ test('when all were tried they are tried again, until the time is over', async (
   assert.equal(clock.monotonicMs(), 3_000);
 });
 
-test('who never answers is given up after its time, and asked again', async () => {
+test('an attempt times out, and the backend is retried', async () => {
   const { reach, clock, dialled, found } = search('a');
   reach.next();
   clock.advance(1_000);
@@ -127,7 +127,7 @@ test('who never answers is given up after its time, and asked again', async () =
   assert.equal(found(), 'a');
 });
 
-test('a failure of this node ends it, and no task is blamed', () => {
+test('a local failure ends dialing and ejects no backend', () => {
   const { reach, backends, dialled, found } = search('a', 'b');
   reach.next();
   dialled[0]?.settle('own-failure');
@@ -136,7 +136,7 @@ test('a failure of this node ends it, and no task is blamed', () => {
   assert.deepEqual(new Set([next(), next()]), new Set(['a', 'b']));
 });
 
-test('the first task that appears is asked; a port that closes waits for none', async () => {
+test('the first backend to appear is dialed; closing the port ends the wait', async () => {
   const first = search();
   first.reach.next();
   first.backends.set([backend('late')]);

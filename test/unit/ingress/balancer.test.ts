@@ -29,12 +29,12 @@ function chooseMany(turn: BalancerState, list: readonly Backend[], count: number
   let current = turn;
   return Array.from({ length: count }, () => {
     const result = chooseBackend(current, list, new Set(), nowMs);
-    current = result.turn;
+    current = result.state;
     return result.backend?.taskId ?? 'none';
   });
 }
 
-test('each backend answers in turn', () => {
+test('backends are chosen round robin', () => {
   assert.deepEqual(chooseMany(initialBalancer, backends(3), 7, 0), [
     't0',
     't1',
@@ -46,7 +46,7 @@ test('each backend answers in turn', () => {
   ]);
 });
 
-test('a backend that failed is left out until its time is up', () => {
+test('a failed backend is ejected until its time is up', () => {
   const list = backends(3);
   const turn = ejectBackend(initialBalancer, list[1] as Backend, 1_000);
   assert.deepEqual(chooseMany(turn, list, 4, 999), ['t0', 't2', 't0', 't2']);
@@ -62,7 +62,7 @@ test('when all failed the one whose failure is oldest is tried first', () => {
   const tried = new Set<string>();
   const order: string[] = [];
   for (;;) {
-    const { backend, turn: after } = chooseBackend(turn, list, tried, 50);
+    const { backend, state: after } = chooseBackend(turn, list, tried, 50);
     if (backend === null) break;
     turn = after;
     tried.add(backendKey(backend));
@@ -74,13 +74,13 @@ test('when all failed the one whose failure is oldest is tried first', () => {
 test('failures of backends that are gone are forgotten', () => {
   const list = backends(2);
   const turn = ejectBackend(initialBalancer, list[1] as Backend, 1_000);
-  assert.equal(retainBackends(turn, list.slice(0, 1)).restingUntilMs.size, 0);
-  assert.equal(retainBackends(turn, list).restingUntilMs.size, 1);
+  assert.equal(retainBackends(turn, list.slice(0, 1)).ejectedUntilMs.size, 0);
+  assert.equal(retainBackends(turn, list).ejectedUntilMs.size, 1);
 });
 
 test('one connection tries a backend that failed before; the others wait for what comes of it', () => {
   const clock = new ManualClock();
-  const port = new PortBackends({ restMs: 1_000 }, { clock });
+  const port = new PortBackends({ ejectMs: 1_000 }, { clock });
   const [one, two] = backends(2) as [Backend, Backend];
   port.set([one, two]);
   const next = (): string | undefined => port.choose(new Set(), { remote: { address: '', port: 0 } })?.taskId;
@@ -88,7 +88,7 @@ test('one connection tries a backend that failed before; the others wait for wha
   assert.deepEqual([next(), next()], ['t1', 't1']);
   clock.advance(1_000);
   assert.deepEqual([next(), next(), next()], ['t0', 't1', 't1']);
-  port.answered(one);
+  port.succeeded(one);
   assert.deepEqual([next(), next(), next()], ['t0', 't1', 't0']);
 });
 
@@ -111,7 +111,7 @@ test('property: a connection tries every backend once, whatever has failed', () 
           assert.ok(result.backend !== null);
           assert.ok(!tried.has(backendKey(result.backend)));
           tried.add(backendKey(result.backend));
-          turn = result.turn;
+          turn = result.state;
         }
         assert.equal(chooseBackend(turn, list, tried, 50).backend, null);
       },
@@ -152,7 +152,7 @@ test('a client keeps its task, whichever node it calls; a task that goes moves o
     if (before[client] !== 't2') assert.equal(taskOf(client, left), before[client]);
     else assert.notEqual(taskOf(client, left), 't2');
   }
-  // One that failed is left out for a while; one that was tried is not tried again.
+  // A failed backend is ejected for a while, and none is tried twice.
   const [first] = before;
   const own = list.find(({ taskId }) => taskId === first) as Backend;
   assert.notEqual(taskOf(0, list, ejectBackend(initialBalancer, own, 100)), first);

@@ -4,7 +4,7 @@ import { proxyHeader } from '../../../src/ingress/proxy-protocol.ts';
 
 const end = (address: string, port: number): { address: string; port: number } => ({ address, port });
 
-test('v1 and v2 headers, as the protocol’s text writes them', () => {
+test('v1 and v2 headers match the specification', () => {
   const mapped = proxyHeader('v1', end('::ffff:192.168.0.1', 56_324), end('::ffff:192.168.0.11', 443));
   assert.equal(mapped.toString(), 'PROXY TCP4 192.168.0.1 192.168.0.11 56324 443\r\n');
   const six = proxyHeader('v1', end('2001:db8::1', 1), end('2001:db8::2', 2));
@@ -18,7 +18,7 @@ test('v1 and v2 headers, as the protocol’s text writes them', () => {
   assert.equal(binary.subarray(12, 16).toString('hex'), '21210024');
 });
 
-test('ends that cannot be told are said to be unknown', () => {
+test('invalid endpoints are encoded as unknown', () => {
   for (const [source, destination] of [
     ['', '10.0.0.1'],
     ['10.0.0.1', '::1'],

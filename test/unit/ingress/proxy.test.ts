@@ -18,10 +18,10 @@ import { waitFor } from '../../support/wait.ts';
 
 const TARGET = 80;
 
-/** What the TCP ports of a test are made of; Node's sockets where it does not say. */
+/** The socket implementation of each test. Default: Node's sockets. */
 const socketsOf = new WeakMap<TestContext, TcpSockets>();
 
-/** A test that must pass whatever ports are made of. */
+/** Runs a test with every socket implementation. */
 function tcpTest(title: string, run: (t: TestContext) => Promise<void>): void {
   for (const [way, make] of Object.entries(socketWays)) {
     test(`${title} (${way})`, { skip: make === null }, async (t) => {
@@ -253,7 +253,7 @@ tcpTest('a reset on one side is a reset on the other', async (t) => {
   assert.equal((error as NodeJS.ErrnoException).code, 'ECONNRESET');
 });
 
-tcpTest('a task that wants it is told who connected, before anything else', async (t) => {
+tcpTest('the PROXY header is sent before any other data', async (t) => {
   for (const [version, expected] of [
     ['v1', /^PROXY TCP4 127\.0\.0\.1 127\.0\.0\.1 (\d+) (\d+)\r\nhello$/],
     ['v2', /^0d0a0d0a000d0a515549540a2111000c7f0000017f000001[0-9a-f]{8}68656c6c6f$/],
@@ -309,7 +309,7 @@ tcpTest('a task that refuses is skipped before the client sees anything', async 
 tcpTest('a task whose node is silent costs a moment, once', async (t) => {
   const good = await startBackend(t, (socket) => socket.end('good'));
   const silentPort = await startSilentBackend(t);
-  const patience = { connectMs: 20_000, waitMs: 20_000, restMs: 60_000 };
+  const patience = { connectMs: 20_000, waitMs: 20_000, ejectMs: 60_000 };
   const { port } = await startProxy(t, [localTask(1, silentPort), localTask(2, good.port)], patience);
   const startMs = performance.now();
   assert.equal(await exchange(port, ''), 'good');
@@ -317,10 +317,10 @@ tcpTest('a task whose node is silent costs a moment, once', async (t) => {
     performance.now() - startMs < 15_000,
     'the next one is tried long before the time to connect is over',
   );
-  // Left out from now on: if every other connection tried it first, this would take 5 s.
-  const restMs = performance.now();
+  // Ejected from now on: if every other connection tried it first, this would take 5 s.
+  const laterMs = performance.now();
   for (let i = 0; i < 40; i++) assert.equal(await exchange(port, ''), 'good');
-  assert.ok(performance.now() - restMs < 4_000, 'the silent task is left out');
+  assert.ok(performance.now() - laterMs < 4_000, 'the silent task is left out');
 });
 
 tcpTest('a connection waits for the first task, and is reset when none comes', async (t) => {
@@ -335,7 +335,7 @@ tcpTest('a connection waits for the first task, and is reset when none comes', a
   await assert.rejects(exchange(impatient.port, ''), { code: 'ECONNRESET' });
 });
 
-tcpTest('one connection more than the bound is closed, and the rest go on', async (t) => {
+tcpTest('a connection over the limit is closed, and the others continue', async (t) => {
   const backend = await startBackend(t, (socket) => socket.pipe(socket));
   const { port, proxy } = await startProxy(t, [localTask(1, backend.port)], { connectionsMax: 2 });
   const held = [connect({ port }), connect({ port })];

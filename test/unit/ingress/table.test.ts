@@ -31,7 +31,7 @@ test('a task is reached at its ingress address and target port', () => {
   );
 });
 
-test('a mapped port is the way in: on the loopback here, on the node address elsewhere', () => {
+test('a mapped port is reached on loopback locally, and on the node address remotely', () => {
   const ports = [{ protocol: 'tcp', targetPort: 80, hostPort: 31_000 } as const];
   const state = routing({
     networks: [ingress],
@@ -72,7 +72,7 @@ test('a node without the overlay hands over to the node of the task', () => {
   }
 });
 
-test('host-mode ports, ports without a number and tasks without a way in are left out', () => {
+test('host-mode ports, unallocated ports and unreachable tasks are omitted', () => {
   const hostMode = { protocol: 'tcp', publishedPort: 9000, targetPort: 80, publishMode: 'host' } as const;
   const unallocated = { protocol: 'tcp', publishedPort: 0, targetPort: 81, publishMode: 'ingress' } as const;
   const state = routing({

@@ -9,7 +9,7 @@ import { nodeSockets, type TcpSocket, type TcpSockets } from '../../../src/ingre
 import { socketWays } from '../../support/socket-ways.ts';
 import { waitFor } from '../../support/wait.ts';
 
-/** A test that must pass whatever ports are made of. */
+/** Runs a test with every socket implementation. */
 function forEach(title: string, run: (t: TestContext, sockets: TcpSockets) => Promise<void>): void {
   for (const [way, make] of Object.entries(socketWays)) {
     test(`${title} (${way})`, { skip: make === null }, async (t) => {
@@ -23,7 +23,7 @@ function forEach(title: string, run: (t: TestContext, sockets: TcpSockets) => Pr
   }
 }
 
-/** Hands every connection over to `target`; `clients` are those that are still there. */
+/** Forwards every connection to `target`; `clients` are those still open. */
 async function forward(
   sockets: TcpSockets,
   target: number,
@@ -31,7 +31,7 @@ async function forward(
   const clients = new Set<TcpSocket>();
   const listener = await sockets.listen({ address: '127.0.0.1', port: 0 }, (client) => {
     clients.add(client);
-    client.onGone = () => clients.delete(client);
+    client.onClose = () => clients.delete(client);
     const upstream = sockets.connect({ host: '127.0.0.1', port: target }, (outcome) => {
       if (outcome === 'connected') client.join(upstream, null);
       else client.reset();
@@ -52,7 +52,7 @@ function openDescriptors(): number {
   return readdirSync('/proc/self/fd').length;
 }
 
-/** Numbers from 0 below 1 that a seed repeats. */
+/** A seeded generator of numbers in [0, 1). */
 function randomFrom(seed: number): () => number {
   let state = seed;
   return () => {
@@ -61,7 +61,7 @@ function randomFrom(seed: number): () => number {
   };
 }
 
-/** Says `chunks` of any size, listens meanwhile with pauses of any length, and gives what was said and heard. */
+/** Sends chunks of random size while reading with random pauses. Returns what was sent and received. */
 async function converse(socket: Socket, seed: number): Promise<{ said: string; heard: string }> {
   const random = randomFrom(seed);
   const [said, heard]: [Hash, Hash] = [createHash('sha256'), createHash('sha256')];
@@ -154,7 +154,7 @@ forEach('a connection that breaks breaks the other, and leaves nothing open', as
       await waitFor(
         `the break of a connection ${state} by the ${side}`,
         () => {
-          // Who has heard all there was to hear finds out when it speaks.
+          // A side that has already read EOF notices the reset only when it writes.
           if (other.readableEnded && other.writable) other.write('?');
           return other.destroyed;
         },
@@ -200,7 +200,7 @@ forEach('any number of connections may speak at once', async (t, sockets) => {
   await close();
 });
 
-test('a port that is taken says so, and a name is looked up', async (t) => {
+test('a port in use is reported, and a host name is resolved', async (t) => {
   const target = await startTask(t, (socket) => socket.on('error', () => {}).end('found'));
   for (const make of Object.values(socketWays)) {
     const sockets = make?.() ?? nodeSockets;

@@ -88,7 +88,7 @@ class FakeEngine implements EngineNetworks {
   }
 }
 
-/** A kernel that takes every command and shows nothing. */
+/** A fake kernel that accepts every command and prints nothing. */
 interface FakeKernel {
   readonly lines: string[];
   /** Commands that match fail. */
@@ -110,8 +110,8 @@ function fakeCommands(): FakeKernel {
   return kernel;
 }
 
-const overlayRung: NetworkCapabilities = {
-  rung: 'overlay',
+const overlayCapabilities: NetworkCapabilities = {
+  mode: 'overlay',
   reason: '',
   features: null,
   missing: [],
@@ -126,15 +126,15 @@ function start(
   readonly engine: FakeEngine;
   readonly kernel: FakeKernel;
   readonly clock: ManualClock;
-  /** What the kernel tells. */
-  readonly tell: (event: KernelEvent) => void;
+  /** Emits a kernel event. */
+  readonly emit: (event: KernelEvent) => void;
 } {
   const engine = new FakeEngine();
   const kernel = fakeCommands();
   const clock = new ManualClock();
-  let tell: (event: KernelEvent) => void = () => {};
+  let emit: (event: KernelEvent) => void = () => {};
   const networks = new OverlayNetworks(
-    { nodeId: 'node-a', address: '192.0.2.1', rung: overlayRung, ...options },
+    { nodeId: 'node-a', address: '192.0.2.1', capabilities: overlayCapabilities, ...options },
     {
       engine,
       commands: kernel.run,
@@ -142,8 +142,8 @@ function start(
       view: iprouteView(kernel.run),
       nft: null,
       wireguard: null,
-      watch: (listener) => {
-        tell = listener;
+      monitor: (listener) => {
+        emit = listener;
         return { close: async () => {} };
       },
       clock,
@@ -151,7 +151,7 @@ function start(
     },
   );
   t.after(() => networks.close());
-  return { networks, engine, kernel, clock, tell: (event) => tell(event) };
+  return { networks, engine, kernel, clock, emit: (event) => emit(event) };
 }
 
 function taskOn(...attached: readonly (readonly [AssignedNetwork, string])[]): Task {
@@ -173,7 +173,7 @@ const both = new Map<string, AssignedNetwork>([
   [ingress.id, ingress],
 ]);
 
-test('prepare makes the networks of a task once and says how to attach it', async (t) => {
+test('prepare creates the networks of a task once and returns how to attach it', async (t) => {
   const { networks, engine } = start(t);
   const task = taskOn([app, '10.16.1.5'], [ingress, '10.16.0.5']);
   const answers = await Promise.all(Array.from({ length: 20 }, () => networks.prepare(task, both, signal)));
@@ -191,8 +191,10 @@ test('prepare makes the networks of a task once and says how to attach it', asyn
   assert.equal(engine.calls.list, lists, 'nothing is asked again while all is well');
 });
 
-test('host-ports rung: ports on the node, names by the engine', async (t) => {
-  const { networks, kernel } = start(t, { rung: { ...overlayRung, rung: 'host-ports', reason: 'not root' } });
+test('host-ports mode: ports on the node, names from the engine', async (t) => {
+  const { networks, kernel } = start(t, {
+    capabilities: { ...overlayCapabilities, mode: 'host-ports', reason: 'not root' },
+  });
   const answer = await networks.prepare(taskOn([app, '10.16.1.5']), both, signal);
   assert.deepEqual(answer, {
     attachments: [
@@ -221,7 +223,7 @@ test('a process joins its networks in a namespace of its own', async (t) => {
   assert.equal(engine.calls.create, 1);
 });
 
-test('a network that cannot be made fails its own tasks only, with the reason', async (t) => {
+test('a network that cannot be created fails only its own tasks, with the reason', async (t) => {
   const { networks, engine, kernel } = start(t);
   engine.refuse.add('sw-app-net-app');
   await assert.rejects(networks.prepare(taskOn([app, '10.16.1.5']), both, signal), {
@@ -250,7 +252,7 @@ test('a network the node does not know is UNAVAILABLE; an aborted wait is CANCEL
   await assert.rejects(waiting, { code: 'CANCELLED' });
 });
 
-test('an engine that is away: told so, and mended when it is back', async (t) => {
+test('an unavailable engine is reported, and networks are repaired when it returns', async (t) => {
   const { networks, engine } = start(t);
   engine.down = true;
   await assert.rejects(networks.prepare(taskOn([app, '10.16.1.5']), both, signal), { code: 'UNAVAILABLE' });
@@ -263,7 +265,7 @@ test('an engine that is away: told so, and mended when it is back', async (t) =>
   assert.deepEqual(networks.status(), [{ networkId: app.id, state: 'ready', error: '' }]);
 });
 
-test('while the engine is away, what was made goes on, and learns where tasks are', async (t) => {
+test('while the engine is unavailable, existing networks still get forwarding updates', async (t) => {
   const { networks, engine, kernel } = start(t);
   networks.update(routing({ networks: [app] }));
   await networks.reconcile();
@@ -277,7 +279,7 @@ test('while the engine is away, what was made goes on, and learns where tasks ar
       endpoints: [endpoint('web', 2, { nodeId: 'node-b', nodeAddress: '192.0.2.2', on })],
     }),
   );
-  await networks.followed;
+  await networks.synced;
   assert.deepEqual(
     kernel.lines.filter((line) => line.startsWith('bridge -force')),
     ['bridge -force -batch -\nfdb replace 02:42:0a:10:01:14 dev vx4097 dst 192.0.2.2 self static\n'],
@@ -322,44 +324,44 @@ test('updates keep the networks of the routing state, and let go of others when 
   await waitFor('the check to remove it', () => !engine.networks.has('sw-app-net-app'), { everyMs: 1 });
 });
 
-/** Looks at everything that come with the next `ms` milliseconds. */
-async function looksAfter(ms: number, engine: FakeEngine, clock: ManualClock): Promise<number> {
+/** The number of full checks during the next `ms` milliseconds. */
+async function checksAfter(ms: number, engine: FakeEngine, clock: ManualClock): Promise<number> {
   const before = engine.calls.list;
   clock.advance(ms);
   for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
   return engine.calls.list - before;
 }
 
-test('entries that others took are put back at once, and once a second at most; our own changes make no work', async (t) => {
-  const { networks, engine, clock, tell } = start(t);
+test('deleted entries are restored promptly, at most once a second; deleting an undesired entry triggers nothing', async (t) => {
+  const { networks, engine, clock, emit } = start(t);
   networks.update(routing({ networks: [app] }));
   await networks.reconcile();
   const wanted = { kind: 'fdb', device: 'vx4097', mac: '02:5d:0a:10:01:03', peer: '192.0.2.2' } as const;
-  tell({ kind: 'deleted', entry: { ...wanted, peer: '192.0.2.9' } });
-  assert.equal(await looksAfter(2_000, engine, clock), 0, 'nobody misses it');
-  for (let i = 0; i < 100; i++) tell({ kind: 'deleted', entry: wanted });
-  assert.equal(await looksAfter(200, engine, clock), 1);
-  tell({ kind: 'deleted', entry: wanted });
-  tell({ kind: 'drift' });
-  assert.equal(await looksAfter(900, engine, clock), 0, 'somebody undoes all we do');
-  assert.equal(await looksAfter(100, engine, clock), 1);
+  emit({ kind: 'deleted', entry: { ...wanted, peer: '192.0.2.9' } });
+  assert.equal(await checksAfter(2_000, engine, clock), 0, 'nobody misses it');
+  for (let i = 0; i < 100; i++) emit({ kind: 'deleted', entry: wanted });
+  assert.equal(await checksAfter(200, engine, clock), 1);
+  emit({ kind: 'deleted', entry: wanted });
+  emit({ kind: 'drift' });
+  assert.equal(await checksAfter(900, engine, clock), 0, 'somebody undoes all we do');
+  assert.equal(await checksAfter(100, engine, clock), 1);
 });
 
-test('looks at everything a third as often once nothing changed for a while, and soon again after a change', async (t) => {
+test('checks at everything a third as often once nothing changed for a while, and soon again after a change', async (t) => {
   const { networks, engine, clock } = start(t, { checkMs: 1_000 });
-  const looks = (ms: number): Promise<number> => looksAfter(ms, engine, clock);
+  const checks = (ms: number): Promise<number> => checksAfter(ms, engine, clock);
   networks.update(routing({ networks: [app] }));
   await networks.reconcile();
-  for (let i = 0; i < 6; i++) assert.ok((await looks(1_000)) > 0);
-  assert.equal(await looks(2_900), 0);
-  assert.ok((await looks(100)) > 0);
+  for (let i = 0; i < 6; i++) assert.ok((await checks(1_000)) > 0);
+  assert.equal(await checks(2_900), 0);
+  assert.ok((await checks(100)) > 0);
   networks.update(routing({ networks: [app, ingress] }));
   await networks.reconcile();
-  await looks(3_000);
-  assert.ok((await looks(1_000)) > 0);
+  await checks(3_000);
+  assert.ok((await checks(1_000)) > 0);
 });
 
-test('who asks for a look during a pass gets one of its own', async (t) => {
+test('a reconcile during a pass gets its own full pass', async (t) => {
   const { networks, engine } = start(t);
   networks.update(routing({ networks: [app] }));
   await networks.reconcile();
@@ -377,7 +379,7 @@ test('a network that a task was prepared for outlives a routing state without it
   assert.ok(!engine.networks.has('sw-app-net-app'));
 });
 
-test('tasks that come and go elsewhere cost one batch of forwarding entries, no look at the engine', async (t) => {
+test('remote task changes cost one FDB batch and no engine request', async (t) => {
   const { networks, engine, kernel } = start(t);
   const remote = endpoint('web', 2, {
     nodeId: 'node-b',
@@ -398,7 +400,7 @@ test('tasks that come and go elsewhere cost one batch of forwarding entries, no 
   assert.equal(kernel.lines.length, 1);
 });
 
-test('remove-all removes what is ours and names what is still in use', async (t) => {
+test('remove-all removes the networks of this node and names those still in use', async (t) => {
   const { networks, engine } = start(t);
   const foreign: EngineNetwork = {
     name: 'sw-other',
@@ -432,39 +434,39 @@ test('after close nothing more is done', async (t) => {
   assert.deepEqual(engine.calls, calls);
 });
 
-test('containers that are no tasks join and leave as the managers say', async (t) => {
+test('standalone containers are connected and disconnected as assigned', async (t) => {
   const { networks, engine } = start(t);
   const containers = [{ container: 'tool', address: '10.16.1.9/24' }];
   networks.update(routing({ networks: [{ ...app, containers }] }));
-  await networks.followed;
+  await networks.synced;
   assert.deepEqual([...engine.members], ['sw-app-net-app tool 10.16.1.9']);
   networks.update(routing({ networks: [app] }));
-  await networks.followed;
+  await networks.synced;
   assert.deepEqual([...engine.members], []);
 });
 
-test('a container that is gone is told of until the managers take it off', async (t) => {
+test('a deleted container is reported until the managers remove its attachment', async (t) => {
   const { networks, engine } = start(t);
   const containers = [{ container: 'c0ffee', address: '10.16.1.9/24' }];
   networks.update(routing({ networks: [{ ...app, containers }] }));
-  await networks.followed;
+  await networks.synced;
   assert.deepEqual(networks.containers?.gone, []);
   engine.removed.add('c0ffee');
   await networks.reconcile();
   assert.deepEqual(networks.containers?.gone, ['c0ffee']);
   assert.deepEqual(networks.problems, []);
   networks.update(routing({ networks: [app] }));
-  await networks.followed;
+  await networks.synced;
   assert.deepEqual(networks.containers?.gone, []);
 });
 
-test('rung: each thing that is missing costs one step and is named', async () => {
+test('capabilities: each missing feature has its own fallback and is named', async () => {
   const kernel = fakeCommands();
   const facts = { isRoot: true, hasEngine: true, address: '192.0.2.1', vxlanPort: 4790 };
-  const rung = (changes: Partial<typeof facts>): ReturnType<typeof detectCapabilities> =>
+  const detect = (changes: Partial<typeof facts>): ReturnType<typeof detectCapabilities> =>
     detectCapabilities({ ...facts, ...changes }, kernel.run, signal);
-  const all = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
-  assert.deepEqual(await rung({}), {
+  const all = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
+  assert.deepEqual(await detect({}), {
     rung: 'overlay',
     reason: '',
     features: all,
@@ -472,24 +474,24 @@ test('rung: each thing that is missing costs one step and is named', async () =>
     pathMtu: 1500,
   });
   assert.ok(kernel.lines.filter((line) => line.startsWith('ip link del')).length > 1, 'the probe is removed');
-  assert.equal((await rung({ hasEngine: false })).rung, 'overlay');
-  assert.match((await rung({ hasEngine: false, address: '127.0.0.1' })).reason, /loopback/);
-  assert.equal((await rung({ address: '127.0.0.1' })).features, null, 'nodes may share the kernel');
-  assert.match((await rung({ isRoot: false })).reason, /root/);
+  assert.equal((await detect({ hasEngine: false })).mode, 'overlay');
+  assert.match((await detect({ hasEngine: false, address: '127.0.0.1' })).reason, /loopback/);
+  assert.equal((await detect({ address: '127.0.0.1' })).features, null, 'nodes may share the kernel');
+  assert.match((await detect({ isRoot: false })).reason, /root/);
 
   kernel.fail = /bridge-nf-call/;
-  const translated = await rung({});
+  const translated = await detect({});
   assert.deepEqual(translated.features, {
     bridgeNetfilter: false,
     policyRouting: true,
-    connectionTimes: true,
+    conntrackTimeouts: true,
   });
   assert.match(translated.missing.join(), /instead of the caller's: Operation not permitted/);
   kernel.fail = /^ip -batch/;
-  assert.deepEqual((await rung({})).features, {
+  assert.deepEqual((await detect({})).features, {
     bridgeNetfilter: true,
     policyRouting: false,
-    connectionTimes: true,
+    conntrackTimeouts: true,
   });
   kernel.fail = null;
   const untimed: CommandRunner = (argv, options) =>
@@ -498,14 +500,14 @@ test('rung: each thing that is missing costs one step and is named', async () =>
       : kernel.run(argv, options);
   assert.deepEqual((await detectCapabilities(facts, untimed, signal)).features, {
     ...all,
-    connectionTimes: false,
+    conntrackTimeouts: false,
   });
   kernel.fail = /^nft/;
-  const without = await rung({});
-  assert.deepEqual([without.rung, without.features], ['overlay', null]);
+  const without = await detect({});
+  assert.deepEqual([without.mode, without.features], ['overlay', null]);
   assert.match(without.missing.join(), /no rules for services/);
   kernel.fail = /link add/;
-  assert.match((await rung({})).reason, /cannot create a VXLAN device: Operation not permitted/);
+  assert.match((await detect({})).reason, /cannot create a VXLAN device: Operation not permitted/);
   const absent: CommandRunner = () =>
     Promise.reject(new SwarmdError('NOT_FOUND', 'the command "ip" is not installed'));
   assert.equal((await detectCapabilities(facts, absent, signal)).reason, 'the command "ip" is not installed');

@@ -53,7 +53,7 @@ async function create(
   return { failures: failures.size, bodies };
 }
 
-test('an engine that does not know the gateway mode is asked without it', async (t) => {
+test('an engine that does not know the gateway mode is retried without it', async (t) => {
   const isUnprotected = (body: string): boolean => body.includes('nat-unprotected');
   const { failures, bodies } = await create(t, (body) =>
     isUnprotected(body) ? 'unknown gateway mode nat-unprotected' : null,

@@ -106,7 +106,7 @@ describe("the engine's rules", () => {
     '-A FORWARD -i docker0 ! -o docker0 -j ACCEPT',
   ];
 
-  it("are told from the administrator's and other programs'", () => {
+  it('are distinguished from those of the administrator and of other programs', () => {
     const others = [
       '-P FORWARD DROP',
       '-A DOCKER-USER -s 192.0.2.9/32 -j DROP',
@@ -135,7 +135,7 @@ describe("the engine's rules", () => {
 });
 
 describe("swarmd's nftables rules", () => {
-  const features = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
+  const features = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
   const port = (publishedPort: number, ...hostIps: string[]): PortConfig => ({
     protocol: 'tcp',
     publishedPort,

@@ -51,7 +51,7 @@ test('devices with their forwarding entries', () => {
   assert.deepEqual([six?.name, six?.master, six?.local, six?.up, six?.alias], ['vx6', '', '', false, '']);
 });
 
-test('output that makes no sense reads as nothing', () => {
+test('malformed output reads as empty', () => {
   for (const text of ['', 'Device does not exist', '{}', '[1, null, "x"]', '[{"ifname": 7}]']) {
     assert.deepEqual(parseDevices(text, new Map()), []);
     assert.equal(parseForwardingEntries(text).size, 0);

@@ -18,7 +18,7 @@ const web = service('web', { virtualIps: [{ networkId: app.id, address: '10.16.1
 const here = endpoint('web', 1, { on: [[app, '10.16.1.11']] });
 const there = endpoint('web', 2, { nodeId: 'peer-0', nodeAddress: '192.0.2.2', on: [[app, '10.16.1.12']] });
 
-/** Rules over a kernel that notes what it is told; `answers` says what commands print. */
+/** Service rules on a fake kernel that records its commands; `answers` holds their output. */
 function start(answers: Readonly<Record<string, string>> = {}) {
   const told: string[] = [];
   const state = { refuse: false, takesLists: true };
@@ -42,7 +42,7 @@ function start(answers: Readonly<Record<string, string>> = {}) {
     },
     close: async () => {},
   };
-  const features = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
+  const features = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
   const clock = new ManualClock();
   const rules = new ServiceRules(
     { nodeId: 'node-a', address: '192.0.2.1', features },
@@ -61,12 +61,7 @@ function start(answers: Readonly<Record<string, string>> = {}) {
 
 test('everything is loaded once, then differences alone; routes come before rules', async () => {
   const { rules, next } = start();
-  await rules.follow(
-    routing({ networks: [app], services: [web], endpoints: [here] }),
-    noPorts,
-    false,
-    signal,
-  );
+  await rules.apply(routing({ networks: [app], services: [web], endpoints: [here] }), noPorts, false, signal);
   assert.ok(rules.working);
   const [route, table, none, bridge, ...rest] = next();
   assert.match(route ?? '', /^route replace local 10\.16\.1\.254/);
@@ -75,7 +70,7 @@ test('everything is loaded once, then differences alone; routes come before rule
   assert.match(bridge ?? '', /^add table bridge swarmd\n/);
   assert.deepEqual(rest, []);
 
-  await rules.follow(
+  await rules.apply(
     routing({ networks: [app], services: [web], endpoints: [here, there] }),
     noPorts,
     false,
@@ -86,7 +81,7 @@ test('everything is loaded once, then differences alone; routes come before rule
   ]);
 });
 
-test('the loopback address gets onto the ingress network only while the rules that guard it are there', async () => {
+test('route_localnet is enabled only while the rules that guard loopback are loaded', async () => {
   const { rules, next } = start();
   const ingress = network('ingress', 4096, { ingress: true });
   const order = (): string[] =>
@@ -95,9 +90,9 @@ test('the loopback address gets onto the ingress network only while the rules th
       const table = /^(add|delete) table ip swarmd$/m.test(line);
       return table ? [line.includes('add chain ip swarmd guard') ? 'guarded' : 'no rules'] : [];
     });
-  await rules.follow(routing({ networks: [ingress] }), noPorts, false, signal);
+  await rules.apply(routing({ networks: [ingress] }), noPorts, false, signal);
   assert.deepEqual(order(), ['guarded', 'sysctl -qw net.ipv4.conf.sw4096.route_localnet=1']);
-  await rules.follow(routing({ networks: [ingress] }), noPorts, false, signal);
+  await rules.apply(routing({ networks: [ingress] }), noPorts, false, signal);
   assert.deepEqual(order(), []);
   await rules.removeAll(signal);
   assert.deepEqual(order(), ['sysctl -qw net.ipv4.conf.sw4096.route_localnet=0', 'no rules']);
@@ -106,22 +101,22 @@ test('the loopback address gets onto the ingress network only while the rules th
 test('datagrams to a task that left go elsewhere at once, streams only when its node is lost', async () => {
   const { rules, next } = start();
   const state = { networks: [app], services: [web], endpoints: [here, there] };
-  await rules.follow(routing(state), noPorts, false, signal);
+  await rules.apply(routing(state), noPorts, false, signal);
   next();
-  await rules.follow(routing({ ...state, endpoints: [here] }), noPorts, false, signal);
+  await rules.apply(routing({ ...state, endpoints: [here] }), noPorts, false, signal);
   assert.equal(next().at(-1), 'conntrack -D --reply-src 10.16.1.12 -p udp');
-  await rules.follow(routing(state), noPorts, false, signal);
+  await rules.apply(routing(state), noPorts, false, signal);
   next();
   const lost = { ...app, peers: app.peers.map((peer) => ({ ...peer, down: true as const })) };
-  await rules.follow(routing({ ...state, networks: [lost], endpoints: [here] }), noPorts, false, signal);
+  await rules.apply(routing({ ...state, networks: [lost], endpoints: [here] }), noPorts, false, signal);
   assert.equal(next().at(-1), 'conntrack -D --reply-src 10.16.1.12');
 });
 
-test('what a task that left still sends brings no client back to it', async () => {
+test('conntrack entries created by a removed backend are swept with backoff', async () => {
   const { rules, next, clock } = start();
   const state = { networks: [app], services: [web], endpoints: [here, there] };
-  await rules.follow(routing(state), noPorts, false, signal);
-  await rules.follow(routing({ ...state, endpoints: [here] }), noPorts, false, signal);
+  await rules.apply(routing(state), noPorts, false, signal);
+  await rules.apply(routing({ ...state, endpoints: [here] }), noPorts, false, signal);
   await rules.settled();
   next();
   const looksUntil = async (seconds: number): Promise<number> => {
@@ -138,9 +133,9 @@ test('what a task that left still sends brings no client back to it', async () =
   assert.equal(await looksUntil(200), 4);
   assert.equal(await looksUntil(400), 0, 'it has ended');
 
-  await rules.follow(routing(state), noPorts, false, signal);
-  await rules.follow(routing({ ...state, endpoints: [here] }), noPorts, false, signal);
-  await rules.follow(routing(state), noPorts, false, signal);
+  await rules.apply(routing(state), noPorts, false, signal);
+  await rules.apply(routing({ ...state, endpoints: [here] }), noPorts, false, signal);
+  await rules.apply(routing(state), noPorts, false, signal);
   await rules.settled();
   next();
   assert.equal(await looksUntil(600), 0, 'it is a target again');
@@ -150,13 +145,13 @@ test('connections to many tasks that left are dropped by one command, where it t
   const { rules, next, state } = start();
   const all = { networks: [app], services: [web], endpoints: [here, there] };
   const drops = ['10.16.1.11', '10.16.1.12'].map((address) => `-D --reply-src ${address} -p udp`);
-  await rules.follow(routing(all), noPorts, false, signal);
+  await rules.apply(routing(all), noPorts, false, signal);
   next();
-  await rules.follow(routing({ ...all, endpoints: [] }), noPorts, false, signal);
+  await rules.apply(routing({ ...all, endpoints: [] }), noPorts, false, signal);
   assert.equal(next().at(-1), drops.join('\n'));
   state.takesLists = false;
-  await rules.follow(routing(all), noPorts, false, signal);
-  await rules.follow(routing({ ...all, endpoints: [] }), noPorts, false, signal);
+  await rules.apply(routing(all), noPorts, false, signal);
+  await rules.apply(routing({ ...all, endpoints: [] }), noPorts, false, signal);
   await rules.settled();
   assert.deepEqual(
     next().slice(-2),
@@ -164,25 +159,25 @@ test('connections to many tasks that left are dropped by one command, where it t
   );
 });
 
-test('what cannot be loaded leaves names to lead to tasks, and is loaded whole later', async () => {
+test('a failed load disables virtual IPs, and is retried as a full load', async () => {
   const { rules, next, state } = start();
   const wanted = routing({ networks: [app], services: [web], endpoints: [here] });
   state.refuse = true;
-  await rules.follow(wanted, noPorts, false, signal);
+  await rules.apply(wanted, noPorts, false, signal);
   assert.deepEqual([rules.working, rules.error], [false, 'nft rejected a change']);
   next();
   state.refuse = false;
-  await rules.follow(wanted, noPorts, false, signal);
+  await rules.apply(wanted, noPorts, false, signal);
   assert.deepEqual([rules.working, rules.error], [true, '']);
   assert.ok(next().some((line) => line.startsWith('add table ip swarmd\ndelete table')));
 });
 
-test('a check that finds the tables gone loads them anew; removal takes all of ours', async () => {
+test('a check reloads deleted tables; removal deletes all of them', async () => {
   const { rules, next } = start();
   const wanted = routing({ networks: [app], services: [web], endpoints: [here] });
-  await rules.follow(wanted, noPorts, false, signal);
+  await rules.apply(wanted, noPorts, false, signal);
   next();
-  await rules.follow(wanted, noPorts, true, signal);
+  await rules.apply(wanted, noPorts, true, signal);
   assert.ok(next().some((line) => line.startsWith('add table ip swarmd\ndelete table')));
   await rules.removeAll(signal);
   assert.deepEqual(
@@ -193,15 +188,15 @@ test('a check that finds the tables gone loads them anew; removal takes all of o
 
 test('devices of tasks that lost their bridge are put back on it, once', async () => {
   const { rules, next } = start();
-  rules.welcome('veth1', 'sw4097', signal);
+  rules.enableHairpin('veth1', 'sw4097', signal);
   assert.deepEqual(next(), ['link set dev veth1 hairpin on']);
-  await rules.follow(routing({}), noPorts, true, signal);
+  await rules.apply(routing({}), noPorts, true, signal);
   assert.equal(next().filter((line) => line === 'link set dev veth1 master sw4097').length, 1);
-  await rules.follow(routing({}), noPorts, true, signal);
+  await rules.apply(routing({}), noPorts, true, signal);
   assert.ok(!next().some((line) => line.includes('veth1')));
 });
 
-test('events: what is ours and goes, and devices of tasks that come', () => {
+test('monitor output: deletions of own objects, and new task devices', () => {
   const cases = [
     [
       'Deleted 7: sw4097: <BROADCAST,MULTICAST> mtu 1450 qdisc noqueue state DOWN group default',
@@ -221,7 +216,7 @@ test('events: what is ours and goes, and devices of tasks that come', () => {
   for (const [line, event] of cases) assert.deepEqual(parseKernelEvent(line), event, line);
 });
 
-test('bridges without an engine: made, read back the same, and kept while a task uses them', async () => {
+test('bridges without an engine: created, listed, and kept while a task uses them', async () => {
   const spec = {
     name: 'sw-app-net-app',
     networkId: 'net-app',

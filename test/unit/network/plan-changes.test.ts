@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { EndpointRecord } from '../../../src/model/session/messages.ts';
 import { desiredNetworks, planForwarding } from '../../../src/network/plan/networks.ts';
-import { lostTargets, planRules, type RulePlan } from '../../../src/network/plan/services.ts';
+import { removedBackends, planRules, type RulePlan } from '../../../src/network/plan/services.ts';
 import { groupTasks, type TaskGroups } from '../../../src/network/plan/endpoints.ts';
 import { endpoint, network, routing, service } from '../../support/fixtures/routing.ts';
 
@@ -19,7 +19,7 @@ const overlay = {
   vxlanPort: 4_790,
   overlay: true,
 };
-const features = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
+const features = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
 const NAMES = ['web', 'db', 'q'];
 /** Each task in two versions: here, and on the other node. */
 const records = NAMES.flatMap((name, owner) =>
@@ -56,10 +56,10 @@ const states = fc
     settings: { ...overlay, features: { ...features, bridgeNetfilter } },
   }));
 
-const addresses = ({ targets }: RulePlan): ReadonlySet<string> =>
+const addresses = ({ backends: targets }: RulePlan): ReadonlySet<string> =>
   new Set([...targets].flat().map(({ address }) => address));
 
-test('property: rules planned with what is known of the last ones are those planned anew', () => {
+test('property: memoised rule plans equal plans computed from scratch', () => {
   fc.assert(
     fc.property(fc.array(states, { minLength: 2, maxLength: 6 }), (all) => {
       let groups: TaskGroups = new Map();
@@ -72,7 +72,7 @@ test('property: rules planned with what is known of the last ones are those plan
         assert.deepEqual(plan.routes, anew.routes);
         assert.deepEqual(addresses(plan), addresses(anew));
         if (before !== null) {
-          const lost = [...lostTargets(before, plan).keys()].toSorted();
+          const lost = [...removedBackends(before, plan).keys()].toSorted();
           assert.deepEqual(lost, [...addresses(before).difference(addresses(plan))].toSorted());
         }
         before = plan;

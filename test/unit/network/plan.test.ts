@@ -41,7 +41,7 @@ const nothing: ObservedNetworks = {
   sysctls: new Map(),
 };
 
-/** A line a step, as it would be typed. */
+/** Renders the steps as the commands that the iproute executor would run. */
 function golden(steps: readonly NetworkStep[]): string[] {
   return steps.flatMap((step) => {
     switch (step.kind) {
@@ -67,7 +67,7 @@ function golden(steps: readonly NetworkStep[]): string[] {
   });
 }
 
-/** The state in which everything wanted is there. */
+/** The observed state that matches `desired`. */
 function observedFor(desired: DesiredNetworks): ObservedNetworks {
   return {
     networks: desired.networks.map(
@@ -111,7 +111,7 @@ test('from nothing: engine network, VXLAN, forwarding entries, sysctls', () => {
   ]);
 });
 
-test('a state that is as wanted needs no step', () => {
+test('a state that is as desired needs no step', () => {
   const desired = desiredNetworks([app, network('ingress', 4096, { ingress: true })], [remote], settings);
   assert.deepEqual(planNetworks(desired, observedFor(desired)), []);
 });
@@ -125,7 +125,7 @@ test("the engine leaves the ingress network unprotected only where swarmd's rule
   assert.deepEqual([unprotected(true), unprotected(false)], [['sw4096'], []]);
 });
 
-test('host-ports rung: plain bridges of the engine, nothing in the kernel', () => {
+test('host-ports mode: plain bridges of the engine, nothing in the kernel', () => {
   const desired = desiredNetworks([app], [remote], { ...settings, overlay: false });
   assert.deepEqual(golden(planNetworks(desired, nothing)), [
     'engine create sw-app-net-app 10.16.1.0/24 10.16.1.2 sw4097 mtu 1450',
@@ -159,7 +159,7 @@ test('a task on this node, or on a node that is no peer, has no forwarding entry
   );
 });
 
-test('a network that is not wanted goes, with its device once the engine let go', () => {
+test('an undesired network is removed, then its devices', () => {
   const before = desiredNetworks([app], [], settings);
   assert.deepEqual(golden(planNetworks(desiredNetworks([], [], settings), observedFor(before))), [
     'engine remove sw-app-net-app',
@@ -183,7 +183,7 @@ test('networks of another node are left alone unless they stand in the way', () 
   ]);
 });
 
-test('a device that is not ours blocks its network and is not touched', () => {
+test('a foreign device blocks its network and is not touched', () => {
   const desired = desiredNetworks([app], [], settings);
   const observed = observedFor(desired);
   const devices = observed.devices.map((device) => ({ ...device, alias: 'backbone' }));
@@ -222,7 +222,7 @@ test('a subnet that would cut the node off is refused; a wider route over it is 
   assert.deepEqual(blockedBy([route('10.16.1.0/24', 'sw4097')]), []);
 });
 
-test('what an engine restart or a hand undid is put back', () => {
+test('drift from an engine restart or a manual change is repaired', () => {
   const desired = desiredNetworks([app], [], settings);
   const whole = observedFor(desired);
   const [device] = whole.devices;
@@ -245,7 +245,7 @@ test('what an engine restart or a hand undid is put back', () => {
   }
 });
 
-test('a bridge that was deleted or taken down under its network is made as the engine had it', () => {
+test('a bridge that was deleted or set down is restored as the engine had it', () => {
   const desired = desiredNetworks(
     [{ ...app, subnet6: 'fd00:1::/64', gateway6: 'fd00:1::2/64' }],
     [],
@@ -277,7 +277,7 @@ test('an encrypted network goes over the addresses inside the tunnel, or is refu
   assert.ok(device.forwarding.every(({ peer }) => peer.startsWith('fd5d:')));
 });
 
-test('another MTU makes the network and the device anew', () => {
+test('a changed MTU recreates the network and the device', () => {
   const before = desiredNetworks([app], [], settings);
   const after = desiredNetworks([app], [], { ...settings, pathMtu: 9000 });
   const lines = golden(planNetworks(after, observedFor(before)));
@@ -295,7 +295,7 @@ test('names on the engine: ingress first, odd characters replaced', () => {
   assert.equal(engineNetworkName(network('a b/ü', 4097)), 'sw-a-b---net-a b/');
 });
 
-test('property: forwarding entries end as wanted, from any entries', () => {
+test('property: forwarding entries converge from any starting entries', () => {
   const entry: fc.Arbitrary<ForwardingEntry> = fc.record({
     mac: fc.constantFrom('00:00:00:00:00:00', '02:42:0a:10:01:14', '02:5d:0a:10:01:03', 'aa:bb:cc:dd:ee:ff'),
     peer: fc.constantFrom('192.0.2.2', '192.0.2.3', '192.0.2.4'),

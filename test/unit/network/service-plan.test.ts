@@ -10,7 +10,7 @@ import { endpoint, network, routing, service } from '../../support/fixtures/rout
 
 const app = network('app', 4097, { peerList: [['192.0.2.2', '10.16.1.3/24']] });
 const ingress = network('ingress', 4096, { ingress: true, peerList: [['192.0.2.2', '10.16.0.3/24']] });
-const full: KernelFeatures = { bridgeNetfilter: true, policyRouting: true, connectionTimes: true };
+const full: KernelFeatures = { bridgeNetfilter: true, policyRouting: true, conntrackTimeouts: true };
 const settings: RuleSettings = { nodeId: 'node-a', address: '192.0.2.1', features: full };
 const there = { nodeId: 'peer-0', nodeAddress: '192.0.2.2' };
 const web = service('web', {
@@ -50,11 +50,11 @@ test('closed connections to tasks are forgotten before a task ends, where the ke
   const plan = planRules(state, settings);
   assert.equal(rules(plan, 'postrouting')[0], rule);
   assert.match(loadTable(tableOf(plan)), /^add ct timeout ip swarmd closed \{.*time_wait : 1/m);
-  const without = planRules(state, { ...settings, features: { ...full, connectionTimes: false } });
+  const without = planRules(state, { ...settings, features: { ...full, conntrackTimeouts: false } });
   assert.ok(!loadTable(tableOf(without)).includes('ct timeout'));
 });
 
-test('a virtual address leads to the tasks in turn, from its own network and from the host', () => {
+test('a virtual IP balances round robin, from its own network and from the host', () => {
   const plan = planRules(routing({ networks: [app], services: [web], endpoints: [here1, there2] }), settings);
   assert.deepEqual(elements(plan, 'services'), ['"sw4097" . 10.16.1.254 : goto d_10_16_1_254']);
   assert.deepEqual(elements(plan, 'host'), ['10.16.1.254 : goto d_10_16_1_254']);
@@ -68,7 +68,7 @@ test('a virtual address leads to the tasks in turn, from its own network and fro
   );
   assert.deepEqual([...plan.routes.keys()], ['local 10.16.1.254']);
   assert.deepEqual(
-    [...plan.targets].flat().map(({ address, nodeId }) => [address, nodeId]),
+    [...plan.backends].flat().map(({ address, nodeId }) => [address, nodeId]),
     [
       ['10.16.1.11', 'node-a'],
       ['10.16.1.12', 'peer-0'],
@@ -81,7 +81,7 @@ test('a virtual address leads to the tasks in turn, from its own network and fro
   );
 });
 
-test('a service without a task refuses; one in dnsrr mode has no door', () => {
+test('a service without tasks rejects connections; one in dnsrr mode has no frontend', () => {
   const rr = service('rr', { mode: 'dnsrr', virtualIps: [] });
   const plan = planRules(routing({ networks: [app], services: [web, rr] }), settings);
   assert.deepEqual(elements(plan, 'services'), []);
@@ -176,7 +176,7 @@ test('each missing kernel feature costs callers their address, and nothing else'
   assert.ok(rules(noBridge, 'postrouting').includes('ct mark 0x5e000000 masquerade'));
   const noPolicy = planRules(state, {
     ...settings,
-    features: { ...full, policyRouting: false, connectionTimes: true },
+    features: { ...full, policyRouting: false, conntrackTimeouts: true },
   });
   assert.ok(rules(noPolicy, 'postrouting').includes('ct mark 0x5d000000 oifname "sw4096" masquerade'));
   assert.deepEqual([...noPolicy.routes.keys()], ['local 10.16.1.254']);
@@ -195,7 +195,7 @@ test('dual stack: the same in IPv6', () => {
   assert.deepEqual([...plan.routes.keys()], ['local 10.16.1.254', 'proxy fd00:1::fe dev sw4097']);
 });
 
-test('one endpoint that goes changes the chains of its doors alone', () => {
+test('removing an endpoint changes only the chains of its frontends', () => {
   const state = (endpoints: readonly (typeof here1)[]): RoutingState =>
     routing({ networks: [app, ingress], services: [web], endpoints });
   const before = tableOf(planRules(state([here1, there2]), settings));

@@ -18,14 +18,14 @@ function detect(slow: string, times: number): Promise<NetworkCapabilities> {
 
 test('a command that is slow at boot costs the node no network feature', async () => {
   const complete = await detect('nft', 0);
-  assert.deepEqual([complete.rung, complete.missing], ['overlay', []]);
+  assert.deepEqual([complete.mode, complete.missing], ['overlay', []]);
   for (const slow of ['nft', 'ip link add', 'ip -j addr'])
     assert.deepEqual(await detect(slow, 2), complete, slow);
 });
 
 test('an nft that always hangs leaves the node running without rules for services', async () => {
-  const { rung, features, missing } = await detect('nft', Infinity);
-  assert.deepEqual([rung, features, missing], ['overlay', null, ['no rules for services: too slow']]);
+  const { mode, features, missing } = await detect('nft', Infinity);
+  assert.deepEqual([mode, features, missing], ['overlay', null, ['no rules for services: too slow']]);
 });
 
 test('no command that always times out makes the probes fail', async () => {

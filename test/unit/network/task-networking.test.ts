@@ -15,7 +15,7 @@ const task = makeTask({
   ],
 });
 
-test('a process on networks gets a device for each, the way out by the ingress network, and names by its own', () => {
+test('a process gets a device per network, its default route on the ingress network, and DNS on its own', () => {
   const { namespace, attachments } = taskNetworking(task, [app, ingress], facts);
   assert.deepEqual(attachments, []);
   assert.ok(namespace !== undefined);

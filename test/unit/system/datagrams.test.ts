@@ -21,7 +21,7 @@ async function open(
   return socket;
 }
 
-/** A socket of Node with what it has heard, as text. */
+/** A Node socket, and the text it has received. */
 async function client(
   t: TestContext,
   host = '127.0.0.1',
@@ -35,7 +35,7 @@ async function client(
   return { socket, port: socket.address().port, heard };
 }
 
-test('each asker is answered from the address it asked, and named as Node names it', async (t) => {
+test('each client gets a reply from the address it used, and its own address is in Node’s format', async (t) => {
   for (const [bound, asked, from, name] of [
     ['127.0.0.1', '127.0.0.1', '127.0.0.1', '127.0.0.1'],
     ['127.13.0.200', '127.13.0.200', '127.255.1.30', '127.255.1.30'],
@@ -54,7 +54,7 @@ test('each asker is answered from the address it asked, and named as Node names 
   }
 });
 
-test('thousands of datagrams at once: each asker gets its own answer, at once, late or none', async (t) => {
+test('thousands of datagrams at once: each client gets its own reply, immediately, later or never', async (t) => {
   const late: (() => void)[] = [];
   let asked = 0;
   const { port } = await open(t, (message, address) => {
@@ -105,7 +105,7 @@ test('datagrams of any length: too long ones are dropped, answers may be longer'
   );
 });
 
-test('an asker that is gone costs nobody else an answer', async (t) => {
+test('a client that has gone does not affect other replies', async (t) => {
   const { port } = await open(t, (message) => Buffer.from(message));
   const staying = await client(t);
   for (let round = 0; round < 20; round++) {
@@ -121,7 +121,7 @@ test('an asker that is gone costs nobody else an answer', async (t) => {
   await waitFor('every answer', () => staying.heard.length === 100);
 });
 
-test('closed while it answers: nothing is called or said any more, and the port is free', async (t) => {
+test('closing during a batch stops the handler and replies, and frees the port', async (t) => {
   let calls = 0;
   const socket = await openDatagramSocket('127.0.0.1', 0, () => {
     calls++;
@@ -140,7 +140,7 @@ test('closed while it answers: nothing is called or said any more, and the port 
   assert.deepEqual(new Set(heard), new Set(['next 127.0.0.1']));
 });
 
-test('what cannot be bound is refused with the code of the system', async (t) => {
+test('a bind failure rejects with the system error code', async (t) => {
   const handler: DatagramHandler = () => null;
   const { port } = await open(t, handler);
   await assert.rejects(openDatagramSocket('127.0.0.1', port, handler), { code: 'EADDRINUSE' });

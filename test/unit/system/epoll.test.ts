@@ -13,7 +13,7 @@ function pipe(): { readonly output: number; readonly input: number } {
   return { output: ends[0] ?? -1, input: ends[1] ?? -1 };
 }
 
-test('an event of a closed descriptor does not reach who has its number now', {
+test('a stale event does not reach the new owner of its descriptor', {
   skip: library === null,
 }, async () => {
   assert.ok(library !== null);
@@ -22,8 +22,8 @@ test('an event of a closed descriptor does not reach who has its number now', {
   const heard: string[] = [];
   const watched = (name: string, fd: number, then = (): void => {}): EpollTarget => ({
     fd,
-    watchSlot: 0,
-    watchNumber: 0,
+    slot: 0,
+    generation: 0,
     onEvent() {
       heard.push(name);
       then();
@@ -31,7 +31,7 @@ test('an event of a closed descriptor does not reach who has its number now', {
   });
   const [one, two] = [pipe(), pipe()];
   let successor: EpollTarget | null = null;
-  // Both have an event in the same turn; the first closes the second and takes its number.
+  // Both have an event in the same iteration; the first closes the second and reuses its descriptor.
   const second = watched('second', two.output);
   const first = watched('first', one.output, () => {
     if (successor !== null) return;

@@ -35,7 +35,7 @@ function loadWith(...flags: string[]): string {
   });
 }
 
-test('a socket of the library is heard in the event loop until it is left', async () => {
+test('a socket is polled by the event loop until polling stops', async () => {
   const library = loadLibc();
   assert.ok(library !== null, 'the Node of the project on Linux has it');
   const { functions } = library;
@@ -80,7 +80,7 @@ test('a listener may settle promises and throw, as anywhere else', async () => {
   library.functions.close(fd);
   client.close();
 
-  // A descriptor that can always be read: the first call throws, and the process hears of it as of any exception.
+  // The descriptor is always readable. The first call throws, which must surface as a normal uncaught exception.
   const program = `
     import { loadLibc } from ${JSON.stringify(modulePath)};
     process.on('uncaughtException', ({ message }) => process.exit(message === 'told' ? 7 : 1));
@@ -90,12 +90,12 @@ test('a listener may settle promises and throw, as anywhere else', async () => {
   assert.equal(child.status, 7, String(child.stderr));
 });
 
-test('an error that waits at a socket is heard, and so is what comes after it', async () => {
+test('a pending socket error is reported, and so is later data', async () => {
   const library = loadLibc();
   assert.ok(library !== null);
   const { fd, port } = boundSocket(library);
   const { functions } = library;
-  // Has the kernel say that nobody listens where something was sent (IP_RECVERR).
+  // Sets IP_RECVERR, so that the kernel queues ICMP errors.
   const tellErrors = (flag: number): number =>
     functions.setsockopt(fd, 0, 11, Buffer.from([flag, 0, 0, 0]), 4);
   assert.equal(tellErrors(1), 0);
@@ -132,7 +132,7 @@ test('an error that waits at a socket is heard, and so is what comes after it', 
   client.close();
 });
 
-test('the process ends as it should with sockets that are listened to', () => {
+test('the process exits normally while sockets are being polled', () => {
   const program = `
     import { loadLibc } from ${JSON.stringify(modulePath)};
     const { functions, onReadable } = loadLibc();
@@ -150,7 +150,7 @@ test('the process ends as it should with sockets that are listened to', () => {
   assert.equal(child.status, 7, String(child.stderr));
 });
 
-test('without the module there is no library, and nobody is told of an experiment', () => {
+test('without node:ffi there are no bindings and no experimental warning', () => {
   assert.equal(loadWith('--no-experimental-ffi'), 'false\n');
   assert.equal(loadWith(), 'true\n');
 });

@@ -20,7 +20,7 @@ function open(): NetlinkSocket {
   return new NetlinkSocket(library, NETLINK_ROUTE);
 }
 
-test('a message says its length, and each attribute begins at a multiple of four', () => {
+test('a message carries its length, and attributes are aligned to four bytes', () => {
   const writer = new NetlinkWriter();
   writer.message(0x12, 0x300, Buffer.from([7, 0, 0, 0]), 5).text(3, 'lo');
   writer.message(0x13, 0x4, Buffer.alloc(4)).nest(18, () => writer.u32(1, 0x01020304).u32(2, 0x04030201));
@@ -34,7 +34,7 @@ test('a message says its length, and each attribute begins at a multiple of four
   );
 });
 
-test('what is written is read, also after the memory had to grow', () => {
+test('written attributes are read back, also after the buffer has grown', () => {
   const writer = new NetlinkWriter().message(1, 0, Buffer.alloc(0));
   const value = Buffer.alloc(5_001, 'x');
   writer.nest(2, () => writer.bytesOf(1, value).text(2, 'end'));
@@ -47,13 +47,13 @@ test('what is written is read, also after the memory had to grow', () => {
   assert.equal(writer.bytes.readUInt32LE(0), writer.length);
 });
 
-test('attributes that make no sense end the reading', () => {
+test('malformed attributes stop the parser', () => {
   assert.equal(readAttributes(Buffer.from([0, 0, 1, 0, 9, 9])).size, 0);
   assert.equal(readAttributes(undefined).size, 0);
   assert.equal(readText(undefined), '');
 });
 
-test('the kernel lists its links, and says why it refuses one', () => {
+test('the kernel dumps its links, and reports the errno of a rejected request', () => {
   const socket = open();
   try {
     const links = socket.dump(RTM_GETLINK, Buffer.alloc(16));
@@ -62,10 +62,10 @@ test('the kernel lists its links, and says why it refuses one', () => {
     const nobody = Buffer.alloc(16);
     nobody.writeInt32LE(2 ** 30, 4);
     assert.throws(
-      () => socket.ask(RTM_GETLINK, nobody),
+      () => socket.request(RTM_GETLINK, nobody),
       (error) => error instanceof SwarmdError && error.details['errno'] === ENODEV,
     );
-    // The refusal leaves nothing behind that the next answer could be taken for.
+    // The error leaves no stale reply for the next request.
     assert.equal(socket.dump(RTM_GETLINK, Buffer.alloc(16)).length, links.length);
   } finally {
     socket.close();

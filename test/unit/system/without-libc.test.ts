@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loadLibc } from '../../../src/system/libc.ts';
 
-/** Tests of what uses the system's library, from this folder. */
+/** Tests of the modules that use FFI, relative to this directory. */
 const users = ['./datagrams.test.ts', '../dns/server.test.ts'];
 
 for (const user of users) {

@@ -64,8 +64,8 @@ export function kernelNetworks(commands: CommandRunner, executor: KernelExecutor
 /** The operations that configure a new bridge for `spec`. */
 function setup(spec: EngineNetworkSpec): KernelOperation[] {
   const { bridge, nodeId, networkId, name, subnet, subnet6 = '-', gateway6 } = spec;
-  const reach = spec.internal ? 'internal' : 'open';
-  const alias = [MARK, nodeId, networkId, name, subnet, subnet6, reach].join(' ');
+  const access = spec.internal ? 'internal' : 'open';
+  const alias = [MARK, nodeId, networkId, name, subnet, subnet6, access].join(' ');
   const enable = (key: string): KernelOperation => ({ kind: 'set-sysctl', key, value: '1' });
   return [
     { kind: 'set-link', device: bridge, mtu: spec.mtu, alias },
@@ -79,7 +79,7 @@ function setup(spec: EngineNetworkSpec): KernelOperation[] {
 /** Parses swarmd's networks from `ip -j -d addr show type bridge`. */
 export function parseBridgeNetworks(output: string): EngineNetwork[] {
   return parseList(output).flatMap((link) => {
-    const [mark, nodeId = '', networkId = '', name = '', subnet = '', subnet6 = '', reach = ''] = text(
+    const [mark, nodeId = '', networkId = '', name = '', subnet = '', subnet6 = '', access = ''] = text(
       link['ifalias'],
     ).split(' ');
     if (mark !== MARK) return [];
@@ -98,7 +98,7 @@ export function parseBridgeNetworks(output: string): EngineNetwork[] {
         gateway: own('inet'),
         ...(subnet6 === '-' ? {} : { subnet6, gateway6: own('inet6') }),
         mtu: number(link['mtu']),
-        internal: reach === 'internal',
+        internal: access === 'internal',
       },
     ];
   });

@@ -18,9 +18,9 @@ const MONITORS = [
 
 /** Parses one line of monitor output; null if it is irrelevant. */
 export function parseKernelEvent(line: string): KernelEvent | null {
-  const gone = /^Deleted .*(\b(sw|vx)\d+: <| proto (\w+))/.exec(line);
-  if (gone !== null) {
-    return gone[3] === undefined || gone[3] === String(ROUTE_PROTOCOL) ? { kind: 'drift' } : null;
+  const deleted = /^Deleted .*(\b(sw|vx)\d+: <| proto (\w+))/.exec(line);
+  if (deleted !== null) {
+    return deleted[3] === undefined || deleted[3] === String(ROUTE_PROTOCOL) ? { kind: 'drift' } : null;
   }
   if (/^delete table \w+ swarmd$/.test(line)) return { kind: 'drift' };
   const port = /^\d+: ([^:@\s]+)(@\S+)?: <.* master (sw\d+) /.exec(line);
@@ -44,13 +44,13 @@ export class IprouteMonitor implements KernelMonitor {
   async close(): Promise<void> {
     this.#closed = true;
     for (const timer of this.#timers.values()) timer.cancel();
-    const ends = [...this.#children.values()].map((child) => {
+    const exits = [...this.#children.values()].map((child) => {
       const { promise, resolve } = Promise.withResolvers<void>();
       child.once('close', () => resolve());
       child.kill('SIGKILL');
       return promise;
     });
-    await Promise.all(ends);
+    await Promise.all(exits);
   }
 
   #start([command, ...args]: readonly [string, ...string[]]): void {

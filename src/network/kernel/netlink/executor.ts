@@ -110,7 +110,7 @@ async function sendBatch(operations: readonly BatchOperation[]): Promise<Operati
     }
     const { failures } = encoder;
     for (const chunk of chunks) {
-      for (const errno of socket.carryOut(chunk)) {
+      for (const errno of socket.sendBatch(chunk)) {
         const message = `netlink request failed: ${getSystemErrorMessage(-errno)}`;
         failures.push({ code: FAILURE_CODES[errno] ?? 'OTHER', message });
       }
@@ -247,7 +247,9 @@ class BatchEncoder {
 
 function interfaceIndex(socket: NetlinkSocket, device: string): number | null {
   try {
-    const [link] = socket.ask(RTM_GETLINK, linkHeader(0, 0), (request) => request.text(IFLA_IFNAME, device));
+    const [link] = socket.request(RTM_GETLINK, linkHeader(0, 0), (request) =>
+      request.text(IFLA_IFNAME, device),
+    );
     return link?.body.readInt32LE(4) ?? null;
   } catch (error) {
     if (error instanceof SwarmdError && FAILURE_CODES[Number(error.details['errno'])] !== undefined)

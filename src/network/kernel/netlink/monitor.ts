@@ -42,7 +42,7 @@ const [NEWROUTE, DELROUTE, NEWNEIGH, DELNEIGH] = [24, 25, 28, 29];
 const IGNORED = [NEWROUTE, NEWNEIGH];
 const OWN_DEVICE = /^(sw|vx)\d+$/;
 const IFF_UP = 1;
-const EVERYTHING = 0xffffffff;
+const ALL_FLAGS = 0xffffffff;
 const [IFLA_IFNAME, IFLA_MASTER] = [3, 10];
 const FRA_PROTOCOL = 21;
 const [NFTA_TABLE_NAME, NFTA_RULE_CHAIN, NFTA_CHAIN_NAME] = [1, 2, 3];
@@ -55,20 +55,20 @@ export function kernelMonitor(clock: Clock, listener: (event: KernelEvent) => vo
 function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor | null {
   const library = loadLibc();
   if (library === null) return null;
-  const ends: (() => void)[] = [];
-  const end = (): void => {
-    for (const one of ends.splice(0).reverse()) one();
+  const cleanups: (() => void)[] = [];
+  const cleanUp = (): void => {
+    for (const one of cleanups.splice(0).reverse()) one();
   };
   const open = (protocol: number): NetlinkSocket => {
     const socket = new NetlinkSocket(library, protocol);
-    ends.push(() => socket.close());
+    cleanups.push(() => socket.close());
     return socket;
   };
   try {
-    const questions = open(NETLINK_ROUTE);
+    const querySocket = open(NETLINK_ROUTE);
     const names = new Map<number, string>();
     const deviceName = (index: number): string => {
-      const name = names.get(index) ?? nameOf(questions, index);
+      const name = names.get(index) ?? nameOf(querySocket, index);
       names.set(index, name);
       return name;
     };
@@ -76,7 +76,7 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
       [NETLINK_ROUTE, ROUTE_GROUPS, IGNORED],
       [NETLINK_NETFILTER, NFTABLES_GROUPS, []],
     ] as const) {
-      const hear = open(protocol).hear(groups, ignored, (messages) => {
+      const unsubscribe = open(protocol).subscribe(groups, ignored, (messages) => {
         if (messages === null) return listener({ kind: 'drift' });
         for (const message of messages) {
           if (message.type === NEWLINK || message.type === DELLINK) names.delete(message.body.readInt32LE(4));
@@ -84,21 +84,21 @@ function netlinkMonitor(listener: (event: KernelEvent) => void): KernelMonitor |
           if (event !== null) listener(event);
         }
       });
-      ends.push(hear);
+      cleanups.push(unsubscribe);
     }
-    return { close: async () => end() };
+    return { close: async () => cleanUp() };
   } catch {
-    end();
+    cleanUp();
     return null;
   }
 }
 
 /** The name of a device; '' if it no longer exists. */
-function nameOf(questions: NetlinkSocket, index: number): string {
+function nameOf(querySocket: NetlinkSocket, index: number): string {
   const header = Buffer.alloc(16);
   header.writeInt32LE(index, 4);
   try {
-    const [link] = questions.ask(GETLINK, header);
+    const [link] = querySocket.request(GETLINK, header);
     return readText(readAttributes(link?.body, 16).get(IFLA_IFNAME));
   } catch {
     return '';
@@ -142,7 +142,7 @@ export function readEvent({ type, body }: NetlinkMessage, deviceName: DeviceName
       const [device, master] = [readText(link.get(IFLA_IFNAME)), link.get(IFLA_MASTER)?.readUInt32LE(0) ?? 0];
       // A device that goes down loses its routes without notifications. A new device reports all flags as changed.
       const [flags, changed] = [body.readUInt32LE(8), body.readUInt32LE(12)];
-      const isTakenDown = changed !== EVERYTHING && (changed & IFF_UP) !== 0 && (flags & IFF_UP) === 0;
+      const isTakenDown = changed !== ALL_FLAGS && (changed & IFF_UP) !== 0 && (flags & IFF_UP) === 0;
       if (isTakenDown && OWN_DEVICE.test(device)) return { kind: 'drift' };
       if (master === 0 || /^vx\d+$/.test(device)) return null;
       const bridge = deviceName(master);

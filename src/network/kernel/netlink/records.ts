@@ -47,14 +47,14 @@ export function neighbourRecord(body: Buffer, deviceName: DeviceName): Record<st
   const entry = readAttributes(body, 12);
   const where = { dst: addressText(entry.get(NDA_DST)), dev: deviceName(body.readInt32LE(4)) };
   const isProxy = (body.readUInt8(10) & NTF_PROXY) !== 0;
-  return isProxy ? { ...where, proxy: null } : { ...where, lladdr: hardwareText(entry.get(NDA_LLADDR)) };
+  return isProxy ? { ...where, proxy: null } : { ...where, lladdr: macText(entry.get(NDA_LLADDR)) };
 }
 
 /** Decodes a static VXLAN FDB entry; null for learned entries and for those of other devices. */
 export function forwardingEntry(body: Buffer): ForwardingEntry | null {
   if ((body.readUInt16LE(8) & NUD_STATIC) === 0) return null;
   const entry = readAttributes(body, 12);
-  const [mac, peer] = [hardwareText(entry.get(NDA_LLADDR)), addressText(entry.get(NDA_DST))];
+  const [mac, peer] = [macText(entry.get(NDA_LLADDR)), addressText(entry.get(NDA_DST))];
   return mac === '' || peer === '' ? null : { mac, peer };
 }
 
@@ -65,6 +65,6 @@ export function addressText(bytes: Buffer | undefined): string {
     : '';
 }
 
-export function hardwareText(bytes: Buffer | undefined): string {
+export function macText(bytes: Buffer | undefined): string {
   return bytes?.toString('hex').replaceAll(/..(?!$)/g, '$&:') ?? '';
 }

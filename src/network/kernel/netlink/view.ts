@@ -24,7 +24,7 @@ import {
   FAMILIES,
   type Family,
   forwardingEntry,
-  hardwareText,
+  macText,
   neighbourRecord,
   NTF_PROXY,
   routeRecord,
@@ -61,25 +61,25 @@ export function kernelView(commands: CommandRunner): KernelView {
 /** `tools` is the fallback, and lists firewall rules. */
 export function netlinkView(library: Libc, tools: KernelView): KernelView {
   /** Runs `reader` on a new socket, which is cheap to open. Returns null if the kernel rejects a request. */
-  const ask = <T>(protocol: number, look: (socket: NetlinkSocket) => T): T | null => {
+  const query = <T>(protocol: number, reader: (socket: NetlinkSocket) => T): T | null => {
     let socket: NetlinkSocket | null = null;
     try {
       socket = new NetlinkSocket(library, protocol);
-      return look(socket);
+      return reader(socket);
     } catch {
       return null;
     } finally {
       socket?.close();
     }
   };
-  const generation = (): number | null => ask(NETLINK_NETFILTER, readGeneration);
+  const generation = (): number | null => query(NETLINK_NETFILTER, readGeneration);
   const listings = new Map<string, readonly string[] | null>();
   let listedAt: number | null = null;
   return {
-    links: async (signal) => ask(NETLINK_ROUTE, readLinks) ?? (await tools.links(signal)),
-    ports: async (signal) => ask(NETLINK_ROUTE, readPorts) ?? (await tools.ports(signal)),
-    routes: async (signal) => ask(NETLINK_ROUTE, readRoutes) ?? (await tools.routes(signal)),
-    ownRouting: async (signal) => ask(NETLINK_ROUTE, readOwnRouting) ?? (await tools.ownRouting(signal)),
+    links: async (signal) => query(NETLINK_ROUTE, readLinks) ?? (await tools.links(signal)),
+    ports: async (signal) => query(NETLINK_ROUTE, readPorts) ?? (await tools.ports(signal)),
+    routes: async (signal) => query(NETLINK_ROUTE, readRoutes) ?? (await tools.routes(signal)),
+    ownRouting: async (signal) => query(NETLINK_ROUTE, readOwnRouting) ?? (await tools.ownRouting(signal)),
     async ruleListing(argv, signal) {
       const [key, now] = [argv.join(' '), generation()];
       if (now !== listedAt) listings.clear();
@@ -88,11 +88,11 @@ export function netlinkView(library: Libc, tools: KernelView): KernelView {
       if (known !== undefined) return known;
       const lines = await tools.ruleListing(argv, signal);
       // Legacy iptables has tables of its own, which the generation does not count.
-      const isCounted = now !== null && !(await hasOlderTables());
+      const isCounted = now !== null && !(await hasLegacyTables());
       if (isCounted && now === listedAt) listings.set(key, lines);
       return lines;
     },
-    reportsRuleChanges: async () => generation() !== null && !(await hasOlderTables()),
+    reportsRuleChanges: async () => generation() !== null && !(await hasLegacyTables()),
     async settings(keys) {
       const read = async (key: string): Promise<[string, string][]> => {
         try {
@@ -107,13 +107,13 @@ export function netlinkView(library: Libc, tools: KernelView): KernelView {
   };
 }
 
-async function hasOlderTables(): Promise<boolean> {
+async function hasLegacyTables(): Promise<boolean> {
   return (await readFile('/proc/net/ip_tables_names', 'utf8').catch(() => '')).includes('filter');
 }
 
 function readGeneration(socket: NetlinkSocket): number | null {
-  const [answer] = socket.ask(NFT_MSG_GETGEN, Buffer.alloc(4));
-  return readAttributes(answer?.body, 4).get(NFTA_GEN_ID)?.readUInt32BE(0) ?? null;
+  const [reply] = socket.request(NFT_MSG_GETGEN, Buffer.alloc(4));
+  return readAttributes(reply?.body, 4).get(NFTA_GEN_ID)?.readUInt32BE(0) ?? null;
 }
 
 interface Link {
@@ -145,9 +145,9 @@ function readAllLinks(socket: NetlinkSocket): ReadonlyMap<number, Link> {
 function readLinks(socket: NetlinkSocket): KernelLinks {
   const links = readAllLinks(socket);
   const forwarding = new Map<number, ForwardingEntry[]>();
-  const question = Buffer.alloc(12);
-  question[0] = AF_BRIDGE;
-  for (const { body } of socket.dump(RTM_GETNEIGH, question)) {
+  const header = Buffer.alloc(12);
+  header[0] = AF_BRIDGE;
+  for (const { body } of socket.dump(RTM_GETNEIGH, header)) {
     const entry = forwardingEntry(body);
     if (entry === null) continue;
     const device = body.readInt32LE(4);
@@ -159,7 +159,7 @@ function readLinks(socket: NetlinkSocket): KernelLinks {
   const bridges = new Map<string, string>();
   for (const [index, { name, isUp, attributes, info }] of links) {
     const kind = readText(info.get(INFO_KIND));
-    if (kind === 'bridge') bridges.set(name, isUp ? hardwareText(attributes.get(IFLA_ADDRESS)) : '');
+    if (kind === 'bridge') bridges.set(name, isUp ? macText(attributes.get(IFLA_ADDRESS)) : '');
     if (kind !== 'vxlan') continue;
     const data = readAttributes(info.get(INFO_DATA));
     devices.push({
@@ -201,11 +201,11 @@ function listRoutes(
   table: number,
   protocol: number,
 ): Record<string, string>[] {
-  const question = Buffer.from([FAMILIES[family], 0, 0, 0, table, protocol, 0, 0, 0, 0, 0, 0]);
+  const header = Buffer.from([FAMILIES[family], 0, 0, 0, table, protocol, 0, 0, 0, 0, 0, 0]);
   const chosen = table === 0 ? '' : tableName(table);
   return (
     socket
-      .dump(RTM_GETROUTE, question)
+      .dump(RTM_GETROUTE, header)
       // Kernels before 4.20 do not filter dumps.
       .filter(({ body }) => protocol === 0 || body[5] === protocol)
       .map(({ body }) => routeRecord(body, (index) => links.get(index)?.name ?? ''))
@@ -238,9 +238,9 @@ function readOwnRouting(socket: NetlinkSocket) {
 }
 
 function listRules(socket: NetlinkSocket, family: Family): Record<string, unknown>[] {
-  const question = Buffer.alloc(12);
-  question[0] = FAMILIES[family];
-  return socket.dump(RTM_GETRULE, question).map(({ body }) => {
+  const header = Buffer.alloc(12);
+  header[0] = FAMILIES[family];
+  return socket.dump(RTM_GETRULE, header).map(({ body }) => {
     const rule = readAttributes(body, 12);
     const number = (type: number): number => rule.get(type)?.readUInt32LE(0) ?? 0;
     const mask = number(FRA_FWMASK);
@@ -262,10 +262,10 @@ function listNeighbours(
   family: Family,
   flags: number,
 ): Record<string, unknown>[] {
-  const question = Buffer.alloc(12);
-  question[0] = FAMILIES[family];
-  question[10] = flags;
-  return socket.dump(RTM_GETNEIGH, question).flatMap(({ body }) => {
+  const header = Buffer.alloc(12);
+  header[0] = FAMILIES[family];
+  header[10] = flags;
+  return socket.dump(RTM_GETNEIGH, header).flatMap(({ body }) => {
     if ((body.readUInt8(10) & NTF_PROXY) === 0 && (body.readUInt16LE(8) & NUD_PERMANENT) === 0) return [];
     return [neighbourRecord(body, (index) => links.get(index)?.name ?? '')];
   });

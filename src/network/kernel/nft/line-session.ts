@@ -8,22 +8,22 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 import { SYSTEM_ENVIRONMENT } from '../commands.ts';
 
-const ANSWER_TIMEOUT_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 
 interface Running {
   readonly child: ChildProcessWithoutNullStreams;
   /** Standard error output since the current request began. */
-  heard: string;
+  stderr: string;
   /** Called with the output so far, or with null when the process exits. */
-  listener: ((heard: string | null) => void) | null;
+  listener: ((stderr: string | null) => void) | null;
 }
 
 /** A session with one tool, such as `nft -i`. */
 export class LineSession {
   readonly #argv: readonly [string, ...string[]];
   #running: Running | null = null;
-  #turn: Promise<unknown> = Promise.resolve();
-  #texts = 0;
+  #queue: Promise<unknown> = Promise.resolve();
+  #requests = 0;
 
   constructor(argv: readonly [string, ...string[]]) {
     this.#argv = argv;
@@ -33,14 +33,14 @@ export class LineSession {
    * Sends `text` and resolves with the tool's error output, '' if none. Rejects with NOT_FOUND if the tool is not
    * installed, TIMEOUT if it hangs, UNAVAILABLE if it exits, or CANCELLED.
    */
-  tell(text: string, signal: AbortSignal): Promise<string> {
-    const told = this.#turn.then(() => this.#tell(text, signal));
-    this.#turn = told.catch(() => {});
-    return told;
+  send(text: string, signal: AbortSignal): Promise<string> {
+    const response = this.#queue.then(() => this.#send(text, signal));
+    this.#queue = response.catch(() => {});
+    return response;
   }
 
   async close(): Promise<void> {
-    await this.#turn;
+    await this.#queue;
     const session = this.#running;
     if (session === null) return;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -50,31 +50,31 @@ export class LineSession {
     await promise;
   }
 
-  async #tell(text: string, signal: AbortSignal): Promise<string> {
+  async #send(text: string, signal: AbortSignal): Promise<string> {
     signal.throwIfAborted();
     const session = this.#running ?? this.#start();
     // A sentinel that is never valid input: the error for it shows that all earlier lines are done.
-    const end = `@${++this.#texts}@`;
-    session.heard = '';
+    const sentinel = `@${++this.#requests}@`;
+    session.stderr = '';
     const { promise, resolve } = Promise.withResolvers<string | null>();
-    session.listener = (heard) => {
+    session.listener = (stderr) => {
       // The error is complete once the line with the sentinel has ended.
-      const at = heard?.indexOf(end) ?? 0;
-      if (heard === null || (at >= 0 && heard.includes('\n', at))) resolve(heard);
+      const at = stderr?.indexOf(sentinel) ?? 0;
+      if (stderr === null || (at >= 0 && stderr.includes('\n', at))) resolve(stderr);
     };
-    const limit = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_TIMEOUT_MS)]);
-    const giveUp = (): void => {
+    const limit = AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_TIMEOUT_MS)]);
+    const abort = (): void => {
       // The process is in an unknown state, so the next request gets a new one.
       session.child.kill('SIGKILL');
       resolve(null);
     };
-    limit.addEventListener('abort', giveUp, { once: true });
-    session.child.stdin.write(`${text.trimEnd()}\n${end}\n`);
-    const heard = await promise;
-    limit.removeEventListener('abort', giveUp);
+    limit.addEventListener('abort', abort, { once: true });
+    session.child.stdin.write(`${text.trimEnd()}\n${sentinel}\n`);
+    const stderr = await promise;
+    limit.removeEventListener('abort', abort);
     session.listener = null;
-    if (heard === null) throw this.#ended(session.heard, signal, limit);
-    const lines = heard.slice(0, heard.indexOf(end)).split('\n');
+    if (stderr === null) throw this.#failure(session.stderr, signal, limit);
+    const lines = stderr.slice(0, stderr.indexOf(sentinel)).split('\n');
     // The last line starts the error about the sentinel.
     return lines.slice(0, -1).join('\n').trim();
   }
@@ -82,36 +82,36 @@ export class LineSession {
   #start(): Running {
     const [command, ...args] = this.#argv;
     const child = spawn(command, args, { stdio: 'pipe', env: SYSTEM_ENVIRONMENT });
-    const now: Running = { child, heard: '', listener: null };
+    const running: Running = { child, stderr: '', listener: null };
     child.stdout.resume();
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      now.heard += text;
-      now.listener?.(now.heard);
+      running.stderr += text;
+      running.listener?.(running.stderr);
     });
-    const ended = (): void => {
-      if (this.#running === now) this.#running = null;
-      now.listener?.(null);
+    const onExit = (): void => {
+      if (this.#running === running) this.#running = null;
+      running.listener?.(null);
     };
     child.once('error', (error) => {
-      now.heard += systemErrorCode(error) ?? 'failed';
-      ended();
+      running.stderr += systemErrorCode(error) ?? 'failed';
+      onExit();
     });
-    child.once('close', ended);
+    child.once('close', onExit);
     // The process may exit during a write.
     child.stdin.on('error', () => {});
-    this.#running = now;
-    return now;
+    this.#running = running;
+    return running;
   }
 
-  #ended(heard: string, signal: AbortSignal, limit: AbortSignal): SwarmdError {
+  #failure(stderr: string, signal: AbortSignal, limit: AbortSignal): SwarmdError {
     const command = this.#argv.join(' ');
-    if (heard.includes('ENOENT')) {
+    if (stderr.includes('ENOENT')) {
       return new SwarmdError('NOT_FOUND', `the command "${this.#argv[0]}" is not installed`);
     }
     if (signal.aborted) return new SwarmdError('CANCELLED', `"${command}" was cancelled`);
     if (limit.aborted) {
-      return new SwarmdError('TIMEOUT', `"${command}" did not respond within ${ANSWER_TIMEOUT_MS} ms`);
+      return new SwarmdError('TIMEOUT', `"${command}" did not respond within ${RESPONSE_TIMEOUT_MS} ms`);
     }
-    return new SwarmdError('UNAVAILABLE', `"${command}" exited: ${heard.slice(0, 2_000)}`);
+    return new SwarmdError('UNAVAILABLE', `"${command}" exited: ${stderr.slice(0, 2_000)}`);
   }
 }

@@ -15,12 +15,12 @@ import type { NftTable } from '../../plan/nft.ts';
 import type { RoutingEntry } from '../../plan/operations.ts';
 import { diffRouting } from '../../plan/routes.ts';
 import { diffTable, dropTable, loadTable } from './script.ts';
-import { lostTargets, type RulePlan, TABLE } from '../../plan/services.ts';
+import { removedBackends, type RulePlan, TABLE } from '../../plan/services.ts';
 
 const FAMILIES = ['ip', 'ip6', 'bridge'] as const;
 type Family = NftTable['family'];
 
-const NO_PLAN: RulePlan = { tables: [], routes: new Map(), targets: new Set() };
+const NO_PLAN: RulePlan = { tables: [], routes: new Map(), backends: new Set() };
 
 export interface KernelRulesDependencies {
   readonly nft: NftSession;
@@ -68,17 +68,17 @@ export class KernelRules {
     const generation = this.#view.generation();
     let transactions = 0;
     for (const family of FAMILIES) {
-      const wanted = plan.tables.find((table) => table.family === family);
+      const desired = plan.tables.find((table) => table.family === family);
       const current = before?.tables.find((table) => table.family === family) ?? null;
-      const script = tableScript(family, current, before !== null && current === null, wanted);
+      const script = tableScript(family, current, before !== null && current === null, desired);
       if (script === '') continue;
-      this.#forget(family);
+      this.#invalidate(family);
       try {
         await this.#nft.apply(script, signal);
         transactions += 1;
       } catch (error) {
         // A family that the kernel does not support has no table to remove.
-        if (wanted !== undefined || signal.aborted) throw error;
+        if (desired !== undefined || signal.aborted) throw error;
       }
     }
     if (generation !== null && (before === null || generation === this.#generation)) {
@@ -88,7 +88,7 @@ export class KernelRules {
     }
     await this.#executor.execute(diffRouting(both, plan.routes), signal);
     this.#applied = plan;
-    return lostTargets(before ?? NO_PLAN, plan);
+    return removedBackends(before ?? NO_PLAN, plan);
   }
 
   /**
@@ -111,7 +111,7 @@ export class KernelRules {
   }
 
   /** Discards the digest of a table that is about to change. */
-  #forget(family: Family): void {
+  #invalidate(family: Family): void {
     this.#digests.delete(family);
     this.#isQuiet = false;
   }
@@ -128,10 +128,10 @@ export class KernelRules {
       const argv = ['nft', '-j', '-s', 'list', 'table', table.family, TABLE];
       const { exitCode, stdout } = await this.#commands(argv, { signal });
       if (exitCode !== 0) return false;
-      const listing = listedTable(stdout, table);
+      const listing = tableDigest(stdout, table);
       if (listing === null) return false;
-      const noted = this.#digests.get(table.family);
-      if (noted !== undefined && noted !== listing) return false;
+      const recorded = this.#digests.get(table.family);
+      if (recorded !== undefined && recorded !== listing) return false;
       this.#digests.set(table.family, listing);
     }
     this.#generation = generation;
@@ -144,17 +144,17 @@ function tableScript(
   family: Family,
   current: NftTable | null,
   isAbsent: boolean,
-  wanted: NftTable | undefined,
+  desired: NftTable | undefined,
 ): string {
-  if (wanted === undefined) return isAbsent ? '' : dropTable({ family, name: TABLE });
-  return (current === null ? null : diffTable(current, wanted)) ?? loadTable(wanted);
+  if (desired === undefined) return isAbsent ? '' : dropTable({ family, name: TABLE });
+  return (current === null ? null : diffTable(current, desired)) ?? loadTable(desired);
 }
 
 /**
  * A digest of the output of `nft -j list table`, or null if its numbers of rules and elements differ from `table`.
  * Dynamic sets are ignored.
  */
-export function listedTable(output: string, table: NftTable): string | null {
+export function tableDigest(output: string, table: NftTable): string | null {
   let listing: unknown;
   try {
     listing = JSON.parse(output);

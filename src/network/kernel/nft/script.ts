@@ -69,20 +69,23 @@ function sameKind(a: NftSet | undefined, b: NftSet): boolean {
   return a?.kind === b.kind && a.options.join() === b.options.join();
 }
 
-function changedKeys(before: NftSet | undefined, after: NftSet | null): { gone: string[]; come: string[] } {
+function changedKeys(
+  before: NftSet | undefined,
+  after: NftSet | null,
+): { removed: string[]; added: string[] } {
   const changed = (from: NftSet | null | undefined, to: NftSet | null | undefined): string[] =>
     [...(from?.elements ?? [])].flatMap(([key, value]) => (to?.elements.get(key) === value ? [] : [key]));
-  return { gone: changed(before, after), come: changed(after, before) };
+  return { removed: changed(before, after), added: changed(after, before) };
 }
 
 function diffElements(name: string, before: NftSet | undefined, after: NftSet | null): string[] {
-  const { gone, come } = changedKeys(before, after);
-  const texts = come.map((key) => {
+  const { removed, added } = changedKeys(before, after);
+  const texts = added.map((key) => {
     const value = after?.elements.get(key) ?? '';
     return value === '' ? key : `${key} : ${value}`;
   });
   return [
-    ...(gone.length === 0 ? [] : [`delete element ${name} { ${gone.join(', ')} }`]),
+    ...(removed.length === 0 ? [] : [`delete element ${name} { ${removed.join(', ')} }`]),
     ...(texts.length === 0 ? [] : [`add element ${name} { ${texts.join(', ')} }`]),
   ];
 }

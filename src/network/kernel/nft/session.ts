@@ -20,13 +20,13 @@ export function nftSession(commands: CommandRunner): NftSession {
       if (script === '') return;
       if (script.length > LINE_BYTES_MAX) {
         const { exitCode, stderr } = await commands(['nft', '-f', '-'], { signal, input: script });
-        if (exitCode !== 0) throw refused(stderr);
+        if (exitCode !== 0) throw rejection(stderr);
         return;
       }
-      const heard = await nft.tell(script.trimEnd().replaceAll('\n', '; '), signal);
+      const stderr = await nft.send(script.trimEnd().replaceAll('\n', '; '), signal);
       // The last error is about the session's sentinel.
-      const said = heard.slice(0, Math.max(0, heard.lastIndexOf('Error: ')));
-      if (said.includes('Error: ')) throw refused(said.trim());
+      const errors = stderr.slice(0, Math.max(0, stderr.lastIndexOf('Error: ')));
+      if (errors.includes('Error: ')) throw rejection(errors.trim());
     },
     async close() {
       await nft.close();
@@ -34,6 +34,6 @@ export function nftSession(commands: CommandRunner): NftSession {
   };
 }
 
-function refused(said: string): SwarmdError {
-  return new SwarmdError('RUNTIME', `nft rejected a change: ${said.slice(0, 2_000)}`);
+function rejection(errors: string): SwarmdError {
+  return new SwarmdError('RUNTIME', `nft rejected a change: ${errors.slice(0, 2_000)}`);
 }
