@@ -294,7 +294,7 @@ function engineTests(): void {
     test('images: missing, forbidden and unreachable are told apart; a digest that is there is not pulled again', async (t) => {
       const [registry, guarded] = [await Registry.start(), await Registry.start()];
       t.after(() => Promise.all([registry.stop(), guarded.stop()]));
-      const open = registry.add('open', '1');
+      const open = await registry.add('open', '1');
       const closed = guarded.add('closed', '1', 'me:secret');
       const auth = Buffer.from('{"username":"me","password":"secret"}').toString('base64url');
       const pull = (image: string, registryAuth?: string): Promise<void> =>
@@ -309,7 +309,7 @@ function engineTests(): void {
       await assert.rejects(pull('127.0.0.1:9/none:1'), { code: 'UNAVAILABLE' });
       await pull(closed.image, auth);
       await pull(open.image);
-      const pinned = registry.add('pinned', '1');
+      const pinned = await registry.add('pinned', '1');
       await pull(`${pinned.image}@${pinned.digest}`);
       const asked = registry.requests.length;
       await pull(`${registry.address}/open@${open.digest}`);
@@ -329,7 +329,7 @@ function engineTests(): void {
         await registry.stop();
         rmSync(folder, { recursive: true });
       });
-      const [kept, dropped] = [registry.add('kept', '1').image, registry.add('dropped', '1').image];
+      const [kept, dropped] = [(await registry.add('kept', '1')).image, (await registry.add('dropped', '1')).image];
       for (const image of [kept, dropped]) {
         await collecting.prepare(makeTask({ spec: { runtime: 'docker' }, container: { image } }), signal());
       }

@@ -43,9 +43,9 @@ export class Registry {
   }
 
   /** Adds an image of one file; `credentials` are `user:password`. Returns its whole reference and its digest. */
-  add(name: string, tag: string, credentials?: string): { readonly image: string; readonly digest: string } {
+  async add(name: string, tag: string, credentials?: string): Promise<{ readonly image: string; readonly digest: string }> {
     const file = { path: '/name', uid: 0, gid: 0, mode: 0o644, content: Buffer.from(`${name}:${tag}`) };
-    const layer = tarArchive([file], '/');
+    const layer = await tarArchive([file]);
     const config = {
       architecture: 'amd64',
       os: 'linux',

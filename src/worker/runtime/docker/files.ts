@@ -1,5 +1,7 @@
-/** The secrets and configs of a container, and the tar archive in which the engine takes files. Pure. */
+/** Paths of a container's secrets and configs, and the tar archive that uploads them to the engine. */
+import { constants } from 'node:fs';
 import { normalize } from 'node:path/posix';
+import { buffer } from 'node:stream/consumers';
 
 export interface ArchiveFile {
   /** Absolute path in the container. */
@@ -28,64 +30,25 @@ export function configPath(name: string): string {
 /** Followed by a task's id, the name of the volume for its files where they cannot be in memory. */
 export const FILES_VOLUME_PREFIX = 'swarmd-files-';
 
-const BLOCK = 512;
+/** Largest uid or gid that tar-stream writes into a ustar header. It clamps larger ones, so those go in a PAX record. */
+const USTAR_ID_MAX = 0o777777;
 
-function octal(value: number, length: number): string {
-  return value
-    .toString(8)
-    .padStart(length - 1, '0')
-    .slice(-(length - 1));
-}
-
-/** One header block in ustar form. */
-function header(entry: {
-  path: string;
-  uid: number;
-  gid: number;
-  mode: number;
-  size: number;
-  type: '0' | '5' | 'L';
-}): Buffer {
-  const block = Buffer.alloc(BLOCK);
-  block.write(entry.path, 0, 100, 'utf8');
-  block.write(octal(entry.mode, 8), 100);
-  block.write(octal(entry.uid, 8), 108);
-  block.write(octal(entry.gid, 8), 116);
-  block.write(octal(entry.size, 12), 124);
-  block.write(octal(0, 12), 136);
-  block.write('        ', 148);
-  block.write(entry.type, 156);
-  block.write('ustar\u000000', 257, 'latin1');
-  let sum = 0;
-  for (const byte of block) sum += byte;
-  block.write(`${octal(sum, 7)}\0 `, 148, 'latin1');
-  return block;
-}
-
-function padded(content: Uint8Array): Buffer[] {
-  const rest = (BLOCK - (content.length % BLOCK)) % BLOCK;
-  return [Buffer.from(content), Buffer.alloc(rest)];
-}
-
-/** A name over 100 bytes goes into an entry of its own before the file's (GNU). */
-function longName(path: string): Buffer[] {
-  const bytes = Buffer.from(`${path}\0`, 'utf8');
-  if (bytes.length <= 100) return [];
-  return [
-    header({ path: '././@LongLink', uid: 0, gid: 0, mode: 0, size: bytes.length, type: 'L' }),
-    ...padded(bytes),
-  ];
-}
-
-/** A tar archive of the files with paths relative to `root` ('/' or an absolute folder that holds them all). */
-export function tarArchive(files: readonly ArchiveFile[], root: string): Buffer {
-  const prefix = root === '/' ? '/' : `${root}/`;
-  const parts: Buffer[] = [];
+/** A tar archive of the files, with paths relative to the root directory. Loads tar-stream on first use. */
+export async function tarArchive(files: readonly ArchiveFile[]): Promise<Buffer> {
+  const { pack } = await import('tar-stream');
+  const archive = pack();
   for (const { path, uid, gid, mode, content } of files) {
-    const relative = path.slice(prefix.length);
-    parts.push(...longName(relative));
-    parts.push(header({ path: relative, uid, gid, mode: mode & 0o7777, size: content.length, type: '0' }));
-    parts.push(...padded(content));
+    const header = {
+      name: path.slice(1),
+      uid,
+      gid,
+      // Without the type bit, tar-stream would replace a mode of 0 by 0644.
+      mode: constants.S_IFREG | (mode & 0o7777),
+      mtime: new Date(0),
+      ...(Math.max(uid, gid) > USTAR_ID_MAX ? { pax: { uid, gid } } : {}),
+    };
+    archive.entry(header, Buffer.from(content));
   }
-  return Buffer.concat([...parts, Buffer.alloc(2 * BLOCK)]);
+  archive.finalize();
+  return buffer(archive);
 }

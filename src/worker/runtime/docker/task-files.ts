@@ -157,9 +157,8 @@ export class DockerTaskFiles {
       signal,
       request,
     );
-    const archive = tarArchive(
+    const archive = await tarArchive(
       plan.files.flatMap((file, index) => (isIncluded(file) ? { ...file, path: `/${index}` } : [])),
-      '/',
     );
     await this.#withHelper(job, { Binds: [`${Name}:${HELPER_PATH}:nocopy`] }, (helper) =>
       this.#call(`write the files of ${plan.name}`, signal, (abortSignal) =>

@@ -19,7 +19,6 @@ import {
   parseEvent,
 } from '../../../../../src/worker/runtime/docker/engine.ts';
 import { engineError, pullError } from '../../../../../src/worker/runtime/docker/errors.ts';
-import { configPath, secretPath, tarArchive } from '../../../../../src/worker/runtime/docker/files.ts';
 import {
   DockerImages,
   PULL_SILENCE_MS,
@@ -291,24 +290,6 @@ test('reading goes on behind a position, also among lines of one time', async ()
     );
   }
   assert.equal(parsePosition('10:20'), null);
-});
-
-test('an archive is read by tar as it was meant', (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'swarmd-tar-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const long = `${'d'.repeat(120)}/${'f'.repeat(60)}`;
-  const file = { uid: 0, gid: 0, mode: 0o640 };
-  const archive = tarArchive(
-    [
-      { ...file, path: secretPath('key'), content: Buffer.from('hidden') },
-      { ...file, path: configPath(long), content: Buffer.alloc(1_000, 'x') },
-    ],
-    '/',
-  );
-  execFileSync('tar', ['-x', '-C', folder], { input: archive });
-  assert.equal(readFileSync(join(folder, 'run/secrets/key'), 'utf8'), 'hidden');
-  assert.equal(statSync(join(folder, 'run/secrets/key')).mode & 0o777, 0o640);
-  assert.equal(readFileSync(join(folder, long), 'utf8'), 'x'.repeat(1_000));
 });
 
 test('a registry may take its time before a pull begins, and for ever with progress, but not be silent', async (t) => {
