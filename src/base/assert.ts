@@ -1,11 +1,10 @@
-/** Assertions for broken invariants. A failed one is a bug: it must end the process, never be handled. */
+/** Assertions for invariants. A failed assertion is a bug: it must crash the process and never be caught. */
 
-/** Thrown by a failed assertion. Drivers let it end the process. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
 
-/** Throws when `condition` is false. `message` says which invariant broke. */
+/** Throws when `condition` is false. `message` names the broken invariant. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }
@@ -16,7 +15,7 @@ export function assertDefined<T>(value: T | null | undefined, message: string): 
   return value;
 }
 
-/** Closes an exhaustive switch: compiles only when every case is handled. */
+/** Exhaustiveness check for a switch: compiles only when every case is handled. */
 export function assertNever(value: never): never {
   throw new AssertionError(`unexpected value ${JSON.stringify(value)}`);
 }

@@ -1,11 +1,5 @@
-/**
- * A first-in first-out queue with a bound, for one consumer.
- *
- * Invariants: never holds more than `capacity` items; an item refused by `push` is not in the queue;
- * after `close` the consumer drains what is there and then sees the end.
- */
 
-/** Bounded queue with an asynchronous consumer. */
+/** A FIFO queue of at most `capacity` items, with one asynchronous consumer. */
 export class BoundedQueue<T> {
   readonly #capacity: number;
   #items: T[] = [];
@@ -20,7 +14,7 @@ export class BoundedQueue<T> {
     return this.#items.length;
   }
 
-  /** Adds an item; false when the queue is full or closed (the item is not taken). */
+  /** Adds an item. Returns false, without adding it, when the queue is full or closed. */
   push(item: T): boolean {
     if (this.#closed || this.#items.length >= this.#capacity) return false;
     this.#items.push(item);
@@ -28,7 +22,7 @@ export class BoundedQueue<T> {
     return true;
   }
 
-  /** Ends the queue. What is queued is still delivered. */
+  /** Rejects further items. Those already queued are still delivered. */
   close(): void {
     this.#closed = true;
     this.#notify();

@@ -1,32 +1,30 @@
-/**
- * Two-way streams of messages with back-pressure, and how two of them are joined.
- *
- * A channel is iterated once. Iteration ends when the other side ended and throws its error; a message may be
- * changed by its writer once `write` has resolved, not before.
- */
+/** Bidirectional message streams with backpressure. */
 import { type SwarmdError, toSwarmdError } from './errors.ts';
 
-/** One end of a two-way stream. */
+/**
+ * One end of a bidirectional stream. Iterate it once: iteration finishes when the other side ends, and throws its
+ * error.
+ */
 export interface Channel<In, Out> extends AsyncIterable<In> {
-  /** Resolves once there is room for more; rejects when the channel is over. */
+  /** Resolves once there is room for more; rejects when closed. Do not mutate `message` before it resolves. */
   write(message: Out, signal?: AbortSignal): Promise<void>;
-  /** No more is written; the other side may go on. */
+  /** Half-closes the channel: the other side may continue to write. */
   end(): void;
-  /** Ends both directions at once; the other side sees `error`, or CANCELLED without one. */
+  /** Aborts both directions; the other side sees `error`, or CANCELLED without one. */
   destroy(error?: SwarmdError): void;
-  /** Resolves once it is over in both directions. Never rejects. */
+  /** Resolves once both directions are closed. Never rejects. */
   readonly closed: Promise<void>;
 }
 
 /**
- * Carries everything between a caller and who serves it, until the serving side has ended. Rejects with its error; a
- * caller that leaves takes the serving side with it.
+ * Pipes messages both ways until the server ends, and rejects with the server's error. If the caller disconnects, the
+ * server's channel is destroyed.
  */
 export async function joinChannels<Request, Answer>(
   caller: Channel<Request, Answer>,
   server: Channel<Answer, Request>,
 ): Promise<void> {
-  // What the caller still says when the serving side has ended has nobody to hear it.
+  // Not awaited: what the caller writes after the server has ended is discarded.
   forward(caller, server).catch((error: unknown) => server.destroy(toSwarmdError(error)));
   void caller.closed.then(() => server.destroy());
   try {

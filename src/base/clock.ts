@@ -1,8 +1,4 @@
-/**
- * Time as a port. Pure code never reads it: a driver reads it and passes numbers in.
- *
- * Invariant: `monotonicMs` never goes backward; `nowMs` (wall clock) may.
- */
+/** The clock interface. Pure code never reads a clock: a driver does, and passes the time in. */
 
 /** A cancellable timer. `cancel` after it fired is a no-op. */
 export interface Timer {
@@ -21,7 +17,7 @@ export interface Clock {
 
 const DELAY_MAX_MS = 2_147_483_647;
 
-/** The machine's own clock. */
+/** The system clock. */
 export function systemClock(): Clock {
   return {
     nowMs: () => Date.now(),
@@ -52,7 +48,7 @@ export function sleep(clock: Clock, delayMs: number, signal: AbortSignal): Promi
   });
 }
 
-/** A clock that moves only when told to: for tests and the simulator. */
+/** A fake clock that is advanced explicitly, for tests and the simulator. */
 export class ManualClock implements Clock {
   #now: number;
   #sequence = 0;
@@ -81,12 +77,12 @@ export class ManualClock implements Clock {
     };
   }
 
-  /** Moves time forward while nothing runs: what falls due in it is late, and fires at the next {@link advance}. */
+  /** Simulates a process stall: advances time without firing timers. They fire late, at the next {@link advance}. */
   stall(deltaMs: number): void {
     this.#now += deltaMs;
   }
 
-  /** Moves time forward by `deltaMs`, firing the timers that fall due in order. */
+  /** Advances time by `deltaMs` and fires the timers that expire, in order. */
   advance(deltaMs: number): void {
     const end = this.#now + deltaMs;
     for (;;) {

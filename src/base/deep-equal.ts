@@ -1,6 +1,5 @@
-/** PURE: deep equality of plain data. */
 
-/** Whether two values of plain data say the same. A member that is absent and one that is undefined are the same. */
+/** Deep equality of plain data. A missing property equals one that is undefined. */
 export function deepEqual(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;

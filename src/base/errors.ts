@@ -1,10 +1,9 @@
 /**
- * The one operational error of swarmd. Its message says what failed, on what, and what to do.
- *
- * Invariant: every code here has a row in docs/ERRORS.md (a test compares the two).
+ * The error type for all operational failures. A message says what failed, on what, and what to do.
+ * Every code has a row in docs/ERRORS.md; a test compares the two.
  */
 
-/** Every error code, with what it means. HTTP statuses and exit codes derive from it at the edges. */
+/** Every error code and its meaning. HTTP statuses and exit codes are derived from the code. */
 export const errorCodes = {
   INVALID_ARGUMENT: 'A value given by the caller is malformed or out of range.',
   NOT_FOUND: 'The named object does not exist.',
@@ -16,17 +15,17 @@ export const errorCodes = {
   NO_LEADER: 'No leader is known; the cluster cannot accept changes now.',
   OUTCOME_UNKNOWN: 'Leadership was lost while a change was in flight; it may or may not have been applied.',
   UNAVAILABLE: 'A peer, engine or daemon cannot be reached.',
-  TIMEOUT: 'The operation did not finish in its time.',
-  CANCELLED: 'The caller gave up.',
-  UNAUTHENTICATED: 'No valid certificate or token was shown.',
-  PERMISSION_DENIED: 'The identity shown may not do this.',
-  RESOURCE_EXHAUSTED: 'A bound was reached (queue, message size, address pool, disk).',
-  CORRUPT: 'Stored or received data fails its check.',
-  LOCKED: 'The data folder is in use by another process.',
-  PORT_IN_USE: 'An address to listen on is taken.',
-  RUNTIME: 'The container engine or the process runtime refused.',
-  COMPOSE: 'A compose file cannot be used; the message names the file, line and key.',
-  INTERNAL: 'A defect in swarmd.',
+  TIMEOUT: 'The operation did not finish in time.',
+  CANCELLED: 'The caller cancelled the operation.',
+  UNAUTHENTICATED: 'No valid certificate or token was presented.',
+  PERMISSION_DENIED: 'The caller is not allowed to do this.',
+  RESOURCE_EXHAUSTED: 'A limit was reached (queue, message size, address pool, disk).',
+  CORRUPT: 'Stored or received data failed an integrity check.',
+  LOCKED: 'The data directory is in use by another process.',
+  PORT_IN_USE: 'A listen address is already in use.',
+  RUNTIME: 'The container engine or the process runtime reported an error.',
+  COMPOSE: 'A compose file is invalid; the message names the file, line and key.',
+  INTERNAL: 'A bug in swarmd.',
 } as const;
 
 /** One of the codes of {@link errorCodes}. */
@@ -36,7 +35,7 @@ export type ErrorCode = keyof typeof errorCodes;
 export class SwarmdError extends Error {
   override readonly name = 'SwarmdError';
   readonly code: ErrorCode;
-  /** Facts for programs; never a secret. JSON-serialisable. */
+  /** Machine-readable context. Must be JSON-serializable and never contain a secret. */
   readonly details: Readonly<Record<string, unknown>>;
 
   constructor(
@@ -50,7 +49,7 @@ export class SwarmdError extends Error {
   }
 }
 
-/** That a service names an object that does not exist, in Docker's words, which scripts match. */
+/** Docker's message for a service that references a missing object. Scripts match on it. */
 export function notFound(kind: string, name: string): string {
   return kind === 'network' ? `network ${name} not found` : `${kind} not found: ${name}`;
 }
@@ -60,7 +59,7 @@ export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(errorCodes, code);
 }
 
-/** Wraps anything thrown as a SwarmdError; one that already is passes unchanged. */
+/** Wraps any thrown value in a SwarmdError, unless it is one already. */
 export function toSwarmdError(error: unknown, code: ErrorCode = 'INTERNAL'): SwarmdError {
   if (error instanceof SwarmdError) return error;
   if (error instanceof Error && error.name === 'AbortError') {
@@ -69,7 +68,7 @@ export function toSwarmdError(error: unknown, code: ErrorCode = 'INTERNAL'): Swa
   return new SwarmdError(code, errorMessage(error), { cause: error });
 }
 
-/** The message of anything thrown. */
+/** The message of any thrown value. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,22 +1,20 @@
-/**
- * Many writers hand values to one reader, and nothing is kept in between.
- *
- * Invariants: a writer waits until its value was taken, so a slow reader slows all of them and holds one value each at
- * most; values of one writer keep their order; writers take turns.
- */
+/** Fan-in: merges values from many writers into one reader. */
 
 interface Offer<T> {
   readonly value: T;
   readonly done: () => void;
 }
 
-/** A meeting point of writers with their reader. */
+/**
+ * An unbuffered channel with many writers and one reader. A writer blocks until its value is taken, so a slow reader
+ * applies backpressure to all of them. Values are delivered in FIFO order.
+ */
 export class FanIn<T> {
   readonly #offers: Offer<T>[] = [];
   #wake: () => void = () => {};
   #end: { readonly error: unknown } | null = null;
 
-  /** Offers a value; resolves once it was taken, or the handover is over. */
+  /** Resolves once the reader has taken the value or abandoned the channel, and at once if it is closed. */
   offer(value: T): Promise<void> {
     if (this.#end !== null) return Promise.resolve();
     return new Promise((done) => {
@@ -25,7 +23,7 @@ export class FanIn<T> {
     });
   }
 
-  /** The next value; undefined once it is over and everything offered before was taken. One caller at a time. */
+  /** The next value, or undefined once the channel is closed and drained. One caller at a time. */
   async take(): Promise<T | undefined> {
     while (this.#offers.length === 0) {
       if (this.#end !== null) {
@@ -41,20 +39,20 @@ export class FanIn<T> {
     return offer.value;
   }
 
-  /** No more values; `error` is thrown to the reader after those that are there. */
+  /** Accepts no more values. The reader receives the pending ones, then `error` if given. */
   close(error: unknown = null): void {
     this.#end ??= { error };
     this.#wake();
   }
 
-  /** The reader left: whoever waits goes on, and what was offered is gone. */
+  /** Called when the reader stops: unblocks all writers and discards their values. */
   abandon(): void {
     this.close();
     for (const { done } of this.#offers.splice(0)) done();
   }
 }
 
-/** Everything the sources give, as it comes. Ends with the last of them; the first failure ends it at once. */
+/** Yields the values of all sources as they arrive. Finishes with the last source, or throws the first failure. */
 export async function* merge<T>(sources: readonly AsyncIterable<T>[]): AsyncGenerator<T, undefined> {
   const handover = new FanIn<T>();
   let open = sources.length;

@@ -1,14 +1,12 @@
 /**
- * Structured logs: a constant message and fields. Pure code never logs; it returns notes.
- *
- * Invariant: no field ever carries a secret, token or key.
+ * Structured logging: a constant message plus fields. No field may contain a secret, token or key. Pure code never
+ * logs; it returns notes for its driver to log.
  */
 import { escapeText } from './control-characters.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Where drivers write what happened. */
 export interface Logger {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
@@ -24,7 +22,7 @@ function render(value: unknown): unknown {
   return value instanceof Error ? value.message : value;
 }
 
-/** A logger that gives `write` one line a record (no newline): JSON, or `time LEVEL message key=value` as text. */
+/** Calls `write` with one line per record, without a newline: JSON, or `time LEVEL message key=value`. */
 export function createLogger(
   options: { level: LogLevel; format: 'json' | 'text'; write: (line: string) => void; nowMs: () => number },
   base: LogFields = {},
@@ -53,7 +51,7 @@ export function createLogger(
   };
 }
 
-/** A logger that drops everything: for tests that do not look at logs. */
+/** A logger that discards everything. */
 export const silentLogger: Logger = {
   debug: () => {},
   info: () => {},

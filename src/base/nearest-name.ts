@@ -1,6 +1,6 @@
-/** PURE: what was probably meant by a name that does not exist. */
+/** "Did you mean" suggestions for mistyped names. */
 
-/** The entry of `known` nearest to `given` by edit distance, or null when none is near enough to be meant. */
+/** The entry of `known` with the smallest edit distance to `given`, or null when none is close enough. */
 export function nearestName(given: string, known: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = Math.max(1, Math.floor(given.length / 3)) + 1;
@@ -14,7 +14,7 @@ export function nearestName(given: string, known: Iterable<string>): string | nu
   return best;
 }
 
-/** Edits (insert, delete, replace, swap of neighbours) that turn `a` into `b`. */
+/** Edit distance that counts insertions, deletions, substitutions and adjacent transpositions. */
 function editDistance(a: string, b: string): number {
   let beforePrevious: number[] = [];
   let previous = Array.from({ length: b.length + 1 }, (_, i) => i);

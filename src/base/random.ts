@@ -1,6 +1,4 @@
-/**
- * Randomness as a port. Pure code takes a `Random` argument; production seeds it from the kernel.
- */
+/** The random number interface. Pure code takes a `Random` argument; production uses the kernel's generator. */
 import { randomFillSync } from 'node:crypto';
 
 /** A source of uniformly distributed 32-bit unsigned integers. */
@@ -28,7 +26,7 @@ export function seededRandom(seed: number): Random {
   return { uint32: next };
 }
 
-/** The kernel's generator, for ids, secrets and jitter in production. */
+/** A cryptographically secure generator, for ids, secrets and jitter in production. */
 export function systemRandom(): Random {
   const buffer = new Uint32Array(4_096);
   let used = buffer.length;
@@ -56,7 +54,7 @@ const BASE36 = '0123456789abcdefghijklmnopqrstuvwxyz';
 
 /** `length` characters of 0-9a-z, uniform. */
 export function randomBase36(random: Random, length: number): string {
-  // Made at once: a text that grows by characters is a chain of pieces, which every table lookup has to follow.
+  // Build the string in one call: concatenation produces a V8 rope, which slows every map lookup.
   const codes: number[] = [];
   for (let i = 0; i < length; i++) codes.push(BASE36.charCodeAt(randomBelow(random, 36)));
   return String.fromCharCode(...codes);

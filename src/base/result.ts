@@ -1,6 +1,6 @@
-/** A refusal in the domain is a value, not an exception. */
+/** Expected failures, such as rejected input, are returned as values instead of thrown. */
 
-/** Success with a value, or a refusal with its reason. */
+/** A value, or the reason why there is none. */
 export type Result<T, R = string> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly reason: R };

@@ -1,8 +1,8 @@
 /**
- * Items under small numbers that are used again: for what comes and goes thousands of times a second.
+ * A slab allocator: stores items under small, reused integer keys, for thousands of insertions and removals a second.
  *
- * A Map or Set does as well with less, but is made anew every few dozen changes, and each old table keeps the next one
- * and what was in it from being collected for a long time.
+ * Under such churn V8 rebuilds the table of a Map or Set every few dozen changes, and each old table keeps its
+ * successor and its entries from being garbage-collected for a long time.
  */
 export class Slab<T> {
   readonly #items: (T | undefined)[] = [];
@@ -12,7 +12,7 @@ export class Slab<T> {
     return this.#items.length - this.#free.length;
   }
 
-  /** Gives the number under which `item` is until it is removed. */
+  /** Stores `item` and returns its key, which is valid until it is removed. */
   add(item: T): number {
     const slot = this.#free.pop() ?? this.#items.length;
     this.#items[slot] = item;
@@ -23,13 +23,13 @@ export class Slab<T> {
     return this.#items[slot];
   }
 
-  /** Frees `slot`, which must be taken. */
+  /** Frees `slot`, which must be occupied. */
   remove(slot: number): void {
     this.#items[slot] = undefined;
     this.#free.push(slot);
   }
 
-  /** What is there now; may be changed meanwhile. */
+  /** A snapshot of the items; the slab may be modified while it is iterated. */
   all(): T[] {
     return this.#items.filter((item) => item !== undefined);
   }

@@ -1,13 +1,13 @@
-/** PURE: counts by key, of which none is zero. */
+/** Reference counts in maps. An entry is deleted when it reaches zero. */
 
-/** Counts `key` up or down. */
+/** Increments or decrements the count of `key`. */
 export function tally<K>(counts: Map<K, number>, key: K, by: 1 | -1): void {
   const next = (counts.get(key) ?? 0) + by;
   if (next === 0) counts.delete(key);
   else counts.set(key, next);
 }
 
-/** Counts `key` up or down within its group; no group is empty. */
+/** Increments or decrements the count of `key` in `group`, and deletes the group once it is empty. */
 export function tallyIn<G, K>(groups: Map<G, Map<K, number>>, group: G, key: K, by: 1 | -1): void {
   const counts = groups.get(group) ?? new Map<K, number>();
   tally(counts, key, by);

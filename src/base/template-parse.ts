@@ -25,7 +25,7 @@ export type TemplateNode =
     }
   | {
       readonly kind: 'range';
-      /** `$value`, or `$key` and `$value`; empty where there are none. */
+      /** `[$value]`, `[$key, $value]`, or empty if the range declares no variables. */
       readonly variables: readonly string[];
       readonly value: Expression;
       readonly body: readonly TemplateNode[];
@@ -39,7 +39,7 @@ export function templateTokens(template: string): string[] {
 
 type Piece = { readonly kind: 'text' | 'action'; readonly text: string };
 
-/** Parses a template; a refusal says what is malformed. */
+/** Parses a template, or returns its syntax error. */
 export function parseTemplate(template: string): Result<readonly TemplateNode[]> {
   const pieces = splitPieces(template);
   if (!pieces.ok) return pieces;
@@ -88,7 +88,7 @@ class TemplateParser {
     this.#pieces = pieces;
   }
 
-  /** Nodes up to one of the actions `ends` (which is left to read); at the top level up to the end. */
+  /** Parses up to one of the actions `ends`, without consuming it; at the top level, to the end of the input. */
   nodes(ends: readonly string[]): TemplateNode[] {
     const result: TemplateNode[] = [];
     for (;;) {

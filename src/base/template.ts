@@ -1,25 +1,24 @@
 /**
- * Runs a subset of Go's templates. What a field name means and which functions there are besides the built-in ones is
- * up to the caller.
+ * Executes a subset of Go's text/template. The caller resolves field names and may add functions.
  *
  * Built in: `json`, `upper`, `lower`, `title`, `join .List "sep"`, `split`, `len`, `index .Map "key"`, `truncate`,
  * `print`, `println`, `printf` with %s %d %v %q, `eq`, `ne`, `not`, `and`, `or`.
  */
 import type { Expression, TemplateNode } from './template-parse.ts';
 
-/** A function of templates; `fail` ends the run with the reason. */
+/** A function that templates can call; `fail` aborts execution with a reason. */
 export type TemplateFunction = (values: readonly unknown[], fail: (why: string) => never) => unknown;
 
 export interface TemplateOptions {
   readonly data: unknown;
-  /** Replace built-in ones of the same name. */
+  /** Extra functions. They override built-in ones of the same name. */
   readonly functions?: Readonly<Record<string, TemplateFunction>>;
   /** The member `name` of an object; undefined prints as `<no value>`. */
   member(value: object, name: string): unknown;
   fail(why: string): never;
 }
 
-/** Fills parsed templates in with data. */
+/** Renders a parsed template. */
 export function runTemplate(nodes: readonly TemplateNode[], options: TemplateOptions): string {
   return renderNodes(nodes, { dot: options.data, variables: new Map([['$', options.data]]), options });
 }
@@ -115,13 +114,13 @@ function evaluateCall(call: Expression, piped: readonly unknown[], scope: Scope)
   const own = scope.options.functions ?? {};
   const table = Object.hasOwn(own, call.name) ? own : functions;
   const apply = Object.hasOwn(table, call.name) ? table[call.name] : undefined;
-  if (apply === undefined) return scope.options.fail(`it has no function "${call.name}"`);
+  if (apply === undefined) return scope.options.fail(`function "${call.name}" not defined`);
   return apply(values, scope.options.fail);
 }
 
 function startOf(from: string, scope: Scope): unknown {
   if (from === '') return scope.dot;
-  if (!scope.variables.has(from)) return scope.options.fail(`there is no variable ${from}`);
+  if (!scope.variables.has(from)) return scope.options.fail(`undefined variable ${from}`);
   return scope.variables.get(from);
 }
 
@@ -129,7 +128,7 @@ function fieldOf(start: unknown, path: readonly string[], { options }: Scope): u
   let value = start;
   for (const name of path) {
     if (value === null || value === undefined) return undefined;
-    if (typeof value !== 'object') return options.fail(`"${name}" is asked of a plain value`);
+    if (typeof value !== 'object') return options.fail(`cannot read field "${name}" of a scalar value`);
     value = options.member(value, name);
   }
   return value;

@@ -1,8 +1,8 @@
 /**
- * Certificates for the API over TCP: of the daemon that serves it, and of the programs that call it.
+ * Server and client certificates for the HTTP API over TCP.
  *
- * Invariant: such a certificate names no node. Other nodes refuse it, and the API refuses those of nodes: a worker's
- * certificate must not command the cluster.
+ * They carry no node identity. The RPC port rejects them, and the API rejects node certificates, so that a worker's
+ * certificate cannot control the cluster.
  */
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -11,15 +11,14 @@ import { backdateMs, nodeCertificateLifetimeMs } from './certificate-authority.t
 import { generatePrivateKey, importKeyPair, signatureAlgorithm } from './key-pair.ts';
 import { loadX509 } from './x509-library.ts';
 
-/** The OU of clients of the API. */
+/** The OU of API client certificates. */
 export const API_CLIENT_UNIT = 'swarmd-client';
 const API_SERVER_UNIT = 'swarmd-api';
 
-/** What to issue a certificate for. */
 export interface ApiCertificateRequest {
-  /** Whom it is for, as people read it. */
+  /** The subject's common name. */
   readonly name: string;
-  /** Host names and addresses the API is reached at; null: for a client. */
+  /** Host names and addresses of the server (its SANs); null for a client certificate. */
   readonly hosts: readonly string[] | null;
   readonly nowMs: number;
 }
@@ -30,7 +29,7 @@ export interface IssuedCertificate {
   readonly privateKeyPem: string;
 }
 
-/** Makes a key and signs a certificate for it: 90 days, at most until the root ends. */
+/** Generates a key and issues a certificate for it, valid for 90 days or until the root expires. */
 export async function issueApiCertificate(
   authority: CertificateAuthority,
   { name, hosts, nowMs }: ApiCertificateRequest,

@@ -1,8 +1,8 @@
 /**
- * The cluster's certificate authority: its root, and the node certificates the root signs.
+ * The cluster's certificate authority: creates the root and signs node certificates.
  *
- * Everything is PEM text, so that it fits the replicated state. Time is an argument. Certificates start an
- * hour in the past, so that a node whose clock is a little behind can use them at once.
+ * Everything is PEM text, so that it fits in the replicated state. Certificates are backdated by an hour to tolerate
+ * clock skew.
  */
 import { createPublicKey, randomBytes, X509Certificate } from 'node:crypto';
 import { assert } from '../base/assert.ts';
@@ -16,33 +16,32 @@ import { loadX509, type X509 } from './x509-library.ts';
 type Certificate = InstanceType<X509['X509Certificate']>;
 
 const dayMs = 86_400_000;
-/** Life of a root certificate, milliseconds: 20 years. */
+/** Lifetime of a root certificate: 20 years. */
 export const rootLifetimeMs = 20 * 365 * dayMs;
-/** Life of a node certificate, milliseconds: 90 days. */
+/** Lifetime of a node certificate: 90 days. */
 export const nodeCertificateLifetimeMs = 90 * dayMs;
-/** How far in the past a certificate begins, milliseconds: 1 hour. */
+/** How far `notBefore` is backdated: 1 hour. */
 export const backdateMs = 3_600_000;
 
-/** A root and the key that signs with it. `privateKeyPem` is a secret. */
+/** A root certificate and its signing key. `privateKeyPem` is a secret. */
 export interface CertificateAuthority {
   readonly certificatePem: string;
   readonly privateKeyPem: string;
-  /** While a root takes over: its key, vouched for by the root before it. Goes with every certificate it signs. */
+  /** During a rotation: this root, cross-signed by the previous one. Appended to every certificate it issues. */
   readonly crossSignedPem?: string;
 }
 
-/** What to issue a node certificate for. */
 export interface NodeCertificateRequest {
   readonly csrPem: string;
   readonly nodeId: string;
   readonly role: NodeRole;
   readonly clusterId: string;
   readonly nowMs: number;
-  /** Default and longest: `nodeCertificateLifetimeMs`. */
+  /** Defaults to, and is capped at, `nodeCertificateLifetimeMs`. */
   readonly lifeMs?: number | undefined;
 }
 
-/** Makes the root of a new cluster: a self-signed ECDSA P-256 certificate for 20 years. */
+/** Creates the root of a new cluster: a self-signed ECDSA P-256 certificate, valid for 20 years. */
 export async function createCertificateAuthority(options: {
   readonly clusterId: string;
   readonly nowMs: number;
@@ -68,8 +67,8 @@ export async function createCertificateAuthority(options: {
 }
 
 /**
- * Issues a certificate (PEM) for the key of a request, at most until the root ends. Refuses a bad
- * request with a sentence; throws INTERNAL when the authority itself cannot be used.
+ * Issues a certificate (PEM) for the key in a CSR; it never outlives the root. Returns the reason if the CSR is
+ * invalid, and throws INTERNAL if the root cannot be read.
  */
 export async function issueNodeCertificate(
   authority: CertificateAuthority,
@@ -113,8 +112,8 @@ export async function issueNodeCertificate(
 }
 
 /**
- * The certificate (PEM) by which `authority` vouches for the key of the root that is to follow it, so that nodes which
- * know only `authority` believe what the next root signs. Throws INVALID_ARGUMENT when `next` is no root with its key.
+ * Cross-signs the `next` root with `authority`, so that nodes which trust only `authority` accept certificates that
+ * `next` issues. Returns PEM. Throws INVALID_ARGUMENT unless `next` is a valid CA certificate with its key.
  */
 export async function crossSign(
   authority: CertificateAuthority,
@@ -145,7 +144,7 @@ export async function crossSign(
   return pemOf(certificate);
 }
 
-/** A root that somebody gave: it must be one, be valid, and belong to the key. */
+/** Parses a user-supplied root, and checks that it is a CA, matches its key, names the cluster and is valid. */
 async function readNextRoot(
   x509: X509,
   next: CertificateAuthority,
@@ -162,15 +161,15 @@ async function readNextRoot(
     isAuthority = ca;
     const own = createPublicKey(next.privateKeyPem).export({ type: 'spki', format: 'der' });
     if (!own.equals(publicKey.export({ type: 'spki', format: 'der' })))
-      throw refuseRoot('the private key is not the one it was made with');
+      throw refuseRoot('the private key does not match it');
   } catch (error) {
     if (error instanceof SwarmdError) throw error;
     throw refuseRoot(`it or its key cannot be read (${errorMessage(error)}); give both as PEM`);
   }
   if (!isAuthority) throw refuseRoot('it is not a certificate authority (CA:TRUE is missing)');
-  // Certificates of one authority that serves several clusters must not open them all.
+  // A CA shared by several clusters must not let a certificate of one into the others.
   if (!root.subjectName.getField('O').includes(clusterId)) {
-    throw refuseRoot(`its subject must name this cluster alone: make it with O=${clusterId}`);
+    throw refuseRoot(`its subject must name this cluster alone: create it with O=${clusterId}`);
   }
   if (root.notBefore.getTime() > nowMs || root.notAfter.getTime() < nowMs + nodeCertificateLifetimeMs) {
     throw refuseRoot('it must be valid now and for as long as a node certificate');

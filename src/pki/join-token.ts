@@ -1,11 +1,9 @@
 /**
  * Join tokens: `SWMTKN-1-<digest>-<secret>`.
  *
- * The digest (50 base36 digits of the SHA-256 of the root certificate's DER) lets a joiner recognise the
- * cluster before it sends anything; the secret (25 base36 digits) lets the cluster recognise the joiner and
- * says, by which of the two secrets it is, whether it joins as worker or manager.
- *
- * Invariant: no message here ever contains a token or a secret.
+ * The digest (50 base36 digits of the SHA-256 of the root certificate's DER) lets a joining node authenticate the
+ * cluster before it sends anything. The secret (25 base36 digits) authenticates the node and selects its role: the
+ * cluster has one secret for workers and one for managers. No error message may contain a token or a secret.
  */
 import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto';
 import { assert, assertNever } from '../base/assert.ts';
@@ -27,7 +25,7 @@ export interface JoinToken {
   readonly secret: string;
 }
 
-/** Why a text is not a join token. */
+/** Why a join token is invalid. */
 export type JoinTokenRefusal =
   | { readonly kind: 'empty' }
   | { readonly kind: 'not-a-token' }
@@ -49,12 +47,12 @@ export function rootDigest(root: string | Uint8Array): string {
   return value.toString(36).padStart(digestDigits, '0');
 }
 
-/** A fresh secret for a join token: 25 base36 digits from `random`, which must be the kernel's. */
+/** Generates a join secret of 25 base36 digits. `random` must be cryptographically secure. */
 export function createJoinSecret(random: Random): string {
   return randomBase36(random, secretDigits);
 }
 
-/** The token text of its parts, as {@link parseJoinToken} reads it. */
+/** The inverse of {@link parseJoinToken}. */
 export function formatJoinToken(token: JoinToken): string {
   assert(
     token.digest.length === digestDigits && base36.test(token.digest),
@@ -67,7 +65,7 @@ export function formatJoinToken(token: JoinToken): string {
   return `${prefix}-${version}-${token.digest}-${token.secret}`;
 }
 
-/** Reads a token (surrounding white space is ignored), or says what is wrong with it. */
+/** Parses a token, ignoring surrounding whitespace. */
 export function parseJoinToken(text: string): Result<JoinToken, JoinTokenRefusal> {
   const trimmed = text.trim();
   if (trimmed === '') return refuse({ kind: 'empty' });
@@ -91,7 +89,7 @@ function checkPart(part: 'digest' | 'secret', text: string, expected: number): J
   return position === -1 ? null : { kind: 'bad-character', part, position: position + 1 };
 }
 
-/** A sentence that says what is wrong with the token and where to get a right one. */
+/** The error message for an invalid token, with advice on how to get a valid one. */
 export function describeJoinTokenRefusal(refusal: JoinTokenRefusal): string {
   return `${whatIsWrong(refusal)}; print the right one with "swarmd join-token worker" (or manager) on a manager`;
 }
@@ -107,9 +105,9 @@ function whatIsWrong(refusal: JoinTokenRefusal): string {
     case 'unknown-version':
       return `the join token has version "${refusal.version}", this swarmd knows version ${version}`;
     case 'wrong-parts':
-      return `the join token has ${refusal.parts} parts between dashes instead of 4 (was it cut when copied?)`;
+      return `the join token has ${refusal.parts} parts between dashes instead of 4 (was it truncated when copied?)`;
     case 'wrong-length':
-      return `the ${refusal.part} in the join token has ${refusal.length} digits instead of ${refusal.expected} (was it cut when copied?)`;
+      return `the ${refusal.part} in the join token has ${refusal.length} digits instead of ${refusal.expected} (was it truncated when copied?)`;
     case 'bad-character':
       return `the ${refusal.part} in the join token has a character that is not 0-9 or a-z at position ${refusal.position}`;
     default:
@@ -117,13 +115,13 @@ function whatIsWrong(refusal: JoinTokenRefusal): string {
   }
 }
 
-/** Whether two secrets are equal, in a time that does not depend on where they differ. */
+/** Compares two secrets in constant time. */
 export function secretsEqual(a: string, b: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text, 'utf8').digest();
   return timingSafeEqual(digest(a), digest(b));
 }
 
-/** The role that `secret` admits to, or null when it is neither of the cluster's two secrets. */
+/** The role that `secret` grants, or null if it matches neither of the cluster's secrets. */
 export function roleOfSecret(
   secret: string,
   secrets: { readonly manager: string; readonly worker: string },

@@ -1,25 +1,24 @@
 /**
- * What a node certificate says, and whether to believe it.
+ * Parses and verifies node certificates.
  *
- * Subject: CN = node id, OU = role (`swarm-manager`, `swarm-worker`), O = cluster id.
- * Invariant: an identity is returned only for a certificate signed by the given root, in its validity, for
- * a node of the root's own cluster. Time is an argument.
+ * Subject: CN = node id, OU = role (`swarm-manager`, `swarm-worker`), O = cluster id. Verification succeeds only if the
+ * certificate chains to a trusted root, is within its validity period and names the same cluster as that root.
  */
 import { X509Certificate } from 'node:crypto';
 import { assertNever } from '../base/assert.ts';
 import { type Random, randomBelow } from '../base/random.ts';
 import { ok, type Result, refuse } from '../base/result.ts';
 
-/** Who a verified node certificate says its holder is. */
+/** The identity in a verified node certificate. */
 export interface PeerIdentity {
   readonly nodeId: string;
   readonly role: NodeRole;
   readonly clusterId: string;
-  /** Wall-clock end of the certificate, milliseconds since the epoch, where known. */
+  /** The certificate's `notAfter` in milliseconds since the epoch, if known. */
   readonly certificateExpiresAtMs?: number;
 }
 
-/** What a node may do in the cluster, as its certificate says. */
+/** A node's role, as stated in its certificate. */
 export type NodeRole = 'manager' | 'worker';
 
 /** The content of a node certificate, not yet verified. */
@@ -29,7 +28,7 @@ export interface NodeCertificate {
   readonly notAfterMs: number;
 }
 
-/** Why a certificate is not believed. */
+/** Why a certificate was rejected. */
 export type CertificateRefusal =
   | { readonly kind: 'unreadable'; readonly detail: string }
   | { readonly kind: 'not-a-node-certificate'; readonly detail: string }
@@ -53,7 +52,7 @@ export function organizationalUnitOf(role: NodeRole): string {
   return organizationalUnits[role];
 }
 
-/** Reads what a certificate (PEM, of which the first counts, or DER) says, without believing it. */
+/** Parses a certificate (DER, or the first of a PEM bundle) without verifying it. */
 export function parseNodeCertificate(
   certificate: string | Uint8Array,
 ): Result<NodeCertificate, CertificateRefusal> {
@@ -62,10 +61,10 @@ export function parseNodeCertificate(
 }
 
 /**
- * The identity in a certificate signed by a root and valid at `nowMs`, or why there is none.
+ * Verifies a certificate against `roots` at `nowMs` and returns its identity.
  *
- * PEM texts may hold several certificates. Those after the first of `certificate`, and `shown`, may stand between it
- * and a root: while the root is rotated, the new one is vouched for by the old one.
+ * PEM arguments may be bundles. The certificates after the first in `certificate`, and those in `shown`, are candidate
+ * intermediates: during a rotation the new root is cross-signed by the old one.
  */
 export function verifyNodeCertificate(
   certificate: string | Uint8Array,
@@ -94,7 +93,7 @@ export function verifyNodeCertificate(
   return ok(identity);
 }
 
-/** The root of `roots` that signed the node's certificate itself; null when none did. PEM. */
+/** The root in `roots` that directly signed the certificate, as PEM; null if none did. */
 export function signingRootOf(certificatePem: string, roots: string): string | null {
   const leaf = parseCertificate(certificatePem);
   const trusted = parseCertificates(roots);
@@ -102,7 +101,7 @@ export function signingRootOf(certificatePem: string, roots: string): string | n
   return trusted.value.find((root) => isSignedBy(leaf.value, root))?.toString() ?? null;
 }
 
-/** When a certificate (PEM, of which the first counts) ends, wall-clock milliseconds; null: it cannot be read. */
+/** The `notAfter` of the first certificate in `pem`, in milliseconds since the epoch; null if it cannot be parsed. */
 export function certificateExpiryMs(pem: string): number | null {
   const parsed = parseCertificate(pem);
   return parsed.ok ? parsed.value.validToDate.getTime() : null;
@@ -117,7 +116,7 @@ function parseCertificate(certificate: string | Uint8Array): Result<X509Certific
 }
 
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-/** Certificates of one PEM text that are read; more is not a chain of ours. */
+/** Certificates read from one PEM bundle; swarmd's own chains are shorter. */
 const CERTIFICATES_MAX = 8;
 
 /** One certificate (DER) or several (PEM), at least one. */
@@ -134,7 +133,7 @@ function parseCertificates(
   return ok(certificates as [X509Certificate, ...X509Certificate[]]);
 }
 
-/** The certificates that vouch for the leaf, the trusted root first; none when no root does. */
+/** The leaf's issuer chain, trusted root first; empty if it does not chain to a trusted root. */
 function issuersOf(
   leaf: X509Certificate,
   between: readonly X509Certificate[],
@@ -172,7 +171,7 @@ function readNodeCertificate(certificate: X509Certificate): Result<NodeCertifica
   if (role === null) return wrong('no role in its OU');
   const usages = certificate.keyUsage ?? [];
   if (!usages.includes(serverAuthentication) || !usages.includes(clientAuthentication)) {
-    return wrong('it is not meant for both ends of TLS');
+    return wrong('it lacks the serverAuth or clientAuth key usage');
   }
   const notBeforeMs = certificate.validFromDate.getTime();
   const notAfterMs = certificate.validToDate.getTime();
@@ -198,28 +197,28 @@ function subjectOf(certificate: X509Certificate): { CN?: string; OU?: string; O?
   return { ...once('CN'), ...once('OU'), ...once('O') };
 }
 
-/** A sentence part that says why the certificate is not believed and what to do. */
+/** An error message fragment: why the certificate was rejected, and what to do. */
 export function describeCertificateRefusal(refusal: CertificateRefusal): string {
   const time = (ms: number): string => new Date(ms).toISOString();
   switch (refusal.kind) {
     case 'unreadable':
       return `the certificate cannot be read (${refusal.detail})`;
     case 'not-a-node-certificate':
-      return `the certificate is not one of a swarmd node: ${refusal.detail}`;
+      return `the certificate is not a swarmd node certificate: ${refusal.detail}`;
     case 'foreign-root':
       return "the certificate was not issued by this cluster's root; the node belongs to another cluster";
     case 'other-cluster':
       return `the certificate names the other cluster "${refusal.clusterId}"`;
     case 'not-yet-valid':
-      return `the certificate is valid only from ${time(refusal.notBeforeMs)}, and the clock here says ${time(refusal.nowMs)}; check both clocks`;
+      return `the certificate is valid only from ${time(refusal.notBeforeMs)}, and the local time is ${time(refusal.nowMs)}; check both clocks`;
     case 'expired':
-      return `the certificate expired at ${time(refusal.notAfterMs)}, and the clock here says ${time(refusal.nowMs)}; check both clocks, or join the node again`;
+      return `the certificate expired at ${time(refusal.notAfterMs)}, and the local time is ${time(refusal.nowMs)}; check both clocks, or join the node again`;
     default:
       return assertNever(refusal);
   }
 }
 
-/** When to renew: a uniformly random moment in 50-80 % of the certificate's life, so that nodes spread. */
+/** When to renew: uniformly random between 50 and 80 % of the lifetime, to spread renewals across nodes. */
 export function renewalTimeMs(
   life: { readonly notBeforeMs: number; readonly notAfterMs: number },
   random: Random,

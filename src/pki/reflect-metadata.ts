@@ -1,8 +1,9 @@
 /**
- * The three `Reflect` functions that the dependency container inside `@peculiar/x509` demands at import.
+ * A minimal polyfill of the three `Reflect` metadata functions that the dependency injection container of
+ * `@peculiar/x509` requires. Import it before that package.
  *
- * Import this before that package. The container asks for constructor parameters of classes that have
- * none, so a table of values per target is all it needs; a full polyfill already loaded is left alone.
+ * The container only queries constructor parameters of classes that have none, so a map per target is enough. A full
+ * polyfill that is already loaded is kept.
  */
 type Metadata = Map<unknown, unknown>;
 

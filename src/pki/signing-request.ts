@@ -1,21 +1,20 @@
 /**
- * Certificate signing requests (PKCS#10): a node proves that it holds a key, the manager names the node.
+ * Certificate signing requests (PKCS#10): the node proves possession of a key, and the manager assigns its identity.
  *
- * Invariant: the subject of a request is never believed; only its public key is used, and only after the
- * request's own signature has been checked.
+ * The subject of a CSR is never trusted. Only its public key is used, after the CSR's signature has been verified.
  */
 import { errorMessage } from '../base/errors.ts';
 import { ok, type Result, refuse } from '../base/result.ts';
 import { importKeyPair, signatureAlgorithm } from './key-pair.ts';
 import { loadX509, type X509 } from './x509-library.ts';
 
-/** The public key in a request, as the library takes it. */
+/** The public key of a CSR, in the library's type. */
 export type RequestedKey = InstanceType<X509['PublicKey']>;
 
-/** Characters of PEM text a request may have; a P-256 request has about 400. */
+/** Maximum length of a CSR in PEM; one for P-256 has about 400 characters. */
 export const signingRequestCharactersMax = 8192;
 
-/** Makes a request in PEM for the key; `privateKeyPem` is PKCS#8 and stays with the caller. */
+/** Creates a CSR (PEM) for a PKCS#8 private key. */
 export async function createSigningRequest(privateKeyPem: string): Promise<string> {
   const x509 = await loadX509();
   const keys = await importKeyPair(privateKeyPem);
@@ -27,7 +26,7 @@ export async function createSigningRequest(privateKeyPem: string): Promise<strin
   return request.toString('pem');
 }
 
-/** The P-256 public key in a request from a peer, or what is wrong with the request. */
+/** Verifies a CSR from a peer and returns its P-256 public key. */
 export async function readSigningRequest(csrPem: string): Promise<Result<RequestedKey>> {
   if (csrPem.length > signingRequestCharactersMax) {
     return refuse(`the certificate request is longer than ${signingRequestCharactersMax} characters`);

@@ -1,7 +1,8 @@
 /**
- * The key that locks managers: 32 random bytes, written `SWMKEY-1-BASE64` as Docker writes its own.
+ * The autolock key: 32 random bytes, written `SWMKEY-1-BASE64` like Docker's.
  *
- * Who has it and a manager's data folder has the cluster; without it the folder tells who is in the cluster, no more.
+ * The key plus a manager's data directory gives full access to the cluster. Without the key, the directory reveals only
+ * the cluster's membership.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import type { Random } from '../base/random.ts';
@@ -18,14 +19,14 @@ export function createUnlockKey(random: Random): string {
   return PREFIX + bytes.toString('base64').replace(/=+$/, '');
 }
 
-/** The bytes of a key; null where the text is none. */
+/** Decodes a key; null if it is malformed. */
 function bytesOf(key: string): Buffer | null {
   const text = key.trim();
   if (!text.startsWith(PREFIX) || !/^[A-Za-z0-9+/]{43}$/.test(text.slice(PREFIX.length))) return null;
   return Buffer.from(text.slice(PREFIX.length), 'base64');
 }
 
-/** Encrypts a text so that the key alone opens it. */
+/** Encrypts `text` with AES-256-GCM. Returns nonce, tag and ciphertext in base64. */
 export function lockText(text: string, key: string): string {
   const bytes = bytesOf(key);
   if (bytes === null) throw new TypeError('not an unlock key');
@@ -35,7 +36,7 @@ export function lockText(text: string, key: string): string {
   return Buffer.concat([nonce, cipher.getAuthTag(), body]).toString('base64');
 }
 
-/** The text as it was; null with another key, or where the text was changed. */
+/** Decrypts the output of {@link lockText}; null if the key is wrong or the data was modified. */
 export function unlockText(locked: string, key: string): string | null {
   const bytes = bytesOf(key);
   const sealed = Buffer.from(locked, 'base64');

@@ -1,20 +1,18 @@
 /**
- * The one door to `@peculiar/x509`, set up to use Node's WebCrypto.
+ * The adapter for `@peculiar/x509`, configured to use Node's WebCrypto.
  *
- * It is loaded when the first certificate or request is made, not at start: it takes over 100 ms to
- * evaluate, and most runs of the command and most starts of the daemon make none.
- * Invariant: the `Reflect` functions it needs exist before it is evaluated.
+ * The library is loaded lazily: it takes over 100 ms to evaluate, and most commands and daemon starts create no
+ * certificate. The `Reflect` polyfill must be loaded first.
  */
 import './reflect-metadata.ts';
 import { webcrypto } from 'node:crypto';
 import type * as x509Types from '@peculiar/x509';
 
-/** The X.509 library. */
 export type X509 = typeof x509Types;
 
 let loading: Promise<X509> | null = null;
 
-/** The X.509 library, loaded once and ready for use. */
+/** Loads the library on the first call. */
 export function loadX509(): Promise<X509> {
   loading ??= load();
   return loading;

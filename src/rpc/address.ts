@@ -1,25 +1,24 @@
-/** Addresses of nodes as people write them: `host`, `host:port`, `[ipv6]:port`. */
+/** Parses and formats node addresses: `host`, `host:port`, `[ipv6]:port`. */
 import { isIPv6 } from 'node:net';
 import { ok, type Result, refuse } from '../base/result.ts';
 
-/** The port of node-to-node RPC when an address names none. */
+/** The default port of node-to-node RPC. */
 export const defaultPort = 2377;
 
-/** Where a node listens. */
 export interface HostPort {
   readonly host: string;
   readonly port: number;
 }
 
-/** Reads `host`, `host:port`, `[ipv6]:port` or a bare IPv6 address, or says what is wrong with it. */
+/** Parses `host`, `host:port`, `[ipv6]:port` or a bare IPv6 address. */
 export function parseAddress(text: string): Result<HostPort> {
   if (isIPv6(text)) return ok({ host: text, port: defaultPort });
   const match = /^(?:\[([^\]]+)\]|([^:[\]\s/]+))(?::([0-9]{1,5}))?$/.exec(text);
-  if (match === null) return refuse(`"${text}" is not an address; write HOST:PORT or [IPV6]:PORT`);
+  if (match === null) return refuse(`invalid address "${text}": must be HOST:PORT or [IPV6]:PORT`);
   const [, bracketed, plain, portText] = match;
-  if (bracketed !== undefined && !isIPv6(bracketed)) return refuse(`"${bracketed}" is not an IPv6 address`);
+  if (bracketed !== undefined && !isIPv6(bracketed)) return refuse(`invalid IPv6 address "${bracketed}"`);
   const port = portText === undefined ? defaultPort : Number(portText);
-  if (port < 1 || port > 65_535) return refuse(`"${text}" has port ${port}; ports are 1 to 65535`);
+  if (port < 1 || port > 65_535) return refuse(`invalid address "${text}": port must be 1 to 65535`);
   return ok({ host: bracketed ?? plain ?? '', port });
 }
 
@@ -29,8 +28,8 @@ export function formatAddress(host: string, port: number): string {
 }
 
 /**
- * Reads where a node is to listen or be reached: `host`, `:port`, `host:port`, `[ipv6]:port`. The host may be empty, port 0
- * means any free one; `port` is that of an address without one.
+ * Parses a listen or advertise address: `host`, `:port`, `host:port` or `[ipv6]:port`. The host may be empty, and port
+ * 0 means any free port. `port` is the default.
  */
 export function parseEndpoint(text: string, port: number): Result<HostPort> {
   if (isIPv6(text)) return ok({ host: text, port });

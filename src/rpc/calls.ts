@@ -1,8 +1,10 @@
 /**
- * The calls of one connection: those made here that wait for an answer, and those served here.
+ * The outgoing and incoming calls of one connection.
  *
- * Invariants: every call made settles exactly once (answer, error, timeout, cancel, connection lost); at
- * most `callsInFlightMax` run each way; a call served gets exactly one reply, or none once it was cancelled.
+ * Invariants:
+ * - Every outgoing call settles exactly once: response, error, timeout, cancellation or connection loss.
+ * - Every incoming call gets exactly one response, or none if it was cancelled.
+ * - At most `callsInFlightMax` calls are in flight in each direction.
  */
 import type { Clock } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
@@ -19,11 +21,11 @@ import {
   toWireError,
 } from './wire-error.ts';
 
-/** What the call tables need of their connection. */
+/** What the call tables need from their connection. */
 export interface CallLink {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Names the peer in messages. */
+  /** Describes the peer in error messages. */
   readonly peerName: string;
   readonly callsInFlightMax: number;
   readonly sendMessageBytesMax: number;
@@ -37,7 +39,7 @@ interface PendingCall {
   settle(outcome: Result<unknown, SwarmdError>): void;
 }
 
-/** Encodes a record and holds it to the size limit; `what` names it in the refusal. */
+/** Encodes a record and enforces the size limit; `what` describes it in the error. */
 export function encodeWithin(
   record: RpcRecord,
   what: string,
@@ -54,7 +56,7 @@ export function encodeWithin(
   return ok(encoded);
 }
 
-/** Calls made here. */
+/** Calls sent to the peer that await a response. */
 export class OutgoingCalls {
   readonly #link: CallLink;
   readonly #pending = new Map<number, PendingCall>();
@@ -70,7 +72,7 @@ export class OutgoingCalls {
     const link = this.#link;
     const what = `call "${method}" to ${link.peerName}`;
     if (signal.aborted) throw cancelled(signal, what);
-    if (!isMethodName(method)) throw new SwarmdError('INVALID_ARGUMENT', `${what} has no usable method name`);
+    if (!isMethodName(method)) throw new SwarmdError('INVALID_ARGUMENT', `${what} has an invalid method name`);
     if (this.#pending.size >= link.callsInFlightMax) {
       throw limitReached(
         `${what} was not sent, too many calls are in flight`,
@@ -112,32 +114,32 @@ export class OutgoingCalls {
         timeoutMs === undefined
           ? null
           : link.clock.setTimer(timeoutMs, () => {
-              giveUp(new SwarmdError('TIMEOUT', `${what} was not answered within ${timeoutMs} ms`));
+              giveUp(new SwarmdError('TIMEOUT', `${what} timed out after ${timeoutMs} ms`));
             });
       signal.addEventListener('abort', onAbort, { once: true });
       this.#pending.set(id, { settle });
     });
   }
 
-  /** Takes the peer's answer; false when no such call was ever made. */
+  /** Handles a response; false if no call with this id was ever sent. */
   onAnswer(id: number, value: unknown): boolean {
     this.#pending.get(id)?.settle(ok(value));
     return id <= this.#lastId;
   }
 
-  /** Takes the peer's refusal; false when no such call was ever made. */
+  /** Handles an error response; false if no call with this id was ever sent. */
   onError(id: number, error: WireError): boolean {
     this.#pending.get(id)?.settle(refuse(fromWireError(error)));
     return id <= this.#lastId;
   }
 
-  /** Settles every call with `error`: the connection is gone. */
+  /** Rejects every pending call, when the connection closes. */
   failAll(error: SwarmdError): void {
     for (const call of [...this.#pending.values()]) call.settle(refuse(error));
   }
 }
 
-/** Calls served here. */
+/** Calls from the peer whose handlers are running. */
 export class IncomingCalls {
   readonly #link: CallLink;
   readonly #handlers: Readonly<Record<string, RpcCallHandler>>;
@@ -151,7 +153,7 @@ export class IncomingCalls {
     this.#connection = connection;
   }
 
-  /** Starts serving a call; false when the peer reused a number. */
+  /** Starts the handler of a call; false if the peer reused an id. */
   onCall(id: number, method: string, params: unknown): boolean {
     if (id <= this.#lastId) return false;
     this.#lastId = id;
@@ -204,7 +206,7 @@ export class IncomingCalls {
       this.#refuse(
         id,
         limitReached(
-          `the answer to "${method}" was not sent, too many bytes are unsent`,
+          `the response to "${method}" was not sent, too many bytes are unsent`,
           'sendBytesMax',
           link.sendBytesMax,
         ),
@@ -213,7 +215,7 @@ export class IncomingCalls {
     }
     const encoded = encodeWithin(
       { kind: 'answer', id, value },
-      `the answer to "${method}"`,
+      `the response to "${method}"`,
       link.sendMessageBytesMax,
     );
     if (encoded.ok) link.post(encoded.value);
@@ -224,12 +226,12 @@ export class IncomingCalls {
     this.#link.post(encodeRecord({ kind: 'call-error', id, error: toWireError(error) }));
   }
 
-  /** The caller gave up: aborts the handler's signal; the call counts until its handler settles. */
+  /** Aborts the handler's signal. The call counts as in flight until the handler settles. */
   onCancel(id: number): void {
-    this.#running.get(id)?.abort(new SwarmdError('CANCELLED', 'the caller gave up'));
+    this.#running.get(id)?.abort(new SwarmdError('CANCELLED', 'the caller cancelled the call'));
   }
 
-  /** Aborts every handler's signal with `error`: the connection is gone. */
+  /** Aborts every handler's signal, when the connection closes. */
   abortAll(error: SwarmdError): void {
     for (const controller of this.#running.values()) controller.abort(error);
   }

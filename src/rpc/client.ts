@@ -1,7 +1,6 @@
 /**
- * Opening a connection: TCP, TLS, who is there, then the upgrade to the message protocol.
- *
- * Invariant: nothing but the TLS handshake is sent before the server's identity is verified.
+ * Opens an RPC connection: TCP, TLS, verification of the server, then the WebSocket upgrade. Nothing but the TLS
+ * handshake is sent before the server's identity is verified.
  */
 import type { IncomingMessage } from 'node:http';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -22,7 +21,6 @@ import { cancelled } from './wire-error.ts';
 /** The path of the upgrade request; a new protocol version gets a new one. */
 export const rpcPath = '/swarmd/rpc/1';
 
-/** Where to connect and as whom. */
 export interface ConnectOptions {
   readonly host: string;
   readonly port: number;
@@ -31,7 +29,7 @@ export interface ConnectOptions {
   readonly handlers: RpcHandlers;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Aborting it ends the attempt, not a connection already open. */
+  /** Cancels the connection attempt; has no effect once the connection is open. */
   readonly signal: AbortSignal;
   /** Milliseconds for the whole attempt; default {@link connectTimeoutMs}. */
   readonly connectTimeoutMs?: number;
@@ -40,9 +38,9 @@ export interface ConnectOptions {
 }
 
 /**
- * Connects to a node. Rejects with UNAVAILABLE (cannot be reached), UNAUTHENTICATED (one side does not
- * believe the other), PERMISSION_DENIED (believed, but not let in), INVALID_ARGUMENT (own credentials
- * unusable) or CANCELLED.
+ * Connects to a node. Rejects with UNAVAILABLE (unreachable), UNAUTHENTICATED (either side rejected the other's
+ * certificate), PERMISSION_DENIED (authenticated but not admitted), INVALID_ARGUMENT (unusable local credentials) or
+ * CANCELLED.
  */
 export async function connect(options: ConnectOptions): Promise<RpcConnection> {
   const { host, port, clock, signal } = options;
@@ -82,7 +80,7 @@ function openTls(options: ConnectOptions, address: string): TLSSocket {
       host,
       port,
       minVersion: 'TLSv1.3',
-      // The chain is judged by verifyServer, which checks identity instead of host name.
+      // verifyServer checks the chain, by node identity instead of host name.
       rejectUnauthorized: false,
       ...(credentials.kind === 'node'
         ? { ca: credentials.rootPem, cert: credentials.certificatePem, key: credentials.keyPem }
@@ -103,7 +101,8 @@ function secured(socket: TLSSocket): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once('secureConnect', () => {
       socket.off('error', reject);
-      // Errors from here on reach the upgrade request; without a listener one in between would be fatal.
+      // Later errors surface in the upgrade request. One emitted before that, with no listener, would crash the
+      // process.
       socket.on('error', () => {});
       resolve();
     });
@@ -160,7 +159,7 @@ function upgrade(
   });
 }
 
-/** The text of a refusal, as far as the bound goes. */
+/** Reads the body of a rejected upgrade, truncated to `refusalBytesMax`. */
 function readRefusal(response: IncomingMessage): Promise<string> {
   return new Promise((resolve) => {
     let text = '';
@@ -206,7 +205,7 @@ function describeFailure(error: unknown, address: string): SwarmdError {
   if (error instanceof SwarmdError) return error;
   const code = systemErrorCode(error);
   if (code?.startsWith('ERR_SSL') === true || code === 'EPROTO') {
-    return unreachable(address, `what answers there does not speak swarmd's TLS (${code})`, error);
+    return unreachable(address, `the server there does not speak swarmd's TLS (${code})`, error);
   }
   return unreachable(address, (code === undefined ? undefined : reasons[code]) ?? errorMessage(error), error);
 }

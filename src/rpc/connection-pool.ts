@@ -1,9 +1,10 @@
 /**
- * One outgoing connection per peer address, kept open and opened again when it is lost.
+ * Keeps one outgoing connection per peer address, and reconnects when it is lost.
  *
- * Owns those connections. Invariants: at most one attempt or connection per address; attempts are spaced by
- * capped exponential back-off with jitter, so that peers that come back are not stormed; a connection to
- * another node than the one expected is never handed out.
+ * Invariants:
+ * - An address has at most one connection or attempt.
+ * - Attempts use exponential backoff with jitter, to avoid a reconnect storm when a peer returns.
+ * - A connection to a node other than the expected one is never returned.
  */
 import { Backoff, CONNECT_BACKOFF_MAX_MS } from '../base/backoff.ts';
 import type { Clock } from '../base/clock.ts';
@@ -17,10 +18,9 @@ import type { RpcLimits } from './limits.ts';
 import type { ClientCredentials, RpcConnection, RpcHandlers } from './types.ts';
 import { limitReached, cancelled } from './wire-error.ts';
 
-/** Addresses a pool connects to. The next one is refused with RESOURCE_EXHAUSTED. */
+/** Maximum number of addresses in a pool. Further ones fail with RESOURCE_EXHAUSTED. */
 export const pooledPeersMax = 256;
 
-/** What a pool connects with. */
 export interface ConnectionPoolOptions {
   /** Read at each attempt, so that renewed certificates are used. */
   readonly credentials: () => Extract<ClientCredentials, { kind: 'node' }>;
@@ -43,7 +43,7 @@ interface PooledPeer {
   readonly address: string;
   readonly host: string;
   readonly port: number;
-  /** The node that must answer there; null as long as no caller said. */
+  /** The node id expected at this address; null until a caller specifies one. */
   expectNodeId: string | null;
   readonly stop: AbortController;
   readonly waiters: Set<Waiter>;
@@ -52,7 +52,6 @@ interface PooledPeer {
   done: Promise<void>;
 }
 
-/** Keeps one reconnecting outgoing connection per address. */
 export class ConnectionPool {
   readonly #options: ConnectionPoolOptions;
   readonly #counters: RpcCounters;
@@ -65,9 +64,9 @@ export class ConnectionPool {
   }
 
   /**
-   * The open connection to `address` (`host:port`), or the next one: waits for the attempt under way or the
-   * one after the current back-off and rejects with its error. Keeps the connection open from then on. With
-   * `expectNodeId` any other node is refused there, for later callers too.
+   * Returns the open connection to `address` (`host:port`), or waits for the current or next attempt and rejects if
+   * that fails. The pool keeps the connection open from then on. `expectNodeId` pins the address to that node, for
+   * later callers too.
    */
   async get(address: string, expectNodeId?: string, signal?: AbortSignal): Promise<RpcConnection> {
     if (signal?.aborted === true) throw cancelled(signal, `waiting for a connection to ${address}`);
@@ -103,7 +102,7 @@ export class ConnectionPool {
   }
 
   /**
-   * Sends a notification if the connection is open; otherwise starts connecting, drops it, counts it and
+   * Sends a notification if the connection is open. Otherwise starts connecting, counts the notification as dropped and
    * returns false.
    */
   notify(address: string, method: string, data: Uint8Array, expectNodeId?: string): boolean {
@@ -114,7 +113,7 @@ export class ConnectionPool {
     return false;
   }
 
-  /** The node at `address` was heard of: if it is to be connected to, that is tried at once. */
+  /** Skips the reconnect backoff for `address`. Call it when the node is known to be up. */
   hurry(address: string): void {
     this.#peers.get(address)?.backoff.hurry();
   }
@@ -125,12 +124,12 @@ export class ConnectionPool {
     if (peer !== undefined) this.#drop(peer, 'the peer is no longer needed');
   }
 
-  /** Closes every connection; each is opened again, with the credentials of then, when it is next used. */
+  /** Closes every connection. Each is reopened on its next use, with the credentials current then. */
   releaseAll(): void {
     for (const peer of [...this.#peers.values()]) this.#drop(peer, 'the credentials of this node changed');
   }
 
-  /** Closes every connection and waits until they are gone; the pool refuses from then on. */
+  /** Closes every connection and waits for them. The pool cannot be used afterwards. */
   async closeAll(): Promise<void> {
     this.#closed = true;
     const peers = [...this.#peers.values()];
@@ -140,7 +139,7 @@ export class ConnectionPool {
 
   #drop(peer: PooledPeer, reason: string): void {
     if (this.#peers.get(peer.address) === peer) this.#peers.delete(peer.address);
-    const error = new SwarmdError('UNAVAILABLE', `the connection to ${peer.address} was given up: ${reason}`);
+    const error = new SwarmdError('UNAVAILABLE', `the connection to ${peer.address} was closed: ${reason}`);
     peer.stop.abort(error);
     peer.connection?.close(reason);
     peer.connection = null;
@@ -149,7 +148,7 @@ export class ConnectionPool {
 
   #peer(address: string, expectNodeId: string | undefined): PooledPeer | SwarmdError {
     if (this.#closed)
-      return new SwarmdError('UNAVAILABLE', 'the node is stopping; no connection is made any more');
+      return new SwarmdError('UNAVAILABLE', 'the node is stopping; it opens no new connections');
     const known = this.#peers.get(address);
     if (known !== undefined) {
       const nodeId = known.connection?.peer?.nodeId ?? known.expectNodeId ?? expectNodeId;
@@ -181,7 +180,7 @@ export class ConnectionPool {
     return peer;
   }
 
-  /** Connects, waits for the loss, backs off, again, until the peer is dropped. */
+  /** The reconnect loop of one peer. Runs until the peer is dropped. */
   async #keep(peer: PooledPeer): Promise<void> {
     const { clock, log } = this.#options;
     const { backoff } = peer;
@@ -195,7 +194,7 @@ export class ConnectionPool {
         const reason = await connection.closed;
         peer.connection = null;
         if (!signal.aborted) log.info('a connection to a peer was lost', { address: peer.address, reason });
-        // A connection that lasts is a success; one that is cut at once must not make a busy loop.
+        // Only a connection that lasted resets the backoff; one that closes at once must not cause a busy loop.
         if (clock.monotonicMs() - startedMs >= CONNECT_BACKOFF_MAX_MS) backoff.succeeded();
       } catch (error) {
         if (!signal.aborted && backoff.failures === 0)
@@ -228,7 +227,7 @@ export class ConnectionPool {
   #onOpen(peer: PooledPeer, connection: RpcConnection): void {
     const nodeId = connection.peer?.nodeId;
     if (peer.expectNodeId !== null && nodeId !== peer.expectNodeId) {
-      // A caller named the node while this attempt was already under way.
+      // A caller set the expected node id while this attempt was in flight.
       connection.close('another node is expected here');
       const message = `the node at ${peer.address} was refused: it is node ${nodeId}, not ${peer.expectNodeId}`;
       throw new SwarmdError('UNAUTHENTICATED', message, { details: { address: peer.address } });

@@ -1,9 +1,10 @@
 /**
- * One open connection: a WebSocket over mutual TLS, shared by calls, streams and notifications both ways.
+ * One open connection: a WebSocket over mutual TLS that multiplexes calls, streams and notifications in both
+ * directions. It owns the socket, the pings and the call and stream tables.
  *
- * Owns the socket, its keepalive and its tables of calls and streams. Invariants: nothing the peer sends
- * can throw out of here; what breaks the protocol closes this connection and no other; once it is closed
- * every call and stream has ended with UNAVAILABLE, and `closed` resolves after the socket is gone.
+ * Invariants:
+ * - No input from the peer can throw out of this class. A protocol violation closes only this connection.
+ * - On close, every call and stream fails with UNAVAILABLE; `closed` resolves after the socket has closed.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -35,20 +36,19 @@ import type {
 import { enableTcpKeepalive } from './tcp-keepalive.ts';
 import { escalateAssertion } from './wire-error.ts';
 
-/** What a connection is made of. */
 export interface PeerConnectionOptions {
   readonly socket: WebSocket;
-  /** The socket under it. */
+  /** The socket underneath the WebSocket. */
   readonly transport: Socket;
   /** Which end of the TLS connection this is. */
   readonly side: 'client' | 'server';
   readonly peer: PeerIdentity | null;
-  /** Whether a client certificate was shown; without one the server's side takes little. */
+  /** Whether the client presented no certificate. The server then applies `anonymousLimits`. */
   readonly anonymousClient: boolean;
   readonly remoteAddress: string;
   readonly handlers: RpcHandlers;
   readonly clock: Clock;
-  /** Every `pingIntervalMs`. */
+  /** Fires every `pingIntervalMs`. */
   readonly ticks: SharedTimer;
   readonly log: Logger;
   readonly limits: RpcLimits;
@@ -57,12 +57,12 @@ export interface PeerConnectionOptions {
 
 const closeNormal = 1000;
 const closeProtocol = 1002;
-/** Bytes of the reason in a WebSocket close frame. */
+/** Maximum length of the reason in a WebSocket close frame. */
 const closeReasonBytesMax = 123;
 
 let lastConnectionId = 0;
 
-/** The largest frame a peer of this side may send. */
+/** The largest WebSocket frame to accept for a given message size limit. */
 export function frameBytesMax(messageBytesMax: number): number {
   return Math.max(messageBytesMax + 16, batchBytes);
 }
@@ -183,10 +183,10 @@ export class PeerConnection implements RpcConnection {
     if (this.#closing !== null) return;
     const { limits, clock, ticks, transport } = this.#options;
     if (silenceMs > limits.restUnansweredMs) enableTcpKeepalive(transport, limits.restUnansweredMs);
-    // The end of the certificate is seen at a tick, so no rest goes beyond it.
+    // Certificate expiry is checked on ticks, so never skip ticks beyond it.
     const validMs = (this.peer?.certificateExpiresAtMs ?? Infinity) - clock.nowMs();
     const restTicks = Math.floor(Math.max(0, Math.min(silenceMs, validMs)) / limits.pingIntervalMs);
-    // In this order the ticks keep their pace where this is their only follower.
+    // Subscribe before unsubscribing, or the timer would restart when this is its only subscriber.
     const stop = this.#stopKeepalive;
     this.#stopKeepalive = ticks.follow(() => this.#onKeepalive(), restTicks);
     stop();
@@ -215,7 +215,7 @@ export class PeerConnection implements RpcConnection {
     });
     socket.on('error', (error) => {
       const isViolation = 'code' in error && String(error.code).startsWith('WS_ERR');
-      if (isViolation) this.#onViolation(`a broken frame (${error.message})`);
+      if (isViolation) this.#onViolation(`an invalid frame (${error.message})`);
       else this.#shutDown(closeNormal, error.message, errorMessage(error));
     });
     socket.on('close', (code, reason) => {
@@ -247,15 +247,15 @@ export class PeerConnection implements RpcConnection {
         return this.#onNotify(record.method, record.data);
       case 'call':
         if (!this.#incoming.onCall(record.id, record.method, record.params))
-          this.#onViolation('a call number twice');
+          this.#onViolation('a duplicate call id');
         return;
       case 'cancel':
         return this.#incoming.onCancel(record.id);
       case 'answer':
-        if (!this.#outgoing.onAnswer(record.id, record.value)) this.#onViolation('an answer to no call');
+        if (!this.#outgoing.onAnswer(record.id, record.value)) this.#onViolation('a response to an unknown call');
         return;
       case 'call-error':
-        if (!this.#outgoing.onError(record.id, record.error)) this.#onViolation('an answer to no call');
+        if (!this.#outgoing.onError(record.id, record.error)) this.#onViolation('a response to an unknown call');
         return;
       default:
         return this.#streams.onRecord(record);
@@ -283,18 +283,18 @@ export class PeerConnection implements RpcConnection {
   #onViolation(what: string): void {
     if (this.#closing !== null) return;
     this.#options.counters.protocolViolations++;
-    this.#log.warn('the peer broke the protocol', { what });
+    this.#log.warn('the peer violated the RPC protocol', { what });
     this.#shutDown(closeProtocol, `you sent ${what}`, `the peer sent ${what}`);
   }
 
-  /** Ends everything pending, says goodbye, and cuts the socket if the peer does not answer that. */
+  /** Fails everything pending and sends a close frame. Destroys the socket if the peer does not respond in time. */
   #shutDown(code: number, farewell: string, reason: string): void {
     if (this.#closing !== null) return;
     const { socket, limits, clock } = this.#options;
     const message = `the connection to ${this.#peerName} is closed: ${reason}`;
     const error = new SwarmdError('UNAVAILABLE', message, { details: { remoteAddress: this.remoteAddress } });
     this.#closing = { reason, error };
-    this.#log.debug('connection closes', { reason });
+    this.#log.debug('closing the connection', { reason });
     this.#outbox.flush();
     this.#outbox.stop();
     this.#outgoing.failAll(error);
@@ -305,7 +305,7 @@ export class PeerConnection implements RpcConnection {
     socket.close(code, clip(farewell));
   }
 
-  /** Ends the connection without a goodbye: the peer would not get it. */
+  /** Destroys the socket without waiting for the close handshake, for a peer that is dead or not reading. */
   #cut(reason: string): void {
     if (this.#closing === null) this.#options.counters.deadPeers++;
     this.#shutDown(closeNormal, '', reason);
@@ -319,9 +319,9 @@ export class PeerConnection implements RpcConnection {
   }
 
   /**
-   * Counts intervals in which no byte came (half a large message is a sign of life too), and pings after the first
-   * one. Counting intervals, not time, keeps a stall of this process from looking like the peer's death: after a stall
-   * one interval is over, not many.
+   * Counts consecutive intervals without a received byte (part of a large message counts too), and pings after the
+   * first. Counting intervals instead of elapsed time keeps a stall of this process from looking like a dead peer:
+   * however long the stall, it counts as one interval.
    */
   #onKeepalive(): void {
     if (this.#closing !== null) return;
@@ -348,7 +348,7 @@ export class PeerConnection implements RpcConnection {
   }
 }
 
-/** The text, cut to what a close frame holds. */
+/** Truncates the text to fit a close frame. */
 function clip(text: string): string {
   let clipped = text;
   while (Buffer.byteLength(clipped, 'utf8') > closeReasonBytesMax) clipped = clipped.slice(0, -1);

@@ -1,20 +1,18 @@
-/** What the RPC layer counts, for metrics. One record is shared by all connections of a node. */
 
-/** Counts since the start of the process. */
+/** Metrics of the RPC layer since the process started. All connections of a node share one record. */
 export interface RpcCounters {
-  /** Outgoing notifications dropped: closed connection, send bound or size limit. */
+  /** Outgoing notifications dropped: connection closed, send buffer full or message too large. */
   notificationsDropped: number;
-  /** Incoming notifications for a method nobody serves, or whose handler threw. */
+  /** Incoming notifications that had no handler, or whose handler threw. */
   notificationsRefused: number;
-  /** Connections closed because the peer broke the protocol. */
+  /** Connections closed for a protocol violation by the peer. */
   protocolViolations: number;
-  /** Connections cut because the peer stopped answering or reading. */
+  /** Connections dropped because the peer stopped responding or reading. */
   deadPeers: number;
-  /** Clients refused before a connection was made: flood, certificate, handshake. */
+  /** Clients rejected before their connection opened: connection limit, certificate or handshake. */
   clientsRefused: number;
 }
 
-/** Counters at zero. */
 export function createRpcCounters(): RpcCounters {
   return {
     notificationsDropped: 0,

@@ -1,4 +1,4 @@
-/** Dials several addresses concurrently, so that one that is silent does not delay the others. */
+/** Dials several addresses concurrently, so that an unresponsive one does not delay the others. */
 import { SwarmdError } from '../base/errors.ts';
 import type { RpcConnection } from './types.ts';
 

@@ -1,17 +1,15 @@
 /**
- * The wire format inside a binary WebSocket frame: records, each `u32 length | u8 kind | body`.
+ * The wire format inside a binary WebSocket frame: a sequence of records, each `u32 length | u8 kind | body`.
  *
- * Bodies: a notification is `u8 method length | method | bytes`; a stream message is `f64 stream | value`;
- * every other kind is one MessagePack array. Streams are numbered by who opens them (odd: the client of
- * the TLS connection, even: the server), calls by their caller.
- *
- * Invariant: `decodeRecord` returns only records whose every field has its type and range.
+ * The body of a notification is `u8 method length | method | bytes`, that of a stream message `f64 stream id | value`,
+ * and any other is one MessagePack array. The side that opens a stream assigns its id (odd for the TLS client, even for
+ * the server), and the caller assigns a call's id. `decodeRecord` validates the type and range of every field.
  */
 import { ok, type Result, refuse } from '../base/result.ts';
 import { methodBytesMax } from './limits.ts';
 import { decodeValue, encodeValue } from './message-pack.ts';
 
-/** An error as it travels. */
+/** A serialized error. */
 export interface WireError {
   readonly code: string;
   readonly message: string;
@@ -25,17 +23,17 @@ export type RpcRecord =
   | { readonly kind: 'call-error'; readonly id: number; readonly error: WireError }
   | { readonly kind: 'cancel'; readonly id: number }
   | { readonly kind: 'open'; readonly id: number; readonly method: string; readonly params: unknown }
-  /** The sender of `end` writes no more. */
+  /** Half-close: the sender will write no more. */
   | { readonly kind: 'end'; readonly id: number }
-  /** The handler returned: the stream is over once what it wrote was read. */
+  /** The handler returned: the stream closes once its messages have been read. */
   | { readonly kind: 'finish'; readonly id: number }
   | { readonly kind: 'destroy'; readonly id: number; readonly error: WireError }
-  /** The sender read `bytes` more and frees them for the writer. */
+  /** Flow control: the reader consumed `bytes` and returns them to the writer's window. */
   | { readonly kind: 'credit'; readonly id: number; readonly bytes: number }
   | { readonly kind: 'message'; readonly id: number; readonly value: Uint8Array }
   | { readonly kind: 'notify'; readonly method: string; readonly data: Uint8Array };
 
-/** Bytes of a record before its body. */
+/** Size of a record's header. */
 export const recordHeadBytes = 5;
 
 const kindCodes: Readonly<Record<RpcRecord['kind'], number>> = {
@@ -55,7 +53,7 @@ const kindsByCode = new Map(
   Object.entries(kindCodes).map(([kind, code]) => [code, kind as RpcRecord['kind']]),
 );
 
-/** A record ready to be sent: its kind's code and its body in pieces (one copy, made when it is framed). */
+/** A record ready to send. The body stays in pieces, so that it is copied only once, into the frame. */
 export interface EncodedRecord {
   readonly code: number;
   readonly pieces: readonly Uint8Array[];
@@ -105,7 +103,7 @@ function streamHead(id: number): Uint8Array {
 
 const methodHeads = new Map<string, Uint8Array>();
 
-/** The length-prefixed name, remembered: a node notifies only a handful of methods. */
+/** The length-prefixed method name. Cached, since a node uses only a few notification methods. */
 function methodHead(method: string): Uint8Array {
   const known = methodHeads.get(method);
   if (known !== undefined) return known;
@@ -115,7 +113,7 @@ function methodHead(method: string): Uint8Array {
   return head;
 }
 
-/** Whether a name can travel: 1 to 255 bytes. */
+/** Whether `method` is a valid method name: 1 to 255 bytes. */
 export function isMethodName(method: unknown): method is string {
   if (typeof method !== 'string' || method.length === 0 || method.length > methodBytesMax) return false;
   return Buffer.byteLength(method, 'utf8') <= methodBytesMax;
@@ -139,13 +137,13 @@ export function joinRecords(records: readonly EncodedRecord[]): Buffer {
   return frame;
 }
 
-/** A record's kind and undecoded body, as cut out of a frame. */
+/** A record whose body is not yet decoded. */
 export interface RawRecord {
   readonly kind: RpcRecord['kind'];
   readonly body: Uint8Array;
 }
 
-/** Cuts the record at `at` out of a frame. `next` is where the following one begins. */
+/** Slices the record at offset `at` out of a frame. `next` is the offset of the following record. */
 export function cutRecord(
   frame: Buffer,
   at: number,
@@ -163,14 +161,14 @@ export function cutRecord(
   return ok({ kind, body: frame.subarray(start, start + bytes), next: start + bytes });
 }
 
-/** Decodes and checks a record from a peer, or says what it sent instead. */
+/** Decodes and validates a record from a peer. On failure, the reason describes what the peer sent. */
 export function decodeRecord(raw: RawRecord): Result<RpcRecord> {
   if (raw.kind === 'notify') return decodeNotification(raw.body);
   if (raw.kind === 'message') return decodeStreamMessage(raw.body);
   const decoded = decodeValue(raw.body);
   if (!decoded.ok) return decoded;
   const fields = decoded.value;
-  if (!Array.isArray(fields) || !isId(fields[0])) return refuse(`a ${raw.kind} record without a number`);
+  if (!Array.isArray(fields) || !isId(fields[0])) return refuse(`a ${raw.kind} record without an id`);
   return decodeFields(raw.kind, fields[0], fields);
 }
 
@@ -215,7 +213,7 @@ function decodeStreamMessage(body: Uint8Array): Result<RpcRecord> {
   return ok({ kind: 'message', id, value: body.subarray(8) });
 }
 
-/** Numbers of calls and streams and amounts of credit: 1 .. 2^53-1. */
+/** Call ids, stream ids and credit amounts are 1 .. 2^53-1. */
 function isId(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) > 0;
 }

@@ -1,16 +1,17 @@
 /**
- * A watch: a second connection to a peer, which the kernels at both ends look after.
+ * A keepalive connection (a "watch" on the wire): a second, idle TCP connection to a peer that only the kernels
+ * monitor.
  *
- * The kernels at both ends ask each other once a second whether they are there, and close it when one question stays
- * without an answer for a second. So the loss of a machine, or of the way to it, shows within
- * {@link KEEPALIVE_SILENCE_MS}, and until then no process is woken. One lost packet does the same: a lost watch is a reason
- * to ask, not a verdict.
+ * Both kernels send a TCP keepalive probe every second, and close the connection when one goes unacknowledged for a
+ * second. A failed host or network path is thus detected within {@link KEEPALIVE_SILENCE_MS}, without waking either
+ * process before that. A single lost packet has the same effect, so a lost connection is a reason to check the peer,
+ * not proof of failure.
  *
- * The end that opened the watch may ask whether the daemon at the other runs, a byte a question. Questions lie in the
- * kernel there until somebody looks for them, so that a thousand nodes are answered with one wake-up.
+ * The side that opened it may also ping the daemon with one byte, which is echoed. SO_RCVLOWAT keeps these bytes from
+ * waking the receiver, which polls for them and so serves a thousand nodes in one wake-up.
  *
- * It is plain TCP: TLS would protect neither the kernels' questions nor a secret, for there is none. The token says whose
- * watch it is; it came over the connection that is watched, and is good once.
+ * It is plain TCP: TLS would not protect the kernels' probes, and nothing secret is sent. A single-use token, received
+ * over the authenticated RPC connection, identifies the peer.
  */
 import { connect, type Socket } from 'node:net';
 import type { Clock } from '../base/clock.ts';
@@ -23,24 +24,24 @@ import { cancelled } from './wire-error.ts';
 
 const IDLE_MS = 1_000;
 const ANSWER_MS = 1_000;
-/** Milliseconds from the last answer of the peer's machine until the watch is lost. */
+/** Time from the peer host's last acknowledgement until the connection counts as lost. */
 export const KEEPALIVE_SILENCE_MS = IDLE_MS + ANSWER_MS;
 
 const GREETING = 'swarmd-watch/1 ';
 const greetingPattern = /^swarmd-watch\/1 ([\w.-]{1,200})\n$/;
 
-/** The token that a new connection begins with, if it is to be a watch. */
+/** The token in the first bytes of a new connection; null if it is not a keepalive connection. */
 export function keepaliveTokenOf(head: Buffer): string | null {
   if (head[0] !== GREETING.charCodeAt(0)) return null;
   return greetingPattern.exec(head.toString('latin1', 0, 256))?.[1] ?? null;
 }
 
-/** Leaves the socket to the kernel. */
+/** Enables TCP keepalive on the socket and reports when it closes. */
 function leave(socket: Socket): KeepaliveConnection {
   const lost = new Promise<number>((resolve) => {
     let silentMs = 0;
     socket.on('error', (error) => {
-      // Whoever resets a connection is there; any other failure is that of a question nobody answered.
+      // A reset comes from a live host; any other error means that a probe went unacknowledged.
       silentMs = systemErrorCode(error) === 'ECONNRESET' ? 0 : KEEPALIVE_SILENCE_MS;
     });
     socket.once('close', () => resolve(silentMs));
@@ -49,16 +50,16 @@ function leave(socket: Socket): KeepaliveConnection {
   return { lost, close: () => void socket.destroy() };
 }
 
-/** The watch that a peer opened. */
+/** Sets up the accepting side of a keepalive connection. */
 export function acceptKeepalive(socket: Socket, library = loadLibc()): KeepaliveConnection {
   const watch = leave(socket);
-  // More than a peer may ask.
+  // Data arrives here only if the peer exceeded the low-water mark, which pings never do.
   socket.on('data', () => socket.destroy());
   const answer = library === null ? null : answerTo(socket, library);
   return answer === null ? watch : { ...watch, answer };
 }
 
-/** Bytes below which the kernel wakes nobody. */
+/** The SO_RCVLOWAT value: fewer unread bytes do not wake the process. */
 const QUESTIONS_BYTES = 64;
 const questions = Buffer.alloc(QUESTIONS_BYTES);
 
@@ -74,7 +75,7 @@ function answerTo(socket: Socket, { functions, addressOf }: Libc): (() => boolea
   };
 }
 
-/** The watch that this end opened. */
+/** Sets up the connecting side, which can send pings. */
 function askingWatch(socket: Socket): KeepaliveConnection {
   let number = 0;
   let onAnswer = (): void => {};
@@ -89,7 +90,9 @@ function askingWatch(socket: Socket): KeepaliveConnection {
   return { ...leave(socket), ask };
 }
 
-/** Opens a watch to `HOST:PORT` with the token that was given there. Rejects with UNAVAILABLE or CANCELLED. */
+/**
+ * Opens a keepalive connection to `HOST:PORT` with the token that node issued. Rejects with UNAVAILABLE or CANCELLED.
+ */
 export function openKeepalive(
   address: string,
   token: string,
@@ -99,7 +102,7 @@ export function openKeepalive(
   return new Promise((resolve, reject) => {
     const target = parseAddress(address);
     if (!target.ok) return reject(new SwarmdError('INVALID_ARGUMENT', target.reason));
-    if (signal.aborted) return reject(cancelled(signal, `watching ${address}`));
+    if (signal.aborted) return reject(cancelled(signal, `opening a keepalive connection to ${address}`));
     const socket = connect({ ...target.value, noDelay: true });
     const settle = (): void => {
       timer.cancel();
@@ -110,11 +113,11 @@ export function openKeepalive(
       settle();
       socket.on('error', () => {});
       socket.destroy();
-      const message = `no watch to ${address} could be opened: ${cause.message}`;
+      const message = `cannot open a keepalive connection to ${address}: ${cause.message}`;
       reject(cause instanceof SwarmdError ? cause : new SwarmdError('UNAVAILABLE', message, { cause }));
     };
-    const onAbort = (): void => fail(cancelled(signal, `watching ${address}`));
-    const timer = clock.setTimer(connectTimeoutMs, () => fail(new Error('no answer')));
+    const onAbort = (): void => fail(cancelled(signal, `opening a keepalive connection to ${address}`));
+    const timer = clock.setTimer(connectTimeoutMs, () => fail(new Error('timed out')));
     signal.addEventListener('abort', onAbort, { once: true });
     socket.once('error', fail);
     socket.once('connect', () => {

@@ -1,53 +1,51 @@
 /**
- * Every bound of the RPC layer, with its unit and what happens when it is reached.
- *
- * Invariant: both ends of a cluster run the same limits; a peer that exceeds what it must respect loses
- * its connection, and only that.
+ * The limits of the RPC layer. All nodes of a cluster use the same ones; a peer that violates one loses its connection,
+ * and nothing else is affected.
  */
 
-/** Bounds of one connection. */
+/** Limits of one connection. */
 export interface RpcLimits {
   /**
-   * Bytes of one encoded message (call, answer, stream message, notification). A larger one is refused to
-   * its sender with RESOURCE_EXHAUSTED; a peer that sends one anyway loses the connection.
+   * Size of one encoded message (call, response, stream message or notification). Sending a larger one fails with
+   * RESOURCE_EXHAUSTED; receiving one closes the connection.
    */
   readonly messageBytesMax: number;
-  /** Calls in flight, each way. The next one is refused with RESOURCE_EXHAUSTED. */
+  /** Calls in flight per direction. Further ones fail with RESOURCE_EXHAUSTED. */
   readonly callsInFlightMax: number;
-  /** Open streams, each way. The next one is refused with RESOURCE_EXHAUSTED. */
+  /** Open streams per direction. Further ones fail with RESOURCE_EXHAUSTED. */
   readonly streamsOpenMax: number;
   /**
-   * Bytes of stream messages a receiver holds unread, each stream; then the writer waits. One message may
-   * overshoot it. Each message counts for {@link streamMessageOverheadBytes} more than it has.
+   * Flow-control window: unread bytes per stream at which the writer blocks. One message may overshoot it. Each message
+   * counts as its size plus {@link streamMessageOverheadBytes}.
    */
   readonly streamWindowBytes: number;
-  /** Writes of one stream that wait for credit. The next one is refused with RESOURCE_EXHAUSTED. */
+  /** Writes waiting for credit per stream. Further ones fail with RESOURCE_EXHAUSTED. */
   readonly streamWritesWaitingMax: number;
-  /** Unsent bytes from which stream writes wait, so that they do not delay calls and notifications. */
+  /** Unsent bytes at which stream writes block, so that they do not delay calls and notifications. */
   readonly streamSendBytes: number;
   /**
-   * Unsent bytes from which notifications are dropped (and counted), calls are refused with
-   * RESOURCE_EXHAUSTED and answers are replaced by that error.
+   * Unsent bytes at which notifications are dropped (and counted), calls fail with RESOURCE_EXHAUSTED and responses are
+   * replaced by that error.
    */
   readonly sendBytesMax: number;
-  /** Unsent bytes, errors and bookkeeping included, at which the connection is cut: the peer does not read. */
+  /** Unsent bytes, including errors and control records, at which the connection is dropped. */
   readonly sendBytesCut: number;
   /** Milliseconds between pings. */
   readonly pingIntervalMs: number;
-  /** Milliseconds without a byte from the peer after which it counts as dead and the connection is cut. */
+  /** Milliseconds without a byte from the peer after which the connection is dropped. */
   readonly pingTimeoutMs: number;
-  /** Milliseconds without an answer of the peer's machine after which the kernel cuts the connection; 0: it does not. */
+  /** TCP_USER_TIMEOUT: milliseconds without an acknowledgement until the kernel drops the connection; 0 disables it. */
   readonly unansweredMs: number;
-  /** The same for a connection that may be silent for longer than this (`allowSilence`). */
+  /** TCP_USER_TIMEOUT of a connection whose pings are suspended for longer than this (see `allowSilence`). */
   readonly restUnansweredMs: number;
-  /** Milliseconds a closing connection waits for the peer's farewell before it is cut. */
+  /** Milliseconds to wait for the peer's close frame before destroying the socket. */
   readonly closeTimeoutMs: number;
 }
 
 const kib = 1024;
 const mib = 1024 * kib;
 
-/** Bounds between members of the cluster. */
+/** Limits between cluster members. */
 export const defaultLimits: RpcLimits = {
   messageBytesMax: 4 * mib,
   callsInFlightMax: 1024,
@@ -64,24 +62,24 @@ export const defaultLimits: RpcLimits = {
   closeTimeoutMs: 1000,
 };
 
-/** Bounds of the server's side of a connection whose client showed no certificate: enough to join. */
+/** Server-side limits for a client without a certificate: just enough to join. */
 export const anonymousLimits: Pick<RpcLimits, 'messageBytesMax' | 'callsInFlightMax' | 'streamsOpenMax'> = {
   messageBytesMax: 64 * kib,
   callsInFlightMax: 4,
   streamsOpenMax: 0,
 };
 
-/** Bounds of a listening server. */
+/** Limits of a listening server. */
 export interface ServerLimits {
-  /** Sockets of any state; a worker may have two. The next one is closed at once (and counted). */
+  /** Sockets in any state; a worker may have two. Further ones are closed at once and counted. */
   readonly connectionsMax: number;
-  /** Sockets that have not shown a valid certificate (handshakes, joiners). The next one is closed at once. */
+  /** Sockets without a valid certificate (handshakes and joining nodes). Further ones are closed at once. */
   readonly unauthenticatedMax: number;
-  /** Milliseconds from accepted socket to open connection. A slower client is cut. */
+  /** Milliseconds from accept to open connection. A slower client is dropped. */
   readonly handshakeTimeoutMs: number;
 }
 
-/** Bounds of a listening server. */
+/** Limits of a listening server. */
 export const defaultServerLimits: ServerLimits = {
   connectionsMax: 16_384,
   unauthenticatedMax: 256,
@@ -90,15 +88,15 @@ export const defaultServerLimits: ServerLimits = {
 
 /** Milliseconds `connect` waits for TCP, TLS and the upgrade; then UNAVAILABLE. */
 export const connectTimeoutMs = 5000;
-/** Bytes of a method's name (UTF-8). A longer one is a broken peer, or INVALID_ARGUMENT to the caller. */
+/** Maximum length of a method name in UTF-8. A longer one is a protocol violation, or INVALID_ARGUMENT locally. */
 export const methodBytesMax = 255;
-/** Nesting of arrays and maps in a message. A deeper one is a broken peer. */
+/** Maximum nesting of arrays and maps in a message. Deeper nesting is a protocol violation. */
 export const messageDepthMax = 64;
-/** Characters of an error's message on the wire; the rest is cut off. */
+/** Maximum length of an error message on the wire; the rest is truncated. */
 export const errorMessageCharactersMax = 8192;
-/** What a stream message counts for beyond its bytes, so that empty ones are bounded too. */
+/** Credit charged per stream message on top of its size, so that empty messages are limited too. */
 export const streamMessageOverheadBytes = 64;
-/** Bytes of a frame of several messages; one that is full is sent before the event-loop turn ends. */
+/** Maximum size of a frame that batches records. A full one is sent without waiting for the event loop. */
 export const batchBytes = 64 * kib;
-/** Bytes of the server's refusal that a refused client reads. */
+/** Bytes that a client reads of the body of a rejected upgrade. */
 export const refusalBytesMax = 4 * kib;

@@ -1,9 +1,9 @@
 /**
- * Values to MessagePack and back. The reading side expects a hostile peer.
+ * MessagePack encoding and decoding. The decoder treats its input as untrusted.
  *
- * Invariants: no shared structures (every message stands alone); bytes are decoded only after a walk over
- * them proved that every length fits in what is there, the nesting is bounded and no extension but
- * `undefined` and timestamps occurs, so that a small message cannot make the decoder allocate a lot.
+ * Every message is self-contained (no shared structures). Before decoding, a scan verifies that every length fits the
+ * input, that nesting is limited and that the only extensions are `undefined` and timestamps, so that a small message
+ * cannot cause a large allocation.
  */
 import { Packr } from 'msgpackr';
 import { ok, type Result, refuse } from '../base/result.ts';
@@ -11,12 +11,10 @@ import { messageDepthMax } from './limits.ts';
 
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 
-/** Bytes of lists that many messages carry; null until the first of them was encoded. */
+/** Cached encodings of lists that many messages contain; null until first encoded. */
 const shared = new WeakMap<object, Uint8Array | null>();
 
-/**
- * Lets a list that is a member of many messages be encoded once. It must not change afterwards.
- */
+/** Caches the encoding of a list that is a property of many messages. The list must not change afterwards. */
 export function encodeOnce(list: readonly unknown[]): void {
   if (!shared.has(list)) shared.set(list, null);
 }
@@ -34,7 +32,7 @@ function isShared(value: unknown): value is object {
   return typeof value === 'object' && value !== null && shared.has(value);
 }
 
-/** A map of fewer than 16 members, of which some are encoded already. */
+/** Encodes a fixmap (fewer than 16 entries), reusing cached encodings of its values. */
 function encodeMembers(members: readonly (readonly [string, unknown])[]): Uint8Array {
   const parts: Uint8Array[] = [Uint8Array.of(0x80 | members.length)];
   for (const [key, member] of members) {
@@ -47,7 +45,7 @@ function encodeMembers(members: readonly (readonly [string, unknown])[]): Uint8A
   return Buffer.concat(parts);
 }
 
-/** Decodes bytes from a peer, or says why they are not one well-formed value. */
+/** Decodes bytes from a peer, which must be exactly one well-formed value. */
 export function decodeValue(bytes: Uint8Array): Result<unknown> {
   const wrong = checkStructure(bytes);
   if (wrong !== null) return refuse(wrong);
@@ -61,11 +59,11 @@ export function decodeValue(bytes: Uint8Array): Result<unknown> {
 const extensionUndefined = 0;
 const extensionTimestamp = 0xff;
 
-/** Why the bytes are not exactly one acceptable value, or null. */
+/** Returns null if the bytes are exactly one acceptable value, else what is wrong. */
 function checkStructure(bytes: Uint8Array): string | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const end = bytes.byteLength;
-  /** Values still to come at each open level. */
+  /** Values remaining at each nesting level. */
   const open: number[] = [1];
   let at = 0;
   while (open.length > 0) {
@@ -76,11 +74,11 @@ function checkStructure(bytes: Uint8Array): string | null {
       continue;
     }
     open[depth] = left - 1;
-    if (at >= end) return 'a value that ends too early';
+    if (at >= end) return 'a truncated value';
     const head = headOf(view, at, end);
-    if (head === null) return 'a value with an unknown or cut head';
+    if (head === null) return 'a value with an unknown or truncated header';
     at += head.bytes;
-    if (at > end) return 'a value that ends too early';
+    if (at > end) return 'a truncated value';
     if (head.children > 0) {
       if (head.children > end - at) return 'a collection longer than its message';
       if (open.length > messageDepthMax) return `a value nested deeper than ${messageDepthMax}`;
@@ -91,13 +89,13 @@ function checkStructure(bytes: Uint8Array): string | null {
 }
 
 interface Head {
-  /** Bytes of the head and of the scalar's content. */
+  /** Size of the header, plus the content if it is a scalar. */
   readonly bytes: number;
-  /** Values that follow inside (twice the entries of a map). */
+  /** Number of nested values; a map has two per entry. */
   readonly children: number;
 }
 
-/** The head of the value at `at`; null when unknown or cut. */
+/** The header of the value at `at`; null if it is unknown or truncated. */
 function headOf(view: DataView, at: number, end: number): Head | null {
   const tag = view.getUint8(at);
   if (tag <= 0x7f || tag >= 0xe0) return scalar(1);

@@ -1,8 +1,6 @@
 /**
- * Who is at the other end of a TLS connection. Replaces host name checks by identity checks.
- *
- * TLS proves that the peer holds the key of the certificate it shows; these functions decide whether to
- * believe that certificate. Time is an argument.
+ * Authenticates the peer of a TLS connection by node identity instead of host name. TLS proves that the peer holds the
+ * key of its certificate; these functions decide whether that certificate is trusted.
  */
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -11,17 +9,17 @@ import { rootDigest } from '../pki/join-token.ts';
 import { describeCertificateRefusal, verifyNodeCertificate } from '../pki/node-certificate.ts';
 import type { ClientCredentials, PeerIdentity } from './types.ts';
 
-/** Certificates in a chain that are looked at: the node's, one between, two roots. More is not a chain of ours. */
+/** The longest chain that swarmd sends: the node's certificate, one intermediate and two roots. */
 const chainLengthMax = 4;
 
-/** The server's identity, believed by the client's credentials, or why it is refused. */
+/** Verifies the server against the client's credentials and returns its identity. */
 export function verifyServer(
   socket: TLSSocket,
   credentials: ClientCredentials,
   nowMs: number,
 ): Result<PeerIdentity> {
   const certificate = socket.getPeerX509Certificate();
-  if (certificate === undefined) return refuse('it shows no certificate');
+  if (certificate === undefined) return refuse('it presented no certificate');
   return credentials.kind === 'node'
     ? verifyMember(certificate, credentials, nowMs)
     : verifyPinned(certificate, credentials.digest, nowMs);
@@ -59,7 +57,7 @@ function verifyPinned(certificate: X509Certificate, digest: string, nowMs: numbe
   return verified;
 }
 
-/** The certificates that the peer showed after its own. */
+/** The certificates that the peer sent after its own. */
 function shownWith(certificate: X509Certificate): X509Certificate[] {
   const shown: X509Certificate[] = [];
   let at: X509Certificate | undefined = certificate.issuerCertificate;
@@ -70,7 +68,7 @@ function shownWith(certificate: X509Certificate): X509Certificate[] {
   return shown;
 }
 
-/** The client's identity, null when it shows no certificate, or why it is refused. */
+/** Verifies the client and returns its identity, or null if it presented no certificate. */
 export function verifyClient(socket: TLSSocket, rootPem: string, nowMs: number): Result<PeerIdentity | null> {
   const certificate = socket.getPeerX509Certificate();
   if (certificate === undefined) return ok(null);

@@ -1,10 +1,10 @@
-/** Whether a process listens at an address, by plain TCP: the kernel accepts even while the process is stalled. */
+/** Probes a TCP port. The kernel accepts connections even while the listening process is stalled. */
 import { connect } from 'node:net';
 import { type Clock, sleep } from '../base/clock.ts';
 import { systemErrorCode } from '../base/errors.ts';
 import { parseAddress } from './address.ts';
 
-/** The kernel closes what a process had open one after the other: connections may go before listeners. */
+/** Probes repeat because the kernel may close a dying process's connections before its listening socket. */
 const LOOKS = 5;
 const APART_MS = 20;
 const ANSWER_MS = 500;
@@ -12,8 +12,8 @@ const ANSWER_MS = 500;
 export const ACCEPT_TIMEOUT_MS = 1_500;
 
 /**
- * Whether the machine at `HOST:PORT` says that nobody listens there. False where somebody does, and where nothing is said:
- * the machine may be lost, or the way to it.
+ * Whether `HOST:PORT` refuses connections, which proves that nothing listens there. False if it accepts, and also on a
+ * timeout, since the host or the network may be down.
  */
 export async function isPortClosed(address: string, clock: Clock, signal: AbortSignal): Promise<boolean> {
   for (let look = 0; look < LOOKS; look++) {

@@ -1,18 +1,15 @@
 /**
- * The send queue of one connection: packs records into frames and knows how much is unsent.
+ * The send queue of one connection: batches records into frames and tracks the unsent bytes.
  *
- * Owns the encoded records not yet given to the socket, and the count of bytes the socket still holds.
- * Invariants: records leave in the order they came; what is queued in an event-loop turn leaves at its end
- * in as few frames as the batch size allows, or earlier when a batch is full; a frame of several records is
- * never larger than a batch.
+ * Records are sent in order. Those queued in one event-loop iteration are flushed at its end, or earlier when a batch
+ * is full. Only a frame with a single record can exceed the batch size.
  */
 import { type EncodedRecord, joinRecords, recordHeadBytes } from './frame.ts';
 import { batchBytes } from './limits.ts';
 
-/** Gives a frame to the socket; `done` is called once the socket no longer holds it. */
+/** Writes a frame to the socket; `done` is called once it has left the socket's buffer. */
 export type SendFrame = (frame: Buffer, done: () => void) => void;
 
-/** Packs records into frames for one socket. */
 export class SendQueue {
   readonly #sendFrame: SendFrame;
   readonly #onProgress: () => void;
@@ -22,13 +19,13 @@ export class SendQueue {
   #immediate: NodeJS.Immediate | null = null;
   #stopped = false;
 
-  /** `onProgress` is called each time the socket took bytes off our hands. */
+  /** `onProgress` is called whenever the socket has written a frame. */
   constructor(sendFrame: SendFrame, onProgress: () => void) {
     this.#sendFrame = sendFrame;
     this.#onProgress = onProgress;
   }
 
-  /** Bytes queued here and held by the socket. */
+  /** Bytes in this queue plus those buffered by the socket. */
   get unsentBytes(): number {
     return this.#queuedBytes + this.#heldBytes;
   }
@@ -59,7 +56,7 @@ export class SendQueue {
     });
   }
 
-  /** Drops what is queued and takes nothing more. */
+  /** Discards queued records and ignores further ones. */
   stop(): void {
     this.#stopped = true;
     if (this.#immediate !== null) clearImmediate(this.#immediate);

@@ -1,9 +1,8 @@
 /**
- * The listening end: one TCP port for all node-to-node traffic.
+ * The RPC server: one TCP port for all node-to-node traffic. It owns the listener and every accepted socket.
  *
- * Owns the port, the sockets still in their handshake and the open connections. Invariants: a client shows
- * a certificate of this cluster's root, or none (then it may only join, by rule of the handlers); one with
- * any other certificate is told so and dropped; handshakes are bounded in number and time.
+ * A client presents a certificate issued by this cluster's root, or none, in which case the handlers only let it join.
+ * Any other certificate is rejected with a reason. Handshakes are limited in number and duration.
  */
 import { constants } from 'node:crypto';
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
@@ -43,33 +42,32 @@ import type {
 } from './types.ts';
 import { acceptKeepalive, keepaliveTokenOf } from './keepalive-connection.ts';
 
-/** Where to listen, as whom, and what to serve. */
 export interface ListenOptions {
   readonly host: string;
-  /** 0 picks a free one. */
+  /** 0 picks a free port. */
   readonly port: number;
   readonly credentials: ServerCredentials;
   readonly handlers: RpcHandlers;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Whether to let a member in, or why not (a removed node): it is told, as PERMISSION_DENIED. */
+  /** Authorizes an authenticated node. A rejected one (a removed node) gets PERMISSION_DENIED with the reason. */
   readonly admit?: (peer: PeerIdentity) => Result<PeerIdentity>;
-  /** Takes a watch that was opened with a token of this node's; false: it knows no such token. */
+  /** Receives a keepalive connection and its token. Returns false if the token is unknown. */
   readonly onWatch?: (token: string, watch: KeepaliveConnection) => boolean;
-  /** Called for each connection before anything it sent is served. */
+  /** Called for each new connection before any of its messages is handled. */
   readonly onConnection?: (connection: RpcConnection) => void;
   readonly limits?: Partial<RpcLimits>;
   readonly serverLimits?: Partial<ServerLimits>;
   readonly counters?: RpcCounters;
 }
 
-/** A socket in its handshake, or of an open connection without a certificate. */
+/** A socket that is still in its handshake, or whose client has no certificate. */
 interface Arrival {
   readonly timer: Timer;
   isOpen: boolean;
 }
 
-/** Accepts connections from nodes and joiners. */
+/** Accepts connections from members and joining nodes. */
 export class RpcServer {
   readonly #options: ListenOptions;
   readonly #limits: RpcLimits;
@@ -80,7 +78,7 @@ export class RpcServer {
   readonly #https: HttpsServer;
   readonly #members: WebSocketServer;
   readonly #joiners: WebSocketServer;
-  /** Sockets in their handshake or without a certificate, by remote address. */
+  /** Unauthenticated sockets, by remote address. */
   readonly #arrivals = new Map<string, Arrival>();
   readonly #sockets = new Set<Socket>();
   readonly #connections = new Set<PeerConnection>();
@@ -89,8 +87,8 @@ export class RpcServer {
   #closing: Promise<void> | null = null;
 
   /**
-   * Listens. Rejects with PORT_IN_USE, INVALID_ARGUMENT (the address is not this machine's, or credentials
-   * that cannot be used) or PERMISSION_DENIED.
+   * Starts a server. Rejects with PORT_IN_USE, PERMISSION_DENIED or INVALID_ARGUMENT (not a local address, or unusable
+   * credentials).
    */
   static async listen(options: ListenOptions): Promise<RpcServer> {
     const server = new RpcServer(options);
@@ -142,12 +140,11 @@ export class RpcServer {
     });
   }
 
-  /** Where this server listens: the host asked for and the actual port. */
+  /** The configured host and the port actually bound. */
   get address(): HostPort {
     return { host: this.#options.host, port: this.#port };
   }
 
-  /** The open connections. */
   connections(): Iterable<RpcConnection> {
     return this.#connections.values();
   }
@@ -193,7 +190,7 @@ export class RpcServer {
     });
   }
 
-  /** Everything but a watch speaks TLS. */
+  /** Hands the socket to TLS, unless it starts with the greeting of a keepalive connection. */
   #onFirstBytes(socket: Socket, key: string): void {
     const head = socket.read() as Buffer | null;
     const token = head === null ? null : keepaliveTokenOf(head);
@@ -207,12 +204,12 @@ export class RpcServer {
     this.#arrived(key, true);
   }
 
-  /** The handshake is over. */
+  /** Marks a socket's handshake as complete. */
   #arrived(key: string, isMember: boolean): void {
     const arrival = this.#arrivals.get(key);
     arrival?.timer.cancel();
     if (arrival !== undefined) arrival.isOpen = true;
-    // A joiner keeps its place among the unauthenticated, so that joiners cannot crowd out members.
+    // A joining node still counts as unauthenticated, so that such nodes cannot use up the members' connections.
     if (isMember) this.#arrivals.delete(key);
   }
 
@@ -279,7 +276,7 @@ function socketServer(messageBytesMax: number): WebSocketServer {
   });
 }
 
-/** TLS settings of the server. The root goes along in the chain, for joiners that know only its digest. */
+/** The server's TLS settings. The chain includes the root, because joining nodes know only its digest. */
 function tlsOptions(credentials: ServerCredentials, clock: Clock) {
   const { rootPem, certificatePem, keyPem } = credentials;
   const own = verifyNodeCertificate(certificatePem, rootPem, clock.nowMs());
@@ -293,9 +290,9 @@ function tlsOptions(credentials: ServerCredentials, clock: Clock) {
     ca: rootPem,
     minVersion: 'TLSv1.3',
     requestCert: true,
-    // Clients are judged at the upgrade, where they can be told why they are refused.
+    // Clients are verified at the upgrade, where the response can say why they are rejected.
     rejectUnauthorized: false,
-    // A resumed session would carry a verdict made with older credentials.
+    // A resumed session would reuse a verification made under older credentials.
     secureOptions: constants.SSL_OP_NO_TICKET,
   } as const;
 }
@@ -304,7 +301,7 @@ function keyOf(socket: Socket): string {
   return formatAddress(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0);
 }
 
-/** Answers an upgrade request with a refusal in plain text. */
+/** Rejects an upgrade request with a plain-text reason. */
 function endWith(socket: Socket, status: number, why: string): void {
   const body = `${why}\n`;
   socket.on('error', () => socket.destroy());
@@ -324,7 +321,7 @@ function describeListenFailure(error: Error, address: string): SwarmdError {
       return failure('PORT_IN_USE', 'another process listens there; stop it or choose another --listen-addr');
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
-      return failure('INVALID_ARGUMENT', 'that is no address of this machine; choose another --listen-addr');
+      return failure('INVALID_ARGUMENT', 'not an address of this machine; choose another --listen-addr');
     case 'EACCES':
       return failure('PERMISSION_DENIED', 'ports below 1024 need root; choose a higher port');
     default:

@@ -1,13 +1,12 @@
 /**
- * One timer for many connections: a thousand timers of their own would wake the process a thousand times a second.
- *
- * Invariant: the timer runs exactly while somebody follows it.
+ * One interval timer for many connections: a thousand separate timers would wake the process a thousand times a second.
+ * The timer runs only while it has subscribers.
  */
 import type { Clock, Timer } from '../base/clock.ts';
 
 const shared = new WeakMap<Clock, Map<number, SharedTimer>>();
 
-/** The ticks of this interval that all who have the clock follow together. */
+/** The one timer for this clock and interval. */
 export function sharedTimerOf(clock: Clock, intervalMs: number): SharedTimer {
   let ofClock = shared.get(clock);
   if (ofClock === undefined) shared.set(clock, (ofClock = new Map()));
@@ -16,12 +15,12 @@ export function sharedTimerOf(clock: Clock, intervalMs: number): SharedTimer {
   return ticks;
 }
 
-/** Calls all its followers, one after another, every `intervalMs`. */
+/** Calls each subscriber in turn every `intervalMs`. */
 export class SharedTimer {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #followers = new Set<() => void>();
-  /** Followers that rest, by the number of the last tick that they sit out: until then they cost nothing. */
+  /** Paused subscribers, by the number of the last tick that they skip. Until then they cost nothing. */
   readonly #resting = new Map<number, Set<() => void>>();
   #count = 0;
   #timer: Timer | null = null;
@@ -31,7 +30,7 @@ export class SharedTimer {
     this.#intervalMs = intervalMs;
   }
 
-  /** Calls `onTick` at each tick but the next `restTicks`, until the returned function is called. */
+  /** Skips the next `skipTicks` ticks, then calls `onTick` on each. Returns a function that unsubscribes. */
   follow(onTick: () => void, restTicks = 0): () => void {
     const until = this.#count + restTicks;
     const resting = this.#resting;

@@ -1,10 +1,11 @@
 /**
- * One end of a two-way message stream with credit-based back-pressure.
+ * One end of a bidirectional message stream with credit-based flow control.
  *
- * Invariants: a writer sends only while it has credit, so the reader holds at most the window and one
- * message unread; credit returns when messages are read; messages arrive in order and exactly once or the
- * stream ends with an error; what the peer wrote before it ended, failed or vanished is still delivered;
- * `closed` resolves exactly once.
+ * Invariants:
+ * - A writer sends only while it has credit, which returns as messages are read. The reader therefore buffers at most
+ *   the window plus one message.
+ * - Messages arrive in order and exactly once, or the stream fails.
+ * - Messages received before the peer ended, failed or disconnected are still delivered.
  */
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { type Result, refuse } from '../base/result.ts';
@@ -15,19 +16,19 @@ import { decodeValue, encodeValue } from './message-pack.ts';
 import type { RpcStream } from './types.ts';
 import { limitReached, cancelled, fromWireError, toWireError } from './wire-error.ts';
 
-/** What a stream needs of its connection. */
+/** What a stream needs from its connection. */
 export interface StreamLink {
   readonly windowBytes: number;
   readonly writesWaitingMax: number;
   readonly sendMessageBytesMax: number;
-  /** Names the stream and the peer in messages. */
+  /** Describes the stream and the peer in error messages. */
   readonly name: string;
-  /** Whether so much is unsent that stream writes must wait. */
+  /** Whether the send queue is so full that stream writes must wait. */
   isBusy(): boolean;
   post(record: EncodedRecord): void;
-  /** The stream is over on both sides. */
+  /** Called once the stream is closed in both directions. */
   onOver(): void;
-  /** The peer sent what it must not. */
+  /** Called when the peer violates the protocol. */
   onViolation(what: string): void;
 }
 
@@ -46,7 +47,6 @@ function costOf(valueBytes: number): number {
   return valueBytes + streamMessageOverheadBytes;
 }
 
-/** One end of a stream. */
 export class PeerStream implements RpcStream {
   readonly id: number;
   readonly closed: Promise<void>;
@@ -130,7 +130,7 @@ export class PeerStream implements RpcStream {
     return new SwarmdError('FAILED_PRECONDITION', `${this.#link.name} takes no more messages: ${who}`);
   }
 
-  /** Sends what credit and the socket allow; the connection calls it when unsent bytes went down. */
+  /** Sends waiting writes as far as credit and the send queue allow. Also called when the queue drains. */
   pump(): void {
     while (!this.#over && this.#writes.length > 0 && this.#credit > 0 && !this.#link.isBusy()) {
       const write = this.#writes.shift() as WaitingWrite;
@@ -150,7 +150,7 @@ export class PeerStream implements RpcStream {
     this.pump();
   }
 
-  /** The handler returned: what it wrote goes out, then the stream is over on both sides. */
+  /** Called when the handler returns: flushes its writes, then closes both directions. */
   finish(): void {
     if (this.#over) return;
     this.#farewell = 'finish';
@@ -166,12 +166,12 @@ export class PeerStream implements RpcStream {
     this.fail(failure);
   }
 
-  /** The handler failed: ends the stream with what it threw; what it wrote and read is void. */
+  /** Called when the handler throws: destroys the stream, discarding unsent and unread messages. */
   destroyWith(error: unknown): void {
     this.destroy(toSwarmdError(error));
   }
 
-  /** Ends the stream with `error` without telling the peer. */
+  /** Fails the stream locally, without notifying the peer. */
   fail(error: SwarmdError): void {
     if (this.#over) return;
     this.#failure = error;
@@ -187,7 +187,6 @@ export class PeerStream implements RpcStream {
     this.#resolveClosed();
   }
 
-  /** Takes a message of the peer. */
   onMessage(value: Uint8Array): void {
     if (this.#over) return;
     if (this.#remoteEnded) return this.#link.onViolation('a stream message after its end');
@@ -195,12 +194,12 @@ export class PeerStream implements RpcStream {
       return this.#link.onViolation('a stream message without credit');
     }
     this.#unreturnedBytes += costOf(value.byteLength);
-    // A small message must not keep the whole frame it came in alive while it waits to be read.
+    // Copy a small message, so that it does not retain its whole frame while it waits to be read.
     this.#unread.push(value.byteLength * 2 < value.buffer.byteLength ? Uint8Array.from(value) : value);
     this.#wakeReader();
   }
 
-  /** The peer writes no more. */
+  /** The peer half-closed the stream. */
   onEnd(): void {
     if (this.#over) return;
     this.#remoteEnded = true;
@@ -213,12 +212,11 @@ export class PeerStream implements RpcStream {
     if (!this.#over) this.#leave();
   }
 
-  /** The peer destroyed the stream. */
   onDestroy(error: WireError): void {
     this.fail(fromWireError(error));
   }
 
-  /** The peer read `bytes` more. */
+  /** The peer consumed `bytes` more. */
   onCredit(bytes: number): void {
     if (this.#over) return;
     this.#credit += bytes;
@@ -278,7 +276,7 @@ export class PeerStream implements RpcStream {
     );
   }
 
-  /** Returns credit in halves of the window: fewer records, and the writer never runs dry meanwhile. */
+  /** Returns credit half a window at a time: this needs few records, and the writer never stalls meanwhile. */
   #returnCredit(cost: number): void {
     if (this.#remoteEnded) return;
     this.#readBytes += cost;

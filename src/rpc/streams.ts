@@ -1,9 +1,8 @@
 /**
- * The open streams of one connection, by number, in both directions.
+ * The open streams of one connection, by id.
  *
- * Invariants: streams opened here have this side's parity, those of the peer the other, so numbers never
- * collide; at most `streamsOpenMax` are open each way; records for a stream that is over are ignored,
- * records for one that never was are a violation.
+ * Each side uses ids of its own parity, so they never collide, and may have `streamsOpenMax` streams open. Records for
+ * a closed stream are ignored; records for one that was never opened are a protocol violation.
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -14,12 +13,12 @@ import { PeerStream, type StreamLink } from './stream.ts';
 import type { RpcConnection, RpcStream, RpcStreamHandler } from './types.ts';
 import { limitReached, cancelled, escalateAssertion, toWireError } from './wire-error.ts';
 
-/** What the stream table needs of its connection. */
+/** What the stream table needs from its connection. */
 export interface StreamTableLink {
   readonly log: Logger;
   readonly peerName: string;
   readonly limits: RpcLimits;
-  /** Bound of streams the peer may open, and bytes of a message it takes. */
+  /** Maximum number of streams that the peer may have open. */
   readonly acceptMax: number;
   readonly sendMessageBytesMax: number;
   isBusy(): boolean;
@@ -33,7 +32,6 @@ export type StreamRecord = Extract<
   { readonly kind: 'open' | 'end' | 'finish' | 'destroy' | 'credit' | 'message' }
 >;
 
-/** The open streams of a connection. */
 export class StreamTable {
   readonly #link: StreamTableLink;
   readonly #handlers: Readonly<Record<string, RpcStreamHandler>>;
@@ -57,7 +55,7 @@ export class StreamTable {
     this.#lastPeerId = isClient ? 0 : -1;
   }
 
-  /** Opens a stream; what refuses it surfaces in the stream. */
+  /** Opens a stream. Never throws: on failure the returned stream has already failed. */
   open(method: string, params: unknown, signal: AbortSignal, lost: SwarmdError | null): RpcStream {
     const { limits, peerName } = this.#link;
     const name = `stream "${method}" with ${peerName}`;
@@ -74,7 +72,7 @@ export class StreamTable {
     if (lost !== null) return refused(lost);
     if (signal.aborted) return refused(cancelled(signal, name));
     if (!isMethodName(method)) {
-      return refused(new SwarmdError('INVALID_ARGUMENT', `${name} has no usable method name`));
+      return refused(new SwarmdError('INVALID_ARGUMENT', `${name} has an invalid method name`));
     }
     if (this.#openedHere >= limits.streamsOpenMax) {
       return refused(limitReached(`${name} was not opened`, 'streamsOpenMax', limits.streamsOpenMax));
@@ -119,7 +117,7 @@ export class StreamTable {
     };
   }
 
-  /** Takes a stream record of the peer. */
+  /** Dispatches a stream record from the peer. */
   onRecord(record: StreamRecord): void {
     if (record.kind === 'open') {
       this.#accept(record.id, record.method, record.params);
@@ -127,7 +125,7 @@ export class StreamTable {
     }
     const stream = this.#streams.get(record.id);
     if (stream === undefined) {
-      if (!this.#wasOpen(record.id)) this.#link.onViolation('a record for a stream that never was');
+      if (!this.#wasOpen(record.id)) this.#link.onViolation('a record for a stream that was never opened');
       return;
     }
     switch (record.kind) {
@@ -154,7 +152,7 @@ export class StreamTable {
 
   #accept(id: number, method: string, params: unknown): void {
     if (this.#isOurs(id) || id <= this.#lastPeerId) {
-      this.#link.onViolation('a stream with a number it may not use');
+      this.#link.onViolation('a stream with an invalid id');
       return;
     }
     this.#lastPeerId = id;
@@ -179,13 +177,13 @@ export class StreamTable {
     const name = `stream "${method}" with ${this.#link.peerName}`;
     this.#openedByPeer++;
     let open = 2;
-    // The place is free again when the stream is over and its handler returned, whichever comes last.
+    // The stream counts against the limit until it has closed and its handler has returned.
     const leave = (): void => {
       open--;
       if (open === 0) this.#openedByPeer--;
     };
     const stream = this.#add(id, name, () => {
-      controller.abort(new SwarmdError('CANCELLED', `${name} is over`));
+      controller.abort(new SwarmdError('CANCELLED', `${name} is closed`));
       leave();
     });
     void this.#run(method, params, handler, stream, controller.signal).finally(leave);
@@ -210,7 +208,7 @@ export class StreamTable {
     }
   }
 
-  /** Lets waiting writes go on: unsent bytes went down. */
+  /** Resumes waiting writes after the send queue has drained. */
   pump(): void {
     for (const stream of this.#streams.values()) {
       if (this.#link.isBusy()) return;
@@ -218,7 +216,7 @@ export class StreamTable {
     }
   }
 
-  /** Ends every stream with `error`: the connection is gone. */
+  /** Fails every stream, when the connection closes. */
   failAll(error: SwarmdError): void {
     for (const stream of [...this.#streams.values()]) stream.fail(error);
   }

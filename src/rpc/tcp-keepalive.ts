@@ -1,18 +1,18 @@
 /**
- * Connections whose loss the kernel notices, so that neither process wakes up for pings.
+ * Leaves failure detection to TCP keepalive and TCP_USER_TIMEOUT, so that neither process wakes up for pings.
  *
- * It closes one when the peer's machine did not acknowledge what was sent to it, or answer its questions on an idle
- * connection, for as long as pings would wait. It cannot tell a process that hangs from one that is well.
+ * The kernel closes the connection when data or probes go unacknowledged for the usual ping timeout. It cannot detect a
+ * process that hangs.
  */
 import type { Socket } from 'node:net';
 import { IPPROTO_TCP, type Libc, loadLibc, TCP_USER_TIMEOUT } from '../system/libc.ts';
 import { defaultLimits, type RpcLimits } from './limits.ts';
 
 const { pingIntervalMs: ASK_MS, pingTimeoutMs: SILENCE_MS } = defaultLimits;
-/** Pings that are left, as a second line: one in so many. */
+/** Pings remain as a fallback, less frequent by this factor. */
 const RARER = 10;
 
-/** Bounds of connections that are left to the kernel; the usual ones where it cannot be asked to look after them. */
+/** Limits for connections that rely on TCP keepalive. Empty if libc is unavailable, so that the defaults apply. */
 export function tcpKeepaliveLimits(library: Libc | null = loadLibc()): Partial<RpcLimits> {
   if (library === null) return {};
   return {
@@ -23,8 +23,8 @@ export function tcpKeepaliveLimits(library: Libc | null = loadLibc()): Partial<R
 }
 
 /**
- * Has the kernel close the connection once its peer's machine gave no answer for so long. It asks after a third of that, which
- * also keeps an idle connection in the tables of firewalls on its way.
+ * Makes the kernel close the connection after `unansweredMs` without an acknowledgement. Probes start after a third of
+ * that, which also keeps an idle connection alive in stateful firewalls.
  */
 export function enableTcpKeepalive(socket: Socket, unansweredMs: number): void {
   const library = loadLibc();

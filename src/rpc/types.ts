@@ -1,8 +1,8 @@
 /**
- * The vocabulary of node-to-node RPC: what callers and handlers see of a connection.
+ * The interfaces of node-to-node RPC.
  *
- * Both ends of a connection are equal once it is open: each may call, stream and notify the other.
- * Role rules are for the handlers; this layer only proves who the peer is.
+ * An open connection is symmetric: either side may call, open streams and send notifications. This layer only
+ * authenticates the peer; authorization is up to the handlers.
  */
 import type { SwarmdError } from '../base/errors.ts';
 import type { PeerIdentity } from '../pki/node-certificate.ts';
@@ -12,7 +12,7 @@ export type { PeerIdentity };
 /** Options of one call. Aborting `signal` rejects with CANCELLED and aborts the remote handler's signal. */
 export interface RpcCallOptions {
   readonly signal: AbortSignal;
-  /** Milliseconds until the call rejects with TIMEOUT; without it only the signal ends the wait. */
+  /** Milliseconds until the call rejects with TIMEOUT. By default there is no timeout. */
   readonly timeoutMs?: number;
 }
 
@@ -20,29 +20,26 @@ export interface RpcCallOptions {
 export interface RpcConnection {
   /** Unique in this process. */
   readonly id: number;
-  /** Who the peer's certificate says it is; null for a client that showed none (it may only join). */
+  /** The identity in the peer's certificate; null for a client without one, which may only join. */
   readonly peer: PeerIdentity | null;
   /** `host:port` of the other end of the socket. */
   readonly remoteAddress: string;
   /**
-   * Calls `method` on the peer and resolves with its answer. Rejects with the peer's SwarmdError (same
-   * code, message and details), UNAVAILABLE when the connection is lost, TIMEOUT, CANCELLED, or
-   * RESOURCE_EXHAUSTED when too many calls are in flight or the message is over its limit.
+   * Calls `method` on the peer and resolves with its response. Rejects with the peer's SwarmdError (same code, message
+   * and details), UNAVAILABLE when the connection is lost, TIMEOUT, CANCELLED, or RESOURCE_EXHAUSTED when too many
+   * calls are in flight or the message is too large.
    */
   call(method: string, params: unknown, options: RpcCallOptions): Promise<unknown>;
-  /** Opens a two-way stream of messages; refusals surface in the stream, never as a throw. */
+  /** Opens a bidirectional stream. Never throws: errors surface when the stream is read or written. */
   openStream(method: string, params: unknown, options: { readonly signal: AbortSignal }): RpcStream;
   /**
-   * Sends `data` without an answer. False when it was dropped (and counted): the connection is closed,
-   * the send bound is reached or the data is over its limit. Those of one event-loop turn share a frame.
+   * Sends a one-way message. Returns false, and counts a drop, if the connection is closed, the send buffer is full or
+   * the message is too large. Notifications of one event-loop iteration share a frame.
    */
   notify(method: string, data: Uint8Array): boolean;
-  /** Sends notifications that belong together without waiting for the end of the event-loop turn. */
+  /** Sends a batch of notifications at once, without waiting for the end of the event-loop iteration. */
   notifyNow(method: string, messages: readonly Uint8Array[]): void;
-  /**
-   * The peer may send nothing for so many milliseconds from now on before it is pinged, for something else shows
-   * whether it is there; 0: as usual.
-   */
+  /** Suspends pings for `silenceMs` from now, while something else monitors the peer. 0 resumes them. */
   allowSilence(silenceMs: number): void;
   /** Closes the connection; pending calls and streams end with UNAVAILABLE. Idempotent. */
   close(reason: string): void;
@@ -50,70 +47,70 @@ export interface RpcConnection {
   readonly closed: Promise<string>;
 }
 
-/** A connection that the kernels at both ends keep an eye on (keepalive-connection.ts). */
+/** An idle TCP connection that detects host failure by kernel keepalive probes. See keepalive-connection.ts. */
 export interface KeepaliveConnection {
-  /** Resolves when it is over, with the milliseconds for which the peer's machine had not answered by then. */
+  /** Resolves when it closes, with the milliseconds for which the peer's host had been unresponsive. */
   readonly lost: Promise<number>;
-  /** Ends it. Idempotent. */
+  /** Idempotent. */
   close(): void;
-  /** Asks whether the daemon at the other end runs; resolves once it answers. At the end that opened the watch. */
+  /** Pings the peer's daemon and resolves on the echo. Only on the side that opened the connection. */
   ask?(): Promise<void>;
   /**
-   * Answers what was asked since the last call, which woke nobody; false: nothing was. At the end that took the watch,
-   * where the C library can be called.
+   * Echoes the pings received since the last call; false if there were none. Only on the accepting side, and only if
+   * libc is available.
    */
   answer?(): boolean;
 }
 
 /**
- * A two-way stream of messages with credit-based back-pressure in each direction.
+ * A bidirectional message stream with credit-based flow control in each direction.
  *
- * Iterate it once. Iteration ends when the peer ended its side and throws the peer's error, or
- * UNAVAILABLE when the connection was lost. Leaving the loop early destroys the stream.
+ * Iterate it once. Iteration finishes when the peer ends its side, and throws the peer's error, or UNAVAILABLE when the
+ * connection is lost. Leaving the loop early destroys the stream.
  */
 export interface RpcStream extends AsyncIterable<unknown> {
   /** Sends one message, waiting for credit; rejects with the stream's error, or CANCELLED by `signal`. */
   write(message: unknown, signal?: AbortSignal): Promise<void>;
-  /** Ends this side; the peer's iteration ends after what was written. */
+  /** Half-closes the stream; the peer's iteration finishes after the messages already written. */
   end(): void;
-  /** Ends both sides at once; the peer sees `error`, or CANCELLED without one. */
+  /** Aborts both directions; the peer sees `error`, or CANCELLED without one. */
   destroy(error?: SwarmdError): void;
   /** Resolves once both sides ended or the stream was destroyed. Never rejects. */
   readonly closed: Promise<void>;
 }
 
-/** What a handler knows of the request it serves. */
+/** The context of a request, passed to its handler. */
 export interface RpcContext {
   readonly connection: RpcConnection;
-  /** Aborts when the caller gives up, the stream closes or the connection is lost. */
+  /** Aborts when the caller cancels, the stream closes or the connection is lost. */
   readonly signal: AbortSignal;
 }
 
-/** Serves one call: resolves with the answer or rejects with a SwarmdError (others become INTERNAL). */
+/** Handles one call. Errors other than SwarmdError reach the caller as INTERNAL. */
 export type RpcCallHandler = (params: unknown, context: RpcContext) => Promise<unknown>;
 /**
- * Serves one stream. Resolving ends the whole stream once what was written is out (what the peer still
- * writes is void); rejecting destroys it with that error.
+ * Handles one stream. Resolving closes both directions once pending writes are sent, and later messages from the peer
+ * are discarded. Rejecting destroys the stream with that error.
  */
 export type RpcStreamHandler = (params: unknown, stream: RpcStream, context: RpcContext) => Promise<void>;
-/** Takes one notification. It must not throw: what it throws is logged and dropped. */
+/** Handles one notification. It should not throw: errors are only logged. */
 export type RpcNotificationHandler = (data: Uint8Array, context: RpcContext) => void;
 
-/** Everything one end serves, by method name. */
+/** The handlers of one side, by method name. */
 export interface RpcHandlers {
   readonly calls: Readonly<Record<string, RpcCallHandler>>;
   readonly streams: Readonly<Record<string, RpcStreamHandler>>;
   readonly notifications: Readonly<Record<string, RpcNotificationHandler>>;
 }
 
-/** What a listening node shows. The chain sent to clients is `certificatePem` and then `rootPem`. */
+/** A server's TLS credentials. The chain sent to clients is `certificatePem`, then `rootPem`. */
 export interface ServerCredentials {
   readonly rootPem: string;
   readonly certificatePem: string;
   readonly keyPem: string;
 }
 
-/** How a client proves itself and what it demands of the server. */
+/** How a client authenticates itself and verifies the server. */
 export type ClientCredentials =
   | {
       readonly kind: 'node';
@@ -126,7 +123,7 @@ export type ClientCredentials =
       readonly expectNodeId?: string;
     }
   | {
-      /** For a joiner: trusts the manager whose root certificate has the digest of its join token. */
+      /** For a joining node: trusts a manager whose root certificate has the digest in the join token. */
       readonly kind: 'pinned-root';
       /** The 50 base36 digits between the dashes of the join token. */
       readonly digest: string;

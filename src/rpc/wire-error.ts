@@ -1,14 +1,14 @@
-/** Errors as they cross the wire, and the refusals that several parts of this layer share. */
+/** Error serialization, and errors shared within the RPC layer. */
 import { AssertionError } from '../base/assert.ts';
 import { isErrorCode, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import type { WireError } from './frame.ts';
 import { errorMessageCharactersMax } from './limits.ts';
 import { decodeValue, encodeValue } from './message-pack.ts';
 
-/** Bytes of an error's details on the wire; larger ones are left out. */
+/** Maximum encoded size of an error's details; larger ones are omitted. */
 const detailBytesMax = 16 * 1024;
 
-/** The error as it travels: code, message and, when they are small plain data, details. */
+/** Serializes an error: code, message and, if they are small plain data, details. */
 export function toWireError(error: unknown): WireError {
   const { code, message, details } = toSwarmdError(error);
   return { code, message: message.slice(0, errorMessageCharactersMax), details: plainDetails(details) };
@@ -23,7 +23,7 @@ function plainDetails(details: Readonly<Record<string, unknown>>): unknown {
   }
 }
 
-/** The peer's error as one of ours; a code this version does not know becomes INTERNAL. */
+/** Deserializes a peer's error. A code that this version does not know becomes INTERNAL. */
 export function fromWireError(error: WireError): SwarmdError {
   const { code, details } = error;
   const message = error.message.slice(0, errorMessageCharactersMax);
@@ -33,7 +33,7 @@ export function fromWireError(error: WireError): SwarmdError {
   return new SwarmdError('INTERNAL', message, { details: { ...known, unknownCode: code.slice(0, 64) } });
 }
 
-/** What an aborted signal means to the one who waited: its reason when that is ours, else CANCELLED. */
+/** The error for an aborted signal: its reason if that is a SwarmdError, else CANCELLED. */
 export function cancelled(signal: AbortSignal, what: string): SwarmdError {
   if (signal.reason instanceof SwarmdError) return signal.reason;
   return new SwarmdError('CANCELLED', `${what} was cancelled by its caller`, { cause: signal.reason });
@@ -48,7 +48,7 @@ export function tooLarge(what: string, bytes: number, bytesMax: number): SwarmdE
   );
 }
 
-/** RESOURCE_EXHAUSTED for a count or a buffer at its bound. */
+/** RESOURCE_EXHAUSTED for a count or buffer that has reached its limit. */
 export function limitReached(what: string, limit: string, max: number): SwarmdError {
   return new SwarmdError(
     'RESOURCE_EXHAUSTED',
@@ -59,7 +59,7 @@ export function limitReached(what: string, limit: string, max: number): SwarmdEr
   );
 }
 
-/** Lets a failed assertion in a handler end the process, as assertions must; other errors pass by. */
+/** Rethrows a handler's failed assertion as an uncaught exception, to crash the process. Ignores other errors. */
 export function escalateAssertion(error: unknown): void {
   if (!(error instanceof AssertionError)) return;
   queueMicrotask(() => {
