@@ -1,9 +1,11 @@
 /**
- * The worker of a node: turns assignments into running tasks and reports what became of them.
+ * The worker agent: runs the tasks assigned to this node and reports their status. It drives the reconciler
+ * (core/reconcile.ts), and owns its state, the assignments and the queue of unreported statuses.
  *
- * Data owned: the reconcile machine's state, this node's assignments, the outbox of statuses.
- * Invariants: events are taken one at a time; tasks keep running while no manager answers and while the worker
- * itself is down; nothing is reported failed because a runtime could not be asked.
+ * Invariants:
+ * - Events are processed one at a time.
+ * - Tasks keep running while no manager is reachable and while the worker itself is down.
+ * - A task is never reported as failed because its runtime is unreachable.
  */
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { errorMessage, SwarmdError } from '../base/errors.ts';
@@ -30,12 +32,12 @@ import { WorkerStore } from './store.ts';
 export interface AgentOptions {
   readonly nodeId: string;
   readonly dataDir: string;
-  /** Address other nodes reach this one at, without port; empty: as the manager sees it. */
+  /** Address at which other nodes reach this one, without a port. If empty, the manager uses the source address. */
   readonly nodeAddress: string;
-  /** host:port of the node's own RPC server; left out, the managers cannot make it one of theirs. */
+  /** `host:port` of this node's RPC server. Without it the node cannot be promoted to manager. */
   readonly rpcAddress?: string;
   readonly hostname: string;
-  /** host:port of managers to try besides those that are remembered; a manager's own address is among them. */
+  /** `host:port` of managers to try in addition to the stored ones. On a manager, includes its own address. */
   readonly initialManagers: readonly string[];
 }
 
@@ -43,50 +45,49 @@ export interface AgentDependencies {
   readonly runtimes: readonly Runtime[];
   readonly networks: TaskNetworkProvider;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
-  /** Opens a watch to a manager; left out, heartbeats do without. */
+  /** Opens a keepalive connection to a manager. If omitted, only RPC heartbeats are used. */
   openWatch?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** What the node says of itself now. Asked every second; it must not hang. */
+  /** The node's current description. Polled every {@link DESCRIBE_INTERVAL_MS}; it must not hang. */
   describe(): Promise<NodeDescription>;
   /**
-   * Called after each change of networks, services or endpoints; kept as it was while disconnected. Resolves once this
-   * node sends no new connection by an older state; it must not reject.
+   * Called after each change of networks, services or endpoints; the last state stays in force while disconnected.
+   * Resolves once no new connection is routed by an older state. Must not reject.
    */
   onRouting(state: RoutingState): Promise<void>;
   onManagers(peers: readonly ManagerPeer[]): void;
-  /** What the cluster wants this node to be; after each new session and whenever it changes. */
+  /** The node's desired role. Called for each new session and on every change. */
   onRole?(role: 'manager' | 'worker', raftId: number): void;
-  /** The roots to trust, and the one this node's certificate should come from; PEM. */
+  /** The trusted roots, and the root that should have issued this node's certificate, in PEM. */
   onTrust?(rootsPem: string, signingRootPem: string): void;
-  /** Tells when tasks listen; left out, they count as ready once they were started. */
+  /** Detects when tasks listen on their ports. If omitted, a task is ready as soon as it has started. */
   readonly sockets?: TaskSockets;
-  /** Where records are kept: in the data folder, unless a simulator gives its own. */
+  /** Defaults to a store in the data directory; the simulator injects its own. */
   readonly store?: WorkerStore;
-  /** The simulator gives the link of an earlier release. */
+  /** Lets the simulator inject the link of an earlier release. */
   readonly Link?: typeof ManagerLink;
 }
 
-/** The description is compared with the one the manager has this often. */
+/** How often the node's description is checked for changes. */
 export const DESCRIBE_INTERVAL_MS = 3_000;
-/** Everything a runtime holds is looked at this often, in case an event was lost. */
+/** How often each runtime's tasks are listed, in case an event was lost. */
 export const RESYNC_INTERVAL_MS = 15_000;
-/** What nothing needs any more is looked for this often. */
+/** How often garbage is collected. */
 export const GARBAGE_INTERVAL_MS = 3_600_000;
-/** A runtime that does not answer is asked again this often. */
+/** How often an unreachable runtime is retried. */
 export const RUNTIME_RETRY_MS = 1_000;
 export const LIST_TIMEOUT_MS = 30_000;
-/** Statuses in one report at most. */
+/** Maximum number of statuses in one report. */
 export const REPORT_UPDATES_MAX = 500;
-/** Routing is written to disk at most this often. */
+/** Minimum interval between writes of the routing state to disk. */
 export const ROUTING_WRITE_INTERVAL_MS = 1_000;
-/** Time `stop` gives operations that should not be cut short. */
+/** How long `stop` waits for operations that should not be interrupted. */
 export const STOP_OPERATIONS_MS = 10_000;
-/** Time a leaving worker gives its manager to take the last reports. */
+/** How long a leaving worker waits for its final reports to be acknowledged. */
 export const LAST_REPORT_MS = 3_000;
 
-/** One node's worker. */
 export class Agent {
   readonly #options: AgentOptions;
   readonly #dependencies: AgentDependencies;
@@ -103,7 +104,7 @@ export class Agent {
   #description: NodeDescription | null = null;
   #wakeTimer: Timer | null = null;
   #routingTimer: Timer | null = null;
-  /** Resolves once the node follows the routing state it was given last. */
+  /** Resolves once the latest routing state has been applied. */
   #routed: Promise<void> = Promise.resolve();
   #emptied: (() => void) | null = null;
   #reported: (() => void) | null = null;
@@ -136,7 +137,7 @@ export class Agent {
     });
   }
 
-  /** What this worker serves to managers, on every connection it makes to one. */
+  /** The RPC handlers for every connection that this worker opens to a manager. */
   #handlers(): RpcHandlers {
     const { clock } = this.#dependencies;
     return taskStreamHandlers({
@@ -151,7 +152,7 @@ export class Agent {
     return [...this.#state.tasks.values()];
   }
 
-  /** Whether the managers are heard now; if not, what they said last may be old. */
+  /** Whether the leader has responded recently. If not, the assignments may be stale. */
   get hearsManagers(): boolean {
     return this.#link?.isHeard ?? false;
   }
@@ -161,12 +162,12 @@ export class Agent {
     return this.#link?.connected ?? false;
   }
 
-  /** What does not work on this node, as its description says. */
+  /** The warnings in this node's description. */
   get warnings(): readonly string[] {
     return this.#description?.warnings ?? [];
   }
 
-  /** Adopts what the last life of the worker left, then looks for the leader. Resolves before one is found. */
+  /** Adopts the tasks of the previous worker process and starts to search for the leader, without waiting for it. */
   async start(): Promise<void> {
     const { runtimes, onManagers, describe, log } = this.#dependencies;
     const stored = await this.#store.load();
@@ -189,7 +190,7 @@ export class Agent {
     this.#link.start();
   }
 
-  /** Ends the worker; tasks stay up. Where it `restarts`, the leader is asked to leave them here meanwhile. */
+  /** Stops the worker and leaves its tasks running. With `restarts`, asks the leader not to reschedule them. */
   async stop(restarts = false): Promise<void> {
     if (this.#abort.signal.aborted) return;
     const { clock } = this.#dependencies;
@@ -208,8 +209,8 @@ export class Agent {
   }
 
   /**
-   * Stops and removes every task and forgets everything kept on disk, then ends the worker. When `signal` aborts,
-   * what could not be removed by then stays, and the returned ids name it.
+   * Stops and removes every task, stops the worker and clears its store. Returns the ids of the tasks that were not yet
+   * removed when `signal` aborted.
    */
   async leave(signal: AbortSignal): Promise<readonly string[]> {
     this.#dispatch({ kind: 'leave' });
@@ -226,7 +227,7 @@ export class Agent {
     return left;
   }
 
-  /** Waits until the manager has taken the last reports, when there is one. */
+  /** Waits, if connected, until the manager has acknowledged the final reports. */
   async #reportLast(): Promise<void> {
     if (this.#outbox.size === 0 || !this.connected) return;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -236,7 +237,7 @@ export class Agent {
     timer.cancel();
   }
 
-  /** The runtime that holds a task. NOT_FOUND when none does. */
+  /** The runtime that has the task. Throws NOT_FOUND if none does. */
   async #runtimeOf(taskId: TaskId, signal: AbortSignal): Promise<Runtime> {
     const { runtimes } = this.#dependencies;
     const kind = this.#state.tasks.get(taskId)?.runtime;
@@ -305,8 +306,8 @@ export class Agent {
   }
 
   /**
-   * The managers it was told of, then what it knows by itself: a manager that moved finds itself where the others do
-   * not know it yet, and an address that was joined at may outlive every manager of then.
+   * The managers' advertised addresses, then the configured ones. A manager that moved must find itself before the
+   * others know its new address, and a join address may outlive all managers of that time.
    */
   #addressesWith(managers: readonly ManagerPeer[]): string[] {
     return [...new Set([...managers.map((peer) => peer.address), ...this.#options.initialManagers])];
@@ -369,7 +370,7 @@ export class Agent {
         return;
       case 'forget':
         this.#store.removeTask(effect.taskId);
-        // A node that leaves still tells its manager what became of its tasks.
+        // A leaving node still reports the final status of its tasks.
         if (!this.#state.leaving) this.#outbox = forget(this.#outbox, effect.taskId);
         return;
       case 'report':
@@ -378,7 +379,7 @@ export class Agent {
     }
   }
 
-  /** Looks at everything a runtime holds: at the start, at intervals, and as soon as it answers again. */
+  /** Lists a runtime's tasks at startup, periodically, and as soon as it recovers from an outage. */
   async #watchRuntime(runtime: Runtime): Promise<void> {
     const { clock, log } = this.#dependencies;
     const { signal } = this.#abort;
@@ -388,7 +389,7 @@ export class Agent {
       let wait = RESYNC_INTERVAL_MS;
       try {
         const seen = await bounded(clock, LIST_TIMEOUT_MS, signal, (inner) => runtime.list(inner));
-        // With many tasks the look itself is what an idle node is busy with.
+        // Poll less often with many tasks: listing them is most of an idle node's CPU use.
         wait *= Math.min(4, Math.max(1, Math.ceil(seen.length / 50)));
         const tasks: Observation[] = [];
         for (const one of seen) {
@@ -396,12 +397,12 @@ export class Agent {
           tasks.push(this.#probes.judge(runtime, one.taskId, joined) ?? joined);
         }
         this.#dispatch({ kind: 'listed', runtime: runtime.kind, since, tasks });
-        if (reachable === false) log.info('runtime answers again', { runtime: runtime.kind });
+        if (reachable === false) log.info('runtime is reachable again', { runtime: runtime.kind });
         reachable = true;
       } catch (error) {
         wait = RUNTIME_RETRY_MS;
         if (!signal.aborted && reachable !== false) {
-          log.warn('runtime cannot be asked; its tasks are left as they are', {
+          log.warn('runtime is unreachable; its tasks are left unchanged', {
             runtime: runtime.kind,
             error: errorMessage(error),
           });
@@ -412,7 +413,7 @@ export class Agent {
     }
   }
 
-  /** What a runtime says of a task, once it is on all of its networks. */
+  /** Reconnects a running task to any network it has lost, and returns its state. */
   async #onNetworks(runtime: Runtime, seen: RuntimeTaskState): Promise<Observation> {
     const { task = null, assigned = false, busy = null } = this.#state.tasks.get(seen.taskId) ?? {};
     if (task === null || !assigned || busy !== null || seen.phase !== 'running') return seen;
@@ -420,7 +421,7 @@ export class Agent {
     return await reattachNetworks(this.#dependencies, runtime, task, seen, network, this.#abort.signal);
   }
 
-  /** Only after a complete set of assignments is it known what nobody needs. */
+  /** Collects garbage periodically, but only after a complete set of assignments has shown what is in use. */
   async #watchGarbage(): Promise<void> {
     const { clock, runtimes, log } = this.#dependencies;
     const { signal } = this.#abort;
@@ -431,7 +432,7 @@ export class Agent {
       const needs = needsOf(this.#assignments.tables);
       for (const runtime of runtimes) {
         await runtime.collectGarbage?.(needs, signal).catch((error: unknown) => {
-          log.debug('garbage could not be collected', { runtime: runtime.kind, error: errorMessage(error) });
+          log.debug('garbage collection failed', { runtime: runtime.kind, error: errorMessage(error) });
         });
       }
     }
@@ -447,10 +448,10 @@ export class Agent {
         const next = await bounded(clock, LIST_TIMEOUT_MS, signal, describe);
         if (JSON.stringify(next) === JSON.stringify(this.#description)) continue;
         this.#description = next;
-        log.info('description of this node changed', { runtimes: next.runtimes, warnings: this.warnings });
+        log.info('node description changed', { runtimes: next.runtimes, warnings: this.warnings });
         this.#link?.descriptionChanged();
       } catch (error) {
-        log.debug('this node could not be described', { error: errorMessage(error) });
+        log.debug('cannot determine the node description', { error: errorMessage(error) });
       }
     }
   }
@@ -467,7 +468,7 @@ async function bounded<T>(
   const onAbort = (): void => inner.abort(signal.reason);
   signal.addEventListener('abort', onAbort, { once: true });
   const timer = clock.setTimer(limitMs, () =>
-    inner.abort(new SwarmdError('TIMEOUT', `no answer in ${limitMs} ms`)),
+    inner.abort(new SwarmdError('TIMEOUT', `timed out after ${limitMs} ms`)),
   );
   try {
     return await new Promise<T>((resolve, reject) => {

@@ -1,9 +1,8 @@
 /**
- * Carries out the operations the reconcile machine asks for, on runtimes and networks.
+ * Runs the reconciler's operations against runtimes and networks.
  *
- * Data owned: one abort controller an operation under way; the networking of tasks between prepare and create.
- * Invariants: every operation ends in exactly one `done` or `failed` event, in bounded time, even when a runtime
- * hangs; a hung runtime holds up only its own tasks.
+ * Every operation results in exactly one `done` or `failed` event within its timeout, even if the runtime hangs. A hung
+ * runtime blocks only its own tasks.
  */
 import type { Clock } from '../base/clock.ts';
 import { SwarmdError, toSwarmdError } from '../base/errors.ts';
@@ -29,21 +28,21 @@ export interface OperationDependencies {
   readonly nodeAddress: string;
   readonly hostname: string;
   platform(): Platform;
-  /** Left out: a task counts as listening once it was started. */
+  /** If omitted, a task counts as listening as soon as it has started. */
   readonly sockets?: TaskSockets | undefined;
-  /** The assignments as they are now. */
+  /** The current assignments. */
   assignments(): AssignmentTables;
-  /** Adds what the worker itself knows of a task to what its runtime says. */
+  /** Adds the results of the worker's probes to the runtime's observation. */
   judge(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null;
-  /** Takes the outcome. */
+  /** Receives progress and results. */
   dispatch(event: WorkerEvent): void;
 }
 
 type RunEffect = Extract<WorkerEffect, { kind: 'run' }>;
 
-/** Time an operation may take before it is given up and tried again, milliseconds; stop adds the task's grace. */
+/** Timeout of each operation, after which it is retried. `stop` also gets the task's grace period. */
 export const operationTimeoutMs: Readonly<Record<Operation, number>> = {
-  // What is fetched may be large and the way slow; whoever fetches it notices a silence much earlier.
+  // Downloads can be large and slow; the downloader detects a stall much sooner.
   prepare: 12 * 3_600_000,
   create: 120_000,
   start: 120_000,
@@ -53,9 +52,9 @@ export const operationTimeoutMs: Readonly<Record<Operation, number>> = {
   inspect: 30_000,
 };
 
-/** Operations of one kind under way at a time, in one runtime. Engines gain nothing from more. */
+/** Maximum concurrent operations of each kind per runtime. Engines get no faster with more. */
 export const operationsAtOnceMax: Readonly<Record<Operation, number>> = {
-  // Waiting for what others send: one large image must not hold up tasks whose own is there.
+  // Effectively unlimited: one large pull must not block tasks whose image is already present.
   prepare: 10_000,
   create: 4,
   start: 4,
@@ -65,7 +64,7 @@ export const operationsAtOnceMax: Readonly<Record<Operation, number>> = {
   inspect: 8,
 };
 
-/** Runs operations with limits and time bounds. */
+/** Runs operations with concurrency limits and timeouts. */
 export class OperationRunner {
   readonly #dependencies: OperationDependencies;
   readonly #running = new Map<TaskId, { abort: AbortController; operation: Operation }>();
@@ -77,7 +76,7 @@ export class OperationRunner {
     this.#dependencies = dependencies;
   }
 
-  /** Begins an operation; its outcome is dispatched later, never from inside this call. */
+  /** Starts an operation. Its result is always dispatched asynchronously. */
   run(effect: RunEffect): void {
     const abort = new AbortController();
     this.#running.set(effect.taskId, { abort, operation: effect.operation });
@@ -89,12 +88,12 @@ export class OperationRunner {
     this.#settled.add(work);
   }
 
-  /** Asks the operation of a task to give up. */
+  /** Aborts the task's operation, if any. */
   abort(taskId: TaskId): void {
     this.#running.get(taskId)?.abort.abort(new SwarmdError('CANCELLED', 'the task is no longer wanted'));
   }
 
-  /** Gives up what can be begun again, and waits for the rest until `signal` aborts it too. */
+  /** Aborts operations that are safe to repeat, and waits for the others until `signal` aborts them too. */
   async stop(signal: AbortSignal): Promise<void> {
     const reason = new SwarmdError('CANCELLED', 'the worker is stopping');
     const abortAll = (operations: readonly Operation[]): void => {
@@ -102,7 +101,7 @@ export class OperationRunner {
         if (operations.includes(operation)) abort.abort(reason);
       }
     };
-    // A stop given up leaves the task to the next life of the worker, which asks for it again.
+    // The next worker process repeats an aborted stop.
     abortAll(['prepare', 'listen', 'stop', 'inspect']);
     const force = (): void => abortAll(['create', 'start', 'remove']);
     if (signal.aborted) force();
@@ -121,7 +120,7 @@ export class OperationRunner {
     } catch (error) {
       const { code: reported, message, details } = toSwarmdError(error, 'RUNTIME');
       const code = failureCode(operation, reported, message);
-      // What is missing may be a network that was pruned; the retry must find it.
+      // A network may have been pruned; recreate it before the retry.
       if (code === 'NOT_FOUND' && (operation === 'create' || operation === 'start'))
         void this.#dependencies.networks.reconcile?.();
       const failure = { code, message, waits: details['waits'] === true };
@@ -184,13 +183,13 @@ export class OperationRunner {
     try {
       return judge(runtime, taskId, await runtime.inspect(taskId, signal));
     } catch (error) {
-      // The operation itself went well: only looking at its result has to be tried again.
+      // The operation itself succeeded; only the inspection needs a retry.
       const { message } = toSwarmdError(error, 'RUNTIME');
       throw new SwarmdError('UNAVAILABLE', message, { cause: error, details: { waits: true } });
     }
   }
 
-  /** Waits until the task listens; one that does not in time goes on with a note. */
+  /** Waits until the task listens on its ports. On a timeout the task proceeds, with a note in its status. */
   async #listen(runtime: Runtime, task: Task, signal: AbortSignal): Promise<Observation | null> {
     const { sockets } = this.#dependencies;
     const state = await runtime.inspect(task.id, signal);
@@ -202,7 +201,7 @@ export class OperationRunner {
     return { ...after, note: after.note === undefined ? note : `${note}; ${after.note}` };
   }
 
-  /** A program that ends with connections it has not accepted loses them: it gets a moment to accept them. */
+  /** Gives a task a moment to drain its accept queue: connections still in it are lost when it exits. */
   async #accept(runtime: Runtime, task: Task, signal: AbortSignal): Promise<void> {
     const { sockets } = this.#dependencies;
     if (sockets === undefined || !awaitsUnrouting(task)) return;
@@ -223,7 +222,7 @@ export class OperationRunner {
     this.#networking.delete(task.id);
   }
 
-  /** What the cluster keeps with the service for the registry of its image. */
+  /** The service's stored credentials for the registry of its image. */
   #registryAuth({ serviceId, spec }: Task): string | undefined {
     const { auths = {} } = this.#dependencies.assignments().credential.get(serviceId) ?? {};
     const registry = registryOf(spec.container.image);
@@ -257,7 +256,7 @@ function required(task: Task | null): Task {
   return task;
 }
 
-/** Lets a bounded number in at a time, first come first served. */
+/** A FIFO counting semaphore. */
 class Gate {
   readonly #capacity: number;
   readonly #waiting: (() => void)[] = [];
@@ -282,7 +281,7 @@ class Gate {
       });
     }
     if (signal.aborted) {
-      // A place that was offered to this one goes to the next.
+      // Pass the permit on to the next waiter.
       this.#waiting[0]?.();
       signal.throwIfAborted();
     }

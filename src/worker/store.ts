@@ -1,11 +1,13 @@
 /**
- * What a worker keeps on disk so that it can go on before any manager answers: its tasks with their last status,
- * the managers it knows, and the routing part of its assignments. Never secrets or configs.
+ * The worker's state on disk, which lets it resume before it reaches a manager: its tasks with their last status, the
+ * known managers and the routing state. Secrets and configs are never stored.
  *
- * Data owned: `<dataDir>/worker/`: tasks/<id>.json, managers.json, routing.json.
- * Invariants: a file is replaced as a whole (temporary file, fsync, rename) or not at all; of several changes to
- * one file only the newest is written; a file that cannot be read is set aside as `.corrupt` and named in the log;
- * a file with a newer format is left as it is, and loading fails.
+ * Files in `<dataDir>/worker/`: tasks/<id>.json, managers.json, routing.json.
+ *
+ * Invariants:
+ * - Files are replaced atomically (temporary file, fsync, rename), and writes to one file are coalesced.
+ * - A corrupt file is renamed to `.corrupt` and logged.
+ * - A file with a newer format is left untouched, and loading fails.
  */
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -42,12 +44,12 @@ export interface StoredWorker {
 /** Format of every JSON file of a worker. A file that is a bare list has the first format. */
 export const WORKER_FORMAT = 1;
 
-/** The text of a worker's file, with its format. */
+/** Serializes a worker file with its format version. */
 export function encodeWorkerFile(content: object): string {
   return JSON.stringify({ format: WORKER_FORMAT, ...content });
 }
 
-/** The content of a worker's file. Throws a SyntaxError, or FAILED_PRECONDITION for a newer format. */
+/** Parses a worker file. Throws a SyntaxError, or FAILED_PRECONDITION for a newer format. */
 export function decodeWorkerFile(path: string, text: string): unknown {
   const document: unknown = JSON.parse(text);
   rejectNewerFormat(path, document, WORKER_FORMAT);
@@ -63,7 +65,7 @@ export async function workerFiles(dataDir: string): Promise<string[]> {
   return names.filter((name) => name.endsWith('.json')).map((name) => join(directory, name));
 }
 
-/** The managers that a data directory remembers; none if the file cannot be read. Changes nothing. */
+/** The managers stored in a data directory; empty if the file cannot be read. Read-only. */
 export async function readManagers(dataDir: string): Promise<readonly ManagerPeer[]> {
   const managers = await readFile(join(dataDir, 'worker', 'managers.json'), 'utf8')
     .then((text): unknown => JSON.parse(text))
@@ -93,11 +95,10 @@ export async function writeFileAtomically(
   }
 }
 
-/** The worker's folder. */
 export class WorkerStore {
   readonly #directory: string;
   readonly #log: Logger;
-  /** Content by path still to be written; null: to be removed. */
+  /** Pending content by path; null means that the file is to be removed. */
   readonly #pending = new Map<string, (() => string) | null>();
   #writing: Promise<void> | null = null;
 
@@ -106,7 +107,7 @@ export class WorkerStore {
     this.#log = log;
   }
 
-  /** Reads everything; makes the folder when there is none. */
+  /** Reads all state, and creates the directory if necessary. */
   async load(): Promise<StoredWorker> {
     const tasks = join(this.#directory, 'tasks');
     await mkdir(tasks, { recursive: true, mode: 0o700 });
@@ -142,12 +143,12 @@ export class WorkerStore {
     this.#write('routing.json', () => encodeWorkerFile(routing));
   }
 
-  /** Resolves once everything given so far is on disk (or its failure is logged). */
+  /** Resolves once all pending writes are on disk, or their failure is logged. */
   async flush(): Promise<void> {
     while (this.#writing !== null) await this.#writing;
   }
 
-  /** Removes the whole folder: the node left its cluster. */
+  /** Deletes all state, when the node leaves its cluster. */
   async clear(): Promise<void> {
     this.#pending.clear();
     await this.flush();
@@ -162,7 +163,7 @@ export class WorkerStore {
   }
 
   async #drain(): Promise<void> {
-    // Changes of the same moment gather first, so that only the last one of a file is written.
+    // Wait a microtask, so that synchronous changes to one file are coalesced.
     await Promise.resolve();
     for (;;) {
       const next = this.#pending.entries().next();
@@ -173,7 +174,7 @@ export class WorkerStore {
         if (content === null) await rm(path, { force: true });
         else await writeFileAtomically(path, content());
       } catch (error) {
-        // The worker goes on, and tries again with the next change: the disk may have room by then.
+        // Keep running, and retry with the next change: the disk may have space by then.
         if (!this.#pending.has(path)) this.#pending.set(path, content);
         this.#log.error('worker state could not be written', { path, error: errorMessage(error) });
         return;
@@ -194,7 +195,7 @@ export class WorkerStore {
       if (accepts(value)) return value;
     } catch (error) {
       if (isNewerDataError(error)) throw error;
-      // Falls through: unreadable content is set aside like content of the wrong form.
+      // Invalid JSON is handled below, like JSON of the wrong shape.
     }
     this.#log.error('worker state file is damaged and was set aside', { path, as: `${path}.corrupt` });
     await rename(path, `${path}.corrupt`);

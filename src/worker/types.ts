@@ -1,8 +1,8 @@
 /**
- * Ports of the worker: what it needs from runtimes and networks, and what it tells the rest of the node.
+ * The worker's interfaces: to runtimes, to networks and to the rest of the node.
  *
- * Invariants: every runtime call is idempotent by task id; nothing a runtime made is forgotten: `list` finds it
- * again after a daemon restart.
+ * Every runtime call is idempotent by task id, and `list` finds everything that a runtime created, even after a daemon
+ * restart.
  */
 import type { RuntimeKind } from '../model/spec.ts';
 import type { AssignedNetwork, EndpointRecord, ServiceRecord } from '../model/session/messages.ts';
@@ -11,7 +11,7 @@ import type { TaskId } from '../model/ids.ts';
 import type { ChannelPurpose, LogBatch, LogRequest, TaskChannel, TaskStats } from '../model/task-io.ts';
 import type { Observation } from './core/local-task.ts';
 
-/** What the cluster needs on its nodes, for running tasks and for rollbacks. */
+/** What garbage collection must keep, for running tasks and for rollbacks. */
 export interface Needs {
   readonly images: ReadonlySet<string>;
   readonly services: ReadonlySet<string>;
@@ -19,39 +19,39 @@ export interface Needs {
   readonly tasks: ReadonlySet<string>;
 }
 
-/** The containers of a pod by name. Each of them carries it. */
+/** The names of a pod's containers. Stored in a label on each of them. */
 export interface PodShape {
   readonly taskId: TaskId;
   readonly init: readonly string[];
   readonly sidecars: readonly string[];
-  /** Those of `init` that stay as sidecars; absent: none. */
+  /** The entries of `init` that keep running as sidecars. */
   readonly early?: readonly string[];
 }
 
-/** Which container of which pod. The main one has the name ''. */
+/** Identifies a container within its pod. The main container's name is ''. */
 export interface PodPlace {
   readonly shape: PodShape;
   readonly name: string;
-  /** Of a main container that is not made first: paths of the volumes that it has in common with the one that is. */
+  /** For a main container that is not the holder: the paths of the volumes it shares with the holder. */
   readonly sharedPaths?: readonly string[];
 }
 
-/** What a runtime knows of one task it holds something for. */
+/** A task's state as reported by its runtime. */
 export interface RuntimeTaskState extends Pick<Observation, 'reason' | 'needs' | 'waitsFor' | 'main'> {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;
   readonly ports: readonly PortMapping[];
-  /** Running: names of the engine's networks that it is on. Absent: not known, or not the runtime's matter. */
+  /** The engine networks that a running task is connected to. Absent if unknown or not applicable. */
   readonly networks?: readonly string[];
   /** Absent: no health check. */
   readonly health?: 'starting' | 'healthy' | 'unhealthy';
-  /** Exited: why, in words (OOM kill, signal); empty when there is nothing to add to the exit code. */
+  /** Why it exited (OOM kill, signal); empty if there is nothing to add to the exit code. */
   readonly error: string;
   /** A remark for the task's status message, such as a limit this host cannot enforce. */
   readonly note?: string;
   readonly finishedAtMs?: number;
-  /** Of a container of a pod: what it was made with, and the names of its volumes by their path in it. */
+  /** For a pod's container: the pod's shape, and the container's volume names by mount path. */
   readonly pod?: { readonly shape: PodShape; readonly volumes: ReadonlyMap<string, string> };
 }
 
@@ -61,16 +61,16 @@ export interface TaskSetup {
   /** File content by secret or config id. */
   readonly secrets: ReadonlyMap<string, Uint8Array>;
   readonly configs: ReadonlyMap<string, Uint8Array>;
-  /** host name and address of this node, for the process runtime's environment. */
+  /** This node's address and host name, for the environment of process tasks. */
   readonly nodeAddress: string;
   readonly hostname: string;
-  /** The task stands for one container of a pod. */
+  /** Set if the task represents one container of a pod. */
   readonly pod?: PodPlace;
-  /** Volumes that take the place of anonymous ones, by their path. */
+  /** Names of the volumes that replace anonymous ones, by mount path. */
   readonly sharedVolumes?: ReadonlyMap<string, string>;
 }
 
-/** What a runtime opens channels for; a connection to a port is made by the worker itself. */
+/** The channels that a runtime opens. The worker dials ports itself. */
 export type TaskPurpose = Exclude<ChannelPurpose, { readonly kind: 'dial' }>;
 
 export interface TaskAddress {
@@ -79,38 +79,38 @@ export interface TaskAddress {
 }
 
 /**
- * One way to run tasks. Errors are SwarmdErrors. UNAVAILABLE, TIMEOUT, RESOURCE_EXHAUSTED and CONFLICT may be
- * tried again, others cannot be helped by it; `details.waits: true` marks an outage of the runtime itself, which
- * says nothing about the task and is waited out without limit.
+ * Runs tasks, as containers or as processes.
+ *
+ * Errors are SwarmdErrors. Only UNAVAILABLE, TIMEOUT, RESOURCE_EXHAUSTED and CONFLICT are retriable. `details.waits:
+ * true` marks an outage of the runtime itself, which is not the task's fault and is retried without limit.
  */
 export interface Runtime {
   readonly kind: RuntimeKind;
-  /**
-   * Fetches what is missing (the image), which may take hours; `onProgress` hears in words how far it is.
-   * `registryAuth`: as engines take it in `X-Registry-Auth`.
-   */
+  /** Pulls the image or downloads artifacts, which may take hours. `registryAuth` is an `X-Registry-Auth` value. */
   prepare(
     task: Task,
     signal: AbortSignal,
     registryAuth?: string,
     onProgress?: (text: string) => void,
   ): Promise<void>;
-  /** Makes the container or process folder, not started. */
+  /** Creates the container or task directory, without starting it. */
   create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void>;
   start(taskId: TaskId, signal: AbortSignal): Promise<void>;
-  /** Puts a running task on those of its networks that `names` says; where it is on one already, that is success. */
+  /** Connects a running task to the networks in `names`. Idempotent. */
   join?(
     taskId: TaskId,
     networking: TaskNetworking,
     names: readonly string[],
     signal: AbortSignal,
   ): Promise<void>;
-  /** Stop signal, grace, SIGKILL as given at create. Returns once it is dead; nothing there is success. */
+  /**
+   * Sends the stop signal, then SIGKILL after the grace period. Resolves once the task has exited or if it is absent.
+   */
   stop(taskId: TaskId, signal: AbortSignal): Promise<void>;
-  /** Removes what is held for the task, killing what still runs; nothing there is success. */
+  /** Kills the task if it is running, and removes it. Succeeds if it is absent. */
   remove(taskId: TaskId, signal: AbortSignal): Promise<void>;
   inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null>;
-  /** Everything this runtime holds for this node, running or not. */
+  /** All of this node's tasks in the runtime, running or not. */
   list(signal: AbortSignal): Promise<RuntimeTaskState[]>;
   /** Calls back with a task id whenever its state may have changed. */
   onEvent(listener: (taskId: TaskId) => void): void;
@@ -119,17 +119,17 @@ export interface Runtime {
    * `restored`: the containers of tasks that were running when the last worker stopped.
    */
   watchExits?(restored: ReadonlyMap<TaskId, ContainerStatus>, listener: (taskId: TaskId) => void): void;
-  /** A task's output in batches; each begins where the position before it says. */
+  /** A task's output in batches, each with the position from which to resume. */
   logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch>;
-  /** Opens a channel to a task that runs; files can also be copied out of one that has ended. */
+  /** Opens a channel to a running task. Files can also be copied out of one that has exited. */
   open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel>;
-  /** Where this node reaches a TCP port of a running task. */
+  /** The address at which this node reaches a TCP port of a running task. */
   addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress>;
-  /** What a running task uses; null when it does not run. */
+  /** A task's resource usage; null if it is not running. */
   stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null>;
-  /** Facts for the node description; null while the runtime cannot be reached. */
+  /** The runtime's part of the node description; null while it is unreachable. */
   describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null>;
-  /** Removes what is left of earlier tasks and that nothing needs. Asked now and then, off the way of any task. */
+  /** Removes unneeded leftovers of earlier tasks. Called periodically, in the background. */
   collectGarbage?(needs: Needs, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
@@ -140,7 +140,7 @@ export interface TaskNetworking {
   readonly attachments: readonly {
     readonly engineNetwork: string;
     readonly address: string;
-    /** The IPv6 side on a dual-stack network. */
+    /** The IPv6 address on a dual-stack network. */
     readonly address6?: string;
     readonly mac?: string;
     readonly aliases: readonly string[];
@@ -151,13 +151,13 @@ export interface TaskNetworking {
   readonly dnsOptions?: readonly string[];
   /** Content of a file to mount over the engine's /etc/resolv.conf. */
   readonly resolvConf?: string;
-  /** The host-ports rung: publish every endpoint port on the node's address. */
+  /** Set in the host-ports network mode: publish every endpoint port on the node's address. */
   readonly publishOnNode: boolean;
-  /** A task without an engine is connected by the worker itself; absent: it uses the node's network. */
+  /** For a process task, the network namespace that the worker sets up. If absent, it uses the node's network. */
   readonly namespace?: TaskNamespace;
 }
 
-/** The devices of a process task in a network namespace of its own. Addresses have their prefix length. */
+/** The interfaces in a process task's network namespace. Addresses include their prefix length. */
 export interface TaskNamespace {
   readonly links: readonly {
     readonly bridge: string;
@@ -165,7 +165,7 @@ export interface TaskNamespace {
     readonly address6?: string;
     readonly mac: string;
     readonly mtu: number;
-    /** The way to everywhere else; one link at most has it. */
+    /** The default gateway; set on at most one link. */
     readonly gateway?: string;
   }[];
   readonly dnsServers: readonly string[];
@@ -173,15 +173,15 @@ export interface TaskNamespace {
   readonly resolvConf?: string;
 }
 
-/** Makes task networks on this node (implemented in src/network). */
+/** Creates task networks on this node. Implemented in src/network. */
 export interface TaskNetworkProvider {
-  /** Makes the networks of the task; idempotent. */
+  /** Creates the task's networks. Idempotent. */
   prepare(
     task: Task,
     networks: ReadonlyMap<string, AssignedNetwork>,
     signal: AbortSignal,
   ): Promise<TaskNetworking>;
-  /** Creates again what other programs have removed. Never rejects. */
+  /** Recreates whatever other programs have removed. Never rejects. */
   reconcile?(): Promise<void>;
 }
 

@@ -1,9 +1,11 @@
 /**
- * One search for the leader: dials all known managers concurrently and requests a session of each until one accepts.
+ * One search for the leader: dials all known managers concurrently and requests a session from each until one accepts.
  *
- * Data owned: one loop and at most one connection an address.
- * Invariants: no address delays another; an address is retried within {@link RECONNECT_CAP_MS}; a manager with several
- * addresses has one request at a time, since its second session would end the first; only the winner's connection stays open.
+ * Invariants:
+ * - Each address has its own retry loop and at most one connection, so no address delays another.
+ * - An address is retried within {@link RECONNECT_CAP_MS}.
+ * - A manager with several addresses gets one request at a time, since a second session would end the first.
+ * - Only the winner's connection stays open.
  */
 import { backoffMs, withJitter } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
@@ -37,14 +39,14 @@ export interface Found<Opened> {
   readonly relayTo: string | null;
 }
 
-/** Wait after the first failure; it doubles up to {@link RECONNECT_CAP_MS}, and half of it is random. */
+/** Delay after the first failure, before jitter; it doubles up to {@link RECONNECT_CAP_MS}. */
 export const RECONNECT_BASE_MS = 100;
 /** Addresses that one search dials; further ones that managers redirect to are ignored. */
 const ADDRESSES_MAX = 64;
 /** A search that ends within this time is a normal change of leader, and logs no warning. */
 const QUIET_MS = 3_000;
 
-/** The wait after so many failures in a row, in milliseconds. */
+/** The delay with jitter before the next attempt; `failures` counts from 0. */
 export function retryDelayMs(failures: number, random: Random): number {
   return withJitter(backoffMs(failures + 1, RECONNECT_BASE_MS, RECONNECT_CAP_MS), random);
 }
@@ -84,7 +86,7 @@ export class LeaderSearch<Opened> {
   }
 
   #finish(found: Found<Opened> | null): void {
-    this.#done.abort(new SwarmdError('CANCELLED', 'the search for the leader is over'));
+    this.#done.abort(new SwarmdError('CANCELLED', 'the search for the leader has ended'));
     if (found !== null) this.#connections.delete(found.connection);
     for (const connection of this.#connections) this.#close(connection);
     this.#result.resolve(found);
@@ -113,7 +115,7 @@ export class LeaderSearch<Opened> {
       } catch (error) {
         if (signal.aborted) break;
         this.#logFailure(address, error);
-        // A manager that does not lead may soon: its connection is kept, which saves a handshake for each retry.
+        // Keep the connection to a follower: it may soon be the leader, and each retry saves a handshake.
         if (error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION') {
           leader = redirectOf(error);
           if (leader !== null) this.#add(leader, null);
@@ -160,7 +162,7 @@ export class LeaderSearch<Opened> {
       return;
     }
     this.#warned.add(address);
-    log.warn('no session with this manager; the node keeps trying, its tasks go on', fields);
+    log.warn('no session with this manager; retrying, tasks keep running', fields);
   }
 }
 

@@ -1,8 +1,8 @@
 /**
- * Tells the leader, through the other managers, that this node is alive while a heartbeat of one session has no response.
- * The leader then waits until the node has had the time to find a relay (ADR 34).
+ * While a heartbeat has no response, notifies the leader through the other managers that this node is alive. The leader
+ * then gives the node time to find a relay (ADR 34).
  *
- * Data owned: at most one connection an address. Invariant: no address delays another.
+ * Each address has at most one connection, and no address delays another.
  */
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
@@ -29,7 +29,7 @@ export class LivenessNotices {
     this.#dependencies = dependencies;
   }
 
-  /** Sends a notice through each manager, unless a recent one still holds. `onDelivered` is called for each that arrives. */
+  /** Sends a notice through each manager, unless one was delivered recently. Calls `onDelivered` for each delivery. */
   send(sessionId: string, onDelivered: () => void): void {
     const { addresses, clock } = this.#dependencies;
     if (clock.monotonicMs() < this.#notBeforeMs) return;
@@ -52,7 +52,7 @@ export class LivenessNotices {
       log.debug('liveness notice not delivered', { address, error: errorMessage(error) });
     } finally {
       this.#inFlight.delete(address);
-      connection?.close('the notice is over');
+      connection?.close('the notice is finished');
     }
   }
 }

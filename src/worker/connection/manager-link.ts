@@ -1,9 +1,8 @@
 /**
- * The worker's link to the leader: finds it among the known managers, holds a session, beats, and reports.
+ * The worker's link to the leader: finds it among the known managers and maintains a session with it.
  *
- * Data owned: the current connection and session, the addresses of the managers.
- * Invariants: at most one session at a time; whatever ends a session leads to another search (leader-search.ts),
- * until `stop`; reports are sent only within a session and leave the outbox only when acknowledged.
+ * There is at most one session at a time. When it ends, for whatever reason, a new search begins (leader-search.ts),
+ * until `stop`. Statuses are reported only within a session, and stay queued until they are acknowledged.
  */
 import { sleep, type Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
@@ -23,17 +22,17 @@ export interface ManagerLinkDependencies extends SessionDependencies {
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
   readonly handlers: RpcHandlers;
   readonly random: Random;
-  /** Address the node is reached at; empty: as the manager sees it. */
+  /** Address at which other nodes reach this one. If empty, the manager uses the source address. */
   readonly nodeAddress: string;
   /** host:port of the node's own RPC server. */
   readonly rpcAddress: string;
   description(): NodeDescription;
   /**
-   * Takes a message of the session; throws when the session must end because of it. Resolves once this node sends new
-   * connections as the message says; it never rejects.
+   * Handles a session message; throws synchronously to end the session. Resolves once the routing changes in the
+   * message have been applied, and never rejects.
    */
   onMessage(message: SessionMessage): Promise<void>;
-  /** No leader was heard of for {@link PARTITIONED_HEARTBEATS} periods; told once until one is. */
+  /** Called once per partition, after {@link PARTITIONED_HEARTBEATS} heartbeat periods without a leader. */
   onCutOff(): void;
 }
 
@@ -41,16 +40,15 @@ export interface ManagerLinkDependencies extends SessionDependencies {
 interface OpenedSession {
   readonly session: Session;
   readonly first: SessionMessage;
-  /** What its request said of this node. */
+  /** The node description that was sent in the request. */
   readonly description: NodeDescription;
 }
 
 /** While its session is relayed, a node dials the leader this often. */
 export const DIRECT_RETRY_MS = 5_000;
-/** Time without a leader after which a worker counts as cut off at its start, when it does not know how long it was away. */
+/** How long a worker that has just started waits for a leader before it considers itself partitioned. */
 export const FIRST_CONTACT_MS = 10_000;
 
-/** Keeps a session with the leader for as long as it runs. */
 export class ManagerLink {
   readonly #dependencies: ManagerLinkDependencies;
   readonly #abort = new AbortController();
@@ -84,48 +82,50 @@ export class ManagerLink {
     await this.#running;
   }
 
-  /** Tells the leader that this daemon will be back, and stops. Never rejects: a leader that is not told waits as for any node. */
+  /**
+   * Announces a restart to the leader, then stops. Never rejects: without the announcement, the leader applies the
+   * normal heartbeat timeout.
+   */
   async stopForRestart(): Promise<void> {
     const { clock, log } = this.#dependencies;
     const untilMs = clock.monotonicMs() + RESTART_NOTICE_MS;
     try {
-      // The node that restarted before this one may have been the leader.
+      // In a rolling restart, the previous node may have been the leader.
       while (!this.connected && clock.monotonicMs() < untilMs)
         await sleep(clock, RECONNECT_BASE_MS, this.#abort.signal);
       if (this.#session?.id === undefined)
         throw new SwarmdError('NO_LEADER', 'there is no session with a leader');
       await this.#session.announceRestart();
     } catch (error) {
-      log.warn('the leader may not know of this restart, and replace the tasks of this node', {
+      log.warn('cannot announce the restart; the leader may reschedule this node's tasks', {
         error: errorMessage(error),
       });
     }
     await this.stop();
   }
 
-  /** Whether a manager answered within the time of a heartbeat and a little more. */
+  /** Whether the leader has responded within one heartbeat period plus a margin. */
   get isHeard(): boolean {
     return this.#session?.isHeard ?? false;
   }
 
-  /** Whether a session is open now. */
   get connected(): boolean {
     return this.#session?.id !== undefined;
   }
 
-  /** Where to look for a manager from now on. */
+  /** Sets the manager addresses for future searches. */
   setAddresses(addresses: readonly string[]): void {
     if (addresses.length > 0) this.#addresses = addresses;
   }
 
-  /** Tells the manager at once that the node's description changed: a new session on the same connection. */
+  /** Sends the changed node description at once, by opening a new session on the same connection. */
   descriptionChanged(): void {
     if (this.#session === null) return;
     this.#reopen = true;
     this.#session.stream.destroy();
   }
 
-  /** There is something to report. */
+  /** Schedules a status report. */
   reportSoon(): void {
     this.#session?.reportIn(REPORT_DELAY_MS);
   }
@@ -145,7 +145,7 @@ export class ManagerLink {
       const found: Found<OpenedSession> | null = await search.run(this.#addresses, silentLeader, signal);
       if (found === null) return;
       silentLeader = await this.#hold(found);
-      // If only the path to the leader is lost, tasks that stop when cut off have little time left.
+      // No delay if only the path to the leader is lost: tasks that stop on a partition have little time left.
       if (silentLeader !== found.address) await sleep(clock, retryDelayMs(0, random), signal).catch(() => {});
     }
   }
@@ -201,7 +201,7 @@ export class ManagerLink {
     }
   }
 
-  /** Holds sessions on the connection until one fails. Returns the leader's address if that does not respond. */
+  /** Runs sessions on the connection until one fails. Returns the leader's address if it is unreachable. */
   async #hold({ address, connection, opened, relayTo }: Found<OpenedSession>): Promise<string | null> {
     const { log } = this.#dependencies;
     const held = new AbortController();
@@ -223,7 +223,7 @@ export class ManagerLink {
         log.warn('session with the leader ended', { address, error: errorMessage(error) });
     } finally {
       held.abort();
-      connection.close('the session is over');
+      connection.close('the session has ended');
     }
     return relayTo === null && opened.session.isPathLost ? address : unreachable;
   }
@@ -241,7 +241,7 @@ export class ManagerLink {
     }
   }
 
-  /** Passes on the messages of one session. True if it was ended to send a new description. */
+  /** Dispatches the messages of one session. Returns true if it was closed to send a new description. */
   async #serve({ session, first, description }: OpenedSession, address: string): Promise<boolean> {
     const { log, onMessage } = this.#dependencies;
     this.#session = session;

@@ -1,8 +1,8 @@
 /**
- * Connections from this node to managers that carry channels to its tasks.
+ * Reverse connections: this node dials a manager so that the manager can open channels to its tasks.
  *
- * Data owned: one connection a manager. Invariants: they are made when the leader says that a manager wants one, and
- * outlive the session with that leader; the manager ends them when it needs them no more.
+ * There is one connection per manager, opened at the leader's request. It outlives the session with that leader; the
+ * manager closes it when it is no longer needed.
  */
 import { errorMessage, SwarmdError } from '../../base/errors.ts';
 import type { LinkRequest } from '../../model/task-io.ts';
@@ -10,12 +10,12 @@ import type { RpcConnection, RpcHandlers } from '../../rpc/types.ts';
 
 export interface ReverseDialerDependencies {
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
-  /** What managers may ask on these connections. */
+  /** The RPC handlers served on these connections. */
   handlers(): RpcHandlers;
   readonly hostname: string;
 }
 
-/** Time for a manager to take a connection that it asked for, milliseconds. */
+/** Time for a manager to accept a reverse connection that it requested. */
 export const LINK_TIMEOUT_MS = 5_000;
 
 export class ReverseDialer {
@@ -27,7 +27,7 @@ export class ReverseDialer {
     this.#dependencies = dependencies;
   }
 
-  /** Resolves once the manager at `address` has a connection from here. */
+  /** Resolves once the manager at `address` has a connection from this node. */
   async visit({ address, isNew }: LinkRequest): Promise<null> {
     const known = this.#connections.get(address);
     if (known !== undefined && !isNew) {
@@ -58,12 +58,12 @@ export class ReverseDialer {
       try {
         await connection.call('manager.link', null, { signal, timeoutMs: LINK_TIMEOUT_MS });
       } catch (error) {
-        connection.close('it was not taken');
+        connection.close('the manager did not accept it');
         throw error;
       }
       return connection;
     } catch (cause) {
-      // Said as a refusal: another leader would hear the same.
+      // Not a retriable code: a retry through another leader would fail the same way.
       throw new SwarmdError(
         'FAILED_PRECONDITION',
         `node ${hostname} cannot connect to the manager at ${address}, which channels to its tasks need: ${errorMessage(cause)}`,

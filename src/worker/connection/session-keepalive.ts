@@ -1,8 +1,8 @@
 /**
- * The watch that this node holds to its leader beside a session, so that heartbeats may be further apart.
+ * The keepalive connection to the leader that accompanies a session, so that heartbeats can be less frequent.
  *
- * Invariants: at most one at a time, only as long as the session; one that cannot be kept is not tried again for
- * {@link KEEPALIVE_RETRY_MS}, and heartbeats do without it.
+ * There is at most one, and it closes with the session. If it cannot be established, only RPC heartbeats are used for
+ * {@link KEEPALIVE_RETRY_MS}.
  */
 import type { Clock } from '../../base/clock.ts';
 import { errorMessage } from '../../base/errors.ts';
@@ -13,13 +13,13 @@ export interface SessionKeepaliveDependencies {
   open(token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** It stood and is lost; the leader's machine had not answered for `silentMs` by then. */
+  /** An established connection was lost, after the leader's host had been unresponsive for `silentMs`. */
   onLost(silentMs: number): void;
 }
 
-/** Wait after a watch that did not come about, or did not last for {@link WATCH_LASTS_MS}. */
+/** Delay after a keepalive connection that failed to open, or closed within {@link MIN_LIFETIME_MS}. */
 export const KEEPALIVE_RETRY_MS = 60_000;
-/** Something in between ends a watch that does not last for this long, or the leader refused it. */
+/** A connection that closes sooner was dropped by a middlebox or rejected by the leader. */
 const WATCH_LASTS_MS = 500;
 
 export class SessionKeepalive {
@@ -38,13 +38,13 @@ export class SessionKeepalive {
     return this.#watch !== null;
   }
 
-  /** The leader asks for a watch. */
+  /** Opens the connection that the leader requested, unless one exists or failed recently. */
   ask(token: string): void {
     const isWanted = this.#watch === null && !this.#isOpening && !this.#abort.signal.aborted;
     if (isWanted && this.#dependencies.clock.monotonicMs() >= this.#notBeforeMs) void this.#hold(token);
   }
 
-  /** Whether the leader's daemon answers over the watch in time; {@link stopBeat} and the loss of the watch end it. */
+  /** Pings the leader's daemon. False on a timeout, on {@link cancelPing} and if the connection is lost. */
   async beat(timeoutMs: number): Promise<boolean> {
     const answer = this.#watch?.ask?.();
     if (answer === undefined) return false;
@@ -76,7 +76,7 @@ export class SessionKeepalive {
       this.#watch = await open(token, signal);
     } catch (error) {
       this.#notBeforeMs = clock.monotonicMs() + KEEPALIVE_RETRY_MS;
-      log.debug('no watch to the leader; heartbeats do without', { error: errorMessage(error) });
+      log.debug('no keepalive connection to the leader; using RPC heartbeats only', { error: errorMessage(error) });
       return;
     } finally {
       this.#isOpening = false;

@@ -1,7 +1,7 @@
 /**
- * One open session of a worker with the leader: its heartbeats, its reports, its watch.
+ * One session of a worker with the leader: heartbeats, status reports and the keepalive connection.
  *
- * Invariants: one heartbeat and one report at a time; a report leaves the outbox only when it is acknowledged.
+ * At most one heartbeat and one report are in flight. A status stays queued until it is acknowledged.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorMessage, SwarmdError, toSwarmdError } from '../../base/errors.ts';
@@ -26,28 +26,27 @@ import { parseSessionMessage } from './session-message.ts';
 import { SessionKeepalive } from './session-keepalive.ts';
 
 export interface SessionDependencies {
-  /** Opens a watch to the manager at `address`; left out, heartbeats do without. */
+  /** Opens a keepalive connection to the manager at `address`. If omitted, only RPC heartbeats are used. */
   openWatch?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** The next statuses to report; empty: nothing to say. */
+  /** The next batch of statuses to report; may be empty. */
   nextReport(): StatusReport['updates'];
   onAcknowledged(updates: StatusReport['updates']): void;
 }
 
-/** Statuses gather this long before they are reported. */
+/** Status changes are batched for this long before they are reported. */
 export const REPORT_DELAY_MS = 100;
-/** Wait after a report that was not taken. */
+/** Delay before a failed report is retried. */
 export const REPORT_RETRY_MS = 500;
-/** Confirmations of withdrawn routes gather this long before a heartbeat takes them along. */
+/** Confirmations of route withdrawals are batched for this long before a heartbeat carries them. */
 export const CONFIRM_DELAY_MS = 20;
-/** A manager that is this much late with its answer to a heartbeat counts as not heard. */
+/** A manager whose heartbeat response is this late counts as unresponsive. */
 export const SILENCE_MS = 300;
 export const REPORT_TIMEOUT_MS = 10_000;
-/** Time for finding the leader before a restart, and again for its answer. */
+/** Time limit for finding the leader before a restart, and again for its response. */
 export const RESTART_NOTICE_MS = 3_000;
 
-/** Heartbeats and reports of one open session. */
 export class Session {
   readonly stream: RpcStream;
   id: string | undefined;
@@ -64,24 +63,24 @@ export class Session {
   readonly #signal: AbortSignal;
   readonly #onHeard: (contact: Liveness, heartbeatMs: number) => void;
   readonly #watch: SessionKeepalive;
-  /** Since when the leader must have heard of this node: it did when it was asked what it answered, or later. */
+  /** A lower bound on when the leader last heard from this node: the send time of the last answered request. */
   #contact: Liveness;
   #beat: Timer | null = null;
   #report: Timer | null = null;
   #watchdog: Timer | null;
   #reporting = false;
   #closed = false;
-  /** When the manager answered last. */
+  /** When the manager last responded. */
   #heardMs = 0;
-  /** The newest withdrawal this node follows, and the last one the manager has heard of. */
+  /** The latest route withdrawal that this node has applied, and the latest confirmed to the manager. */
   #withdrawal = 0;
   #confirmed = 0;
   #heartbeatMs = 0;
   /** Time from the last heartbeat to the next. */
   #beatMs = 0;
-  /** Heartbeats that may go over the watch until the leader hears a whole one again. */
+  /** How many more heartbeats may be keepalive pings before a full RPC heartbeat is due. */
   #shortBeats = 0;
-  /** The watch was lost or a heartbeat was missed, and no heartbeat was answered since. */
+  /** The keepalive connection was lost or a heartbeat was missed, and no heartbeat was answered since. */
   #isDoubted = false;
   /** Why the session was ended from this side, if it was. */
   #failure: Error | null = null;
@@ -103,7 +102,7 @@ export class Session {
     this.#watch = new SessionKeepalive({
       open: (token, abort) =>
         openWatch?.(connection.remoteAddress, token, abort) ??
-        Promise.reject(new Error('there are none here')),
+        Promise.reject(new Error('keepalive connections are disabled')),
       clock,
       log,
       onLost: (silentMs) => this.#watchLost(silentMs),
@@ -118,9 +117,9 @@ export class Session {
     );
   }
 
-  /** The next message; null once the manager has ended the session. Rejects with the reason it failed for. */
+  /** The next message; null once the manager has ended the session. Rejects if the session failed. */
   async next(): Promise<SessionMessage | null> {
-    // A stream that was destroyed on this side reports only that; the reason is what counts.
+    // A stream destroyed locally reports only CANCELLED; prefer the original cause.
     const next = await this.#messages.next().catch((error: unknown) => {
       throw this.#failure ?? error;
     });
@@ -129,7 +128,7 @@ export class Session {
     const message = parseSessionMessage(next.value);
     if (message.ok) return message.value;
     const { remoteAddress } = this.#connection;
-    throw new SwarmdError('CORRUPT', `manager ${remoteAddress} sent nonsense: ${message.reason}`);
+    throw new SwarmdError('CORRUPT', `manager ${remoteAddress} sent an invalid message: ${message.reason}`);
   }
 
   welcome(id: string, heartbeatMs: number): void {
@@ -153,7 +152,7 @@ export class Session {
     return this.id !== undefined && silentMs <= this.#beatMs + SILENCE_MS;
   }
 
-  /** This node's routes follow that withdrawal: the next heartbeat is brought forward to say so. */
+  /** Records that a route withdrawal has been applied, and sends the next heartbeat early to confirm it. */
   confirm(withdrawal: number): void {
     this.#withdrawal = Math.max(this.#withdrawal, withdrawal);
     if (this.#withdrawal !== this.#confirmed) this.#watch.stopBeat();
@@ -171,7 +170,7 @@ export class Session {
   }
 
   async announceRestart(): Promise<void> {
-    // A heartbeat would be refused from now on, and end the session before the answer.
+    // Stop heartbeats first: one would now be rejected, and end the session before the response arrives.
     this.#close();
     const options = { signal: this.#signal, timeoutMs: RESTART_NOTICE_MS };
     await this.#connection.call('dispatcher.restart', { sessionId: this.id }, options);
@@ -205,7 +204,7 @@ export class Session {
     this.#onHeard(this.#contact, this.#heartbeatMs);
   }
 
-  /** The leader may take this node for lost now, and this node the leader: a heartbeat shows whether they are. */
+  /** Either side may now suspect that the other is down; an immediate heartbeat settles it. */
   #watchLost(silentMs: number): void {
     this.#withoutWatch(silentMs);
     this.#connection.allowSilence(0);
@@ -217,7 +216,7 @@ export class Session {
     this.#scheduleBeat(0);
   }
 
-  /** The heartbeat in flight gets no more time than one that is sent after the loss of the watch. */
+  /** Gives the heartbeat in flight the shorter timeout that applies after the keepalive connection is lost. */
   #shortenTimeout(sentMs: number): void {
     const { clock } = this.#dependencies;
     const leftMs = sentMs + heartbeatTimeoutMs(this.#heartbeatMs, true) - clock.monotonicMs();
@@ -235,7 +234,7 @@ export class Session {
     });
   }
 
-  /** Asks the leader over the watch instead, which costs it a tenth; false: a whole heartbeat is needed. */
+  /** Sends a keepalive ping, which costs the leader a tenth of an RPC heartbeat. False if a full one is needed. */
   async #beatShortly(): Promise<boolean> {
     if (this.#shortBeats === 0) return false;
     const askedMs = this.#dependencies.clock.monotonicMs();
@@ -250,7 +249,7 @@ export class Session {
     return true;
   }
 
-  /** The leader answered what it was asked at `askedMs`, and need not be asked again for `delayMs`. */
+  /** Records a response to the heartbeat sent at `sentMs`. The next one is due in `delayMs`. */
   #answered(askedMs: number, delayMs: number): void {
     this.#notice?.cancel();
     this.#notice = null;
@@ -261,7 +260,7 @@ export class Session {
     this.#heardMs = this.#dependencies.clock.monotonicMs();
   }
 
-  /** The leader's deadline is nearer than this session's timeouts, so a late response is reported long before they end. */
+  /** Schedules a liveness notice for a late response: the leader's deadline comes before this session's timeouts. */
   #scheduleNotice(): void {
     if (this.#notice !== null) return;
     const delayMs = noticeDelayMs(this.#heartbeatMs, this.#shortBeats > 0 && this.#watch.stands);
@@ -284,7 +283,7 @@ export class Session {
       const request: HeartbeatRequest = { sessionId: this.id ?? '', withdrawal };
       this.#sentMs = askedMs;
       const answer = await this.#connection.call('dispatcher.heartbeat', request, options);
-      // A late response must not move the cut-off time that the next session has set.
+      // A late response must not move the partition deadline that the next session has set.
       if (this.#closed) return;
       this.#sentMs = null;
       this.#watchdog?.cancel();
@@ -328,7 +327,7 @@ export class Session {
     } catch (error) {
       retry = true;
       if (error instanceof SwarmdError && error.code === 'FAILED_PRECONDITION') this.#fail(error);
-      else if (!this.#closed) log.debug('status report not taken yet', { error: errorMessage(error) });
+      else if (!this.#closed) log.debug('status report failed; retrying', { error: errorMessage(error) });
     } finally {
       this.#reporting = false;
     }
@@ -336,7 +335,7 @@ export class Session {
   }
 }
 
-/** What the leader wants of heartbeats now, as far as it says so. */
+/** The valid fields of a heartbeat response. */
 function readAnswer(answer: unknown): Partial<HeartbeatResponse> {
   const { heartbeatMs, nextMs, watch, shortBeats } = (answer ?? {}) as Readonly<Record<string, unknown>>;
   const isPositive = (value: unknown): value is number => typeof value === 'number' && value > 0;

@@ -1,10 +1,11 @@
 /**
- * The assignments of this node, as built from the messages of one session after another.
+ * Builds this node's assignments from session messages.
  *
- * Data owned: every assigned object by kind and id, and the place in the current session's sequence.
- * Invariants: a set that comes in several messages takes effect as a whole; after a new session begins nothing
- * changes until its complete set is in; an incremental that does not follow the last one is refused; an object that is
- * as it was stays the same one, by which others see what changed.
+ * Invariants:
+ * - A set that spans several messages is applied atomically.
+ * - In a new session, nothing changes until its complete set has arrived.
+ * - An incremental set must have the next sequence number.
+ * - Unchanged objects keep their identity, so consumers can detect changes with `===`.
  */
 import { ok, type Result, refuse } from '../../base/result.ts';
 import { deepEqual } from '../../base/deep-equal.ts';
@@ -29,7 +30,7 @@ export type AssignmentMessage = Extract<SessionMessage, { readonly kind: 'assign
 /** Assigned objects by id. */
 export interface AssignmentTables {
   readonly task: ReadonlyMap<string, Task>;
-  /** Put together from the next two. */
+  /** Derived from `networkRecord` and `peer`. */
   readonly network: ReadonlyMap<string, AssignedNetwork>;
   readonly networkRecord: ReadonlyMap<string, NetworkRecord>;
   readonly peer: ReadonlyMap<string, PeerRecord>;
@@ -42,9 +43,9 @@ export interface AssignmentTables {
 
 export interface Assignments {
   readonly tables: AssignmentTables;
-  /** Last sequence taken in this session; null before the complete set. */
+  /** The last sequence number applied in this session; null before the complete set. */
   readonly sequence: number | null;
-  /** The first messages of a set of which more is to come. */
+  /** The messages received so far of a set that is still incomplete, merged. */
   readonly partial: AssignmentMessage | null;
 }
 
@@ -54,14 +55,13 @@ export interface AssignmentChange {
   readonly putTasks: readonly Task[];
   readonly removedTasks: readonly TaskId[];
   readonly kinds: ReadonlySet<AssignmentKind>;
-  /** Tasks of this node that are to end and that no node sends new connections to any more. */
+  /** Stopping tasks of this node to which no node routes new connections any more. */
   readonly unrouted: readonly TaskId[];
 }
 
-/** Objects in one set at most; a larger one is refused. */
+/** Maximum number of objects in one set. */
 export const ASSIGNMENT_ITEMS_MAX = 500_000;
 
-/** Assignments of a node that never had any. */
 export function noAssignments(): Assignments {
   return { tables: emptyTables(), sequence: null, partial: null };
 }
@@ -80,12 +80,12 @@ function emptyTables(): AssignmentTables {
   };
 }
 
-/** What stays when a new session begins: the objects, while their order starts over. */
+/** Resets the sequence for a new session, and keeps the objects. */
 export function beginSession(assignments: Assignments): Assignments {
   return { tables: assignments.tables, sequence: null, partial: null };
 }
 
-/** Takes one message; `change` is null while more messages of its set are to come. */
+/** Applies one message. `change` is null until the last message of a set. */
 export function receive(
   assignments: Assignments,
   message: AssignmentMessage,
@@ -159,13 +159,13 @@ function changed<Value>(
   for (const item of set.put) {
     if (item.kind !== kind) continue;
     const known = table.get(item.id);
-    // The kind of an item says the type of its value, which is the type of its table's values.
+    // The cast is safe: an item's kind determines the type of its value.
     next.set(item.id, known !== undefined && deepEqual(known, item.value) ? known : (item.value as Value));
   }
   return next;
 }
 
-/** The networks of the node, each with its peers. What is as in `known` stays the same object, and so does the whole. */
+/** Joins networks with their peers. Reuses unchanged objects of `known`, or `known` itself if nothing changed. */
 function networksOf(
   { networkRecord, peer }: Pick<AssignmentTables, 'networkRecord' | 'peer'>,
   ownNode: string,
@@ -182,7 +182,9 @@ function networksOf(
   return isSame ? known : networks;
 }
 
-/** What this node must keep: for its own tasks, and for what services and their rollbacks may start here. */
+/**
+ * What garbage collection must keep: for this node's tasks, and for those that services or rollbacks may start here.
+ */
 export function needsOf({ task, service }: AssignmentTables): Needs {
   const images = new Set<string>();
   for (const { images: named = [] } of service.values()) for (const image of named) images.add(image);

@@ -1,24 +1,24 @@
-/** PURE: whether what another node left on this machine may be removed (ADR 35). */
+/** Decides whether what another node left on this machine may be removed (ADR 35). */
 
 /** Something that a node other than this one created here. */
 export interface Orphan {
   readonly nodeId: string;
-  /** Absent: it does not say. */
+  /** Absent if the orphan does not record its cluster. */
   readonly clusterId?: string;
-  /** It came from the data directory that this node has now. */
+  /** Whether it was created from the data directory that this node now uses. */
   readonly isFromOwnDirectory: boolean;
 }
 
-/** What is known of the other nodes. */
+/** What is known about the other nodes. */
 export interface Evidence {
   readonly clusterId: string;
-  /** Those whose daemon runs on this machine. */
+  /** Nodes whose daemon runs on this machine. */
   readonly live: ReadonlySet<string>;
-  /** What the leader says, for those that it was asked about. */
+  /** Membership according to the leader, for the nodes that were queried. */
   readonly fates: ReadonlyMap<string, 'gone' | 'member' | 'unknown'>;
 }
 
-/** The nodes that will not return. One whose daemon is merely stopped is not among them. */
+/** The nodes that will not return. Excludes those whose daemon is merely stopped. */
 export function formerNodes(remnants: readonly Orphan[], { clusterId, live, fates }: Evidence): Set<string> {
   const isFormer = (remnant: Orphan): boolean => {
     const fate = fates.get(remnant.nodeId);

@@ -1,13 +1,13 @@
 /**
- * Health checks as the worker runs them for processes: when to check, and what the results say.
+ * Health checks of process tasks: when to run them, and how their results determine health.
  *
- * Invariants: one check at a time; failures in the start period do not count, a success ends it; `retries`
- * failures in a row make the task unhealthy.
+ * Checks run one at a time. Failures during the start period do not count, and a success ends that period. After
+ * `retries` consecutive failures the task is unhealthy.
  */
 import { ok, type Result, refuse } from '../../base/result.ts';
 import type { HealthCheck } from '../../model/spec.ts';
 
-/** A check with its defaults filled in. Durations in milliseconds. */
+/** A health check with defaults applied. */
 export interface HealthPlan {
   readonly command:
     | { readonly kind: 'argv'; readonly argv: readonly string[] }
@@ -25,15 +25,15 @@ export const HEALTH_RETRIES = 3;
 export interface HealthState {
   readonly health: 'starting' | 'healthy' | 'unhealthy';
   readonly startedAtMs: number;
-  /** Failures in a row that count. */
+  /** Consecutive failures, excluding those in the start period. */
   readonly failures: number;
   /** When the next check begins. */
   readonly nextAtMs: number;
-  /** What the last failed check said, one line. */
+  /** One line of output of the last failed check. */
   readonly output: string;
 }
 
-/** The plan of a health check; null when there is none. Refuses a test of unknown form. */
+/** Applies defaults to a health check; null if it is disabled. Refuses a test of unknown form. */
 export function healthPlan(check: HealthCheck | undefined): Result<HealthPlan | null> {
   const [kind, ...rest] = check?.test ?? [];
   if (check === undefined || kind === undefined || kind === 'NONE') return ok(null);
@@ -59,7 +59,7 @@ function positive(value: number | undefined, fallback: number): number {
   return value === undefined || value <= 0 ? fallback : value;
 }
 
-/** A task that started at `startedAtMs` and was never checked. */
+/** The state before the first check of a task that started at `startedAtMs`. */
 export function initialHealth(plan: HealthPlan, startedAtMs: number, nowMs: number): HealthState {
   return {
     health: 'starting',
@@ -70,7 +70,7 @@ export function initialHealth(plan: HealthPlan, startedAtMs: number, nowMs: numb
   };
 }
 
-/** In a start period checks come more often, so that a task is not held back by a long interval. */
+/** Checks are more frequent in the start period, so that a long interval does not delay readiness. */
 function firstCheckMs(plan: HealthPlan): number {
   return plan.startPeriodMs > 0 ? Math.min(plan.intervalMs, 5_000, plan.startPeriodMs) : plan.intervalMs;
 }

@@ -1,90 +1,89 @@
 /**
- * What a worker knows of one task, and the vocabulary of its reconcile machine.
+ * The reconciler's types: the record of a task, events and effects.
  *
- * Invariants: at most one operation of a task is under way (`busy`); `observed` is what the runtime last said,
- * or 'unknown' when it must be asked again; `status.state` only rises.
+ * Invariants:
+ * - A task has at most one operation in flight (`busy`).
+ * - `observed` is the runtime's last report, or 'unknown' if the task must be inspected again.
+ * - `status.state` only moves forward.
  */
 import type { ErrorCode } from '../../base/errors.ts';
 import type { TaskId } from '../../model/ids.ts';
 import type { ContainerStatus, PortMapping, Task, TaskStatus } from '../../model/objects.ts';
 import type { RuntimeKind } from '../../model/spec.ts';
 
-/** What the runtime says of a task (the shape of the Runtime port's answer), and what its probes add. */
+/** A task's state as reported by its runtime, plus the results of its probes. */
 export interface Observation {
   readonly taskId: TaskId;
   readonly phase: 'created' | 'running' | 'exited';
   readonly container: ContainerStatus;
   readonly ports: readonly PortMapping[];
-  /** `unready`: it runs on, and nobody is to be sent to it. */
+  /** `unready`: the task keeps running but receives no traffic. */
   readonly health?: 'starting' | 'healthy' | 'unready' | 'unhealthy';
-  /** Why it is not healthy, in words. */
+  /** Why it is not healthy. */
   readonly reason?: string;
-  /** Of a pod: an operation is left to be done, for some of its containers. */
+  /** Pods only: an operation that some of its containers still need. */
   readonly needs?: 'create' | 'start' | 'stop';
-  /** Of a pod that runs and is not up yet: the container that it waits for, in words. */
+  /** Pods only, while starting: a description of the container it is waiting for. */
   readonly waitsFor?: string;
-  /** Of a pod whose main container has not started, or does not exist any more. */
+  /** Pods only: the main container has not started, or no longer exists. */
   readonly main?: 'created' | 'missing';
   readonly error: string;
   readonly note?: string;
   readonly finishedAtMs?: number;
 }
 
-/** What the driver can be asked to do for a task. Each ends in a `done` or `failed` event. */
+/** An operation that the driver runs for a task. Each results in a `done` or `failed` event. */
 export type Operation = 'prepare' | 'create' | 'start' | 'listen' | 'stop' | 'remove' | 'inspect';
 
 /** One task on this node. */
 export interface LocalTask {
   readonly id: TaskId;
   readonly runtime: RuntimeKind;
-  /** As last assigned; null: found in a runtime without any record of it (a stray). */
+  /** The latest assignment; null for a stray, which was found in a runtime without a record. */
   readonly task: Task | null;
-  /** False once the managers took it out of the assignments. */
+  /** False once the managers have removed it from the assignments. */
   readonly assigned: boolean;
   readonly status: TaskStatus;
-  /** null: the runtime holds nothing for it. */
+  /** Null if the runtime does not have the task. */
   readonly observed: Observation | null | 'unknown';
   readonly busy: Operation | null;
-  /** The operation under way was asked to give up. */
+  /** The operation in flight was aborted. */
   readonly aborting: boolean;
-  /** Something happened during the operation under way: its observation may be too old. */
+  /** The task changed during the operation in flight, so that operation's observation may be stale. */
   readonly stale: boolean;
-  /** What is missing was fetched in this life of the worker. */
+  /** This worker process has completed `prepare` for it. */
   readonly prepared: boolean;
   /** Its command has certainly not started, so the task may be created again. */
   readonly neverRan: boolean;
-  /** The step that a rebuild is at; null: none is in progress. */
+  /** The current step of a rebuild; null if none is in progress. */
   readonly rebuild: 'remove' | 'create' | null;
   readonly rebuilds: number;
-  /** It listens on its published ports, or had its time to. */
+  /** It listens on its published ports, or the wait for that timed out. */
   readonly listens: boolean;
-  /** Set when the worker itself ends the task: the words for its FAILED status. */
+  /** Set when the worker itself fails the task: the reason for its FAILED status. */
   readonly verdict: string | null;
-  /** Why the runtime refused to stop or remove it, until it does; outages are no refusals. */
+  /** The error of the last failed stop or remove, until one succeeds. Runtime outages do not count. */
   readonly stuck: string | null;
-  /** Failures in a row of the current operation, outages not counted. */
+  /** Consecutive failures of the current operation, excluding outages. */
   readonly attempts: number;
-  /** Outages in a row: they only set the back-off. */
+  /** Consecutive outages; they only determine the backoff. */
   readonly outages: number;
-  /** Nothing is tried before this time (wall-clock milliseconds). */
+  /** No operation starts before this wall-clock time. */
   readonly retryAt: number | null;
-  /**
-   * A task that is to end is not stopped before this time (wall-clock milliseconds), so that connections on their way
-   * still find it; null: it may be stopped.
-   */
+  /** The wall-clock time until which a stopping task drains connections; null if it may be stopped at once. */
   readonly stopAt: number | null;
-  /** Value of the state's sequence when the record's knowledge of the runtime last changed. */
+  /** The state's `sequence` when this record's view of the runtime last changed. */
   readonly touched: number;
 }
 
-/** Everything the reconcile machine knows. */
+/** The reconciler's state. */
 export interface WorkerState {
   readonly tasks: ReadonlyMap<TaskId, LocalTask>;
-  /** A complete set of assignments was received in this life of the worker. */
+  /** This worker process has received a complete set of assignments. */
   readonly complete: boolean;
-  /** The node leaves the cluster: everything is stopped and removed. */
+  /** The node is leaving the cluster: all tasks are stopped and removed. */
   readonly leaving: boolean;
-  /** Counts operations begun and ended, to tell stale lists from fresh ones. */
+  /** A logical clock, advanced when an operation starts or ends or a task changes. It identifies stale listings. */
   readonly sequence: number;
 }
 
@@ -92,12 +91,12 @@ export interface WorkerState {
 export interface OperationFailure {
   readonly code: ErrorCode;
   readonly message: string;
-  /** An outage of the runtime, or something still to come (a secret): waited out without limit. */
+  /** A runtime outage, or a dependency (a secret) that has not arrived: retried without limit. */
   readonly waits: boolean;
 }
 
 export type WorkerEvent =
-  /** Records read from disk at the start, before anything else. */
+  /** The records loaded from disk. Always the first event. */
   | {
       readonly kind: 'restored';
       readonly tasks: readonly { readonly task: Task; readonly status: TaskStatus }[];
@@ -107,17 +106,17 @@ export type WorkerEvent =
       readonly complete: boolean;
       readonly put: readonly Task[];
       readonly remove: readonly TaskId[];
-      /** Tasks that no node sends new connections to any more. */
+      /** Tasks to which no node routes new connections any more. */
       readonly unrouted?: readonly TaskId[];
     }
-  /** Everything a runtime holds, asked for when the state's sequence was `since`. */
+  /** All tasks of a runtime, requested when the state's sequence was `since`. */
   | {
       readonly kind: 'listed';
       readonly runtime: RuntimeKind;
       readonly since: number;
       readonly tasks: readonly Observation[];
     }
-  /** The runtime noticed something about a task. */
+  /** The runtime reported an event for the task. */
   | { readonly kind: 'changed'; readonly taskId: TaskId }
   /** A container of the task has exited, and the runtime cannot be inspected for the outcome yet. */
   | { readonly kind: 'exited'; readonly taskId: TaskId }
@@ -133,10 +132,10 @@ export type WorkerEvent =
       readonly operation: Operation;
       readonly failure: OperationFailure;
     }
-  /** How far the operation under way is, in words. */
+  /** A progress message of the operation in flight. */
   | { readonly kind: 'progress'; readonly taskId: TaskId; readonly note: string }
   | { readonly kind: 'wake' }
-  /** No leader was heard of for so long that the managers may replace this node's tasks. */
+  /** The leader has been unreachable for so long that the managers may reschedule this node's tasks. */
   | { readonly kind: 'cut-off' }
   | { readonly kind: 'leave' };
 
@@ -153,38 +152,37 @@ export type WorkerEffect =
   | { readonly kind: 'forget'; readonly taskId: TaskId }
   | { readonly kind: 'report'; readonly taskId: TaskId; readonly status: TaskStatus };
 
-/** Tries of prepare and create, outages not counted, before the task is rejected. */
+/** Attempts at prepare and create, excluding outages, before the task is rejected. */
 export const PREPARE_ATTEMPTS_MAX = 6;
-/** First wait after a failure; it doubles up to the cap. */
+/** Delay after the first failure; it doubles up to the cap. */
 export const RETRY_BASE_MS = 500;
 export const RETRY_CAP_MS = 30_000;
-/** A task that is to end waits at most this long to hear that no node sends new connections to it any more. */
+/** How long a stopping task waits for confirmation that no node routes new connections to it. */
 export const UNROUTED_WAIT_MS = 5_000;
 /**
- * Time between the end of the routes to a task and its stop: as long as a client may use a name's answer, and enough for
- * a busy program to accept what is on its way to it. Connections that are open may finish until then, and in the
- * task's stop grace.
+ * Delay between the withdrawal of a task's routes and its stop. It covers the TTL of DNS answers, and lets a busy
+ * program accept connections in flight. Open connections have this time plus the stop grace period to finish.
  */
 export const DRAIN_MS = 1_000;
-/** Cap of the wait while a runtime cannot be reached. */
+/** Maximum backoff while a runtime is unreachable. */
 export const OUTAGE_CAP_MS = 5_000;
 
-/** No wait is longer. One that seems to be began before the clock was set back, and is over. */
+/** The longest possible wait. A deadline further away means that the clock was set back, and counts as passed. */
 export const WAIT_MAX_MS = 60_000;
 
-/** Whether it is too early for what was put off until `at`. */
+/** Whether the deadline `at` is still in the future. */
 export function isBefore(at: number | null, nowMs: number): boolean {
   return at !== null && nowMs < at && at - nowMs <= WAIT_MAX_MS;
 }
 
 const retriableCodes: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'RESOURCE_EXHAUSTED', 'CONFLICT'];
 
-/** Whether an operation that failed with `code` may succeed when tried again. */
+/** Whether an operation that failed with `code` may succeed on a retry. */
 export function isRetriable(code: ErrorCode): boolean {
   return retriableCodes.includes(code);
 }
 
-/** The node's warning about tasks that their runtime does not let go of; empty when there are none. */
+/** The node warning for tasks that cannot be stopped or removed; empty if there are none. */
 export function stuckWarning(tasks: readonly LocalTask[]): string {
   const [first, ...more] = tasks.filter(({ stuck }) => stuck !== null);
   if (first === undefined) return '';

@@ -1,8 +1,10 @@
 /**
- * PURE: a pod as tasks of one container each, and what their states say of it (ADR 22).
+ * Splits a pod into single-container tasks, and derives the pod's state from theirs (ADR 22).
  *
- * Invariants: everything follows from the containers themselves, so a worker that starts again goes on where it was; no
- * container is started twice; a pod has not ended while any of its containers runs.
+ * Invariants:
+ * - All state derives from the containers, so a restarted worker resumes where it left off.
+ * - No container is started twice.
+ * - A pod has not exited while any of its containers runs.
  */
 import { hash } from 'node:crypto';
 import { ID_LENGTH, type TaskId } from '../../model/ids.ts';
@@ -12,7 +14,7 @@ import type { ContainerSpec, PodContainer, TaskSpec } from '../../model/spec.ts'
 import type { PodPlace, PodShape, RuntimeTaskState } from '../types.ts';
 import type { Observation } from './local-task.ts';
 
-/** The id under which a runtime holds a container of a pod; the main one has the task's. */
+/** The runtime's id for a container of a pod. The main container, named '', has the task's id. */
 export function memberId({ taskId }: PodShape, name: string): TaskId {
   return name === '' ? taskId : (hash('sha256', `${taskId}/${name}`).slice(0, ID_LENGTH) as TaskId);
 }
@@ -22,28 +24,30 @@ export function memberNames({ init, sidecars }: PodShape): string[] {
   return [...init, ...sidecars, ''];
 }
 
-/** The container that is made first, and whose network namespace the others join: the first early sidecar, else the main one. */
+/** The container that is created first and owns the network namespace: the first early sidecar, else the main one. */
 export function holderOf({ early = [] }: PodShape): string {
   return early[0] ?? '';
 }
 
-/** Whether the container has the task's address itself: init containers before the holder take it in turn. */
+/** Whether the container gets the task's address itself. Init containers before the holder use it one after another. */
 export function hasOwnNetwork(shape: PodShape, name: string): boolean {
   const order = [...shape.init, '', ...shape.sidecars];
   return order.indexOf(name) <= order.indexOf(holderOf(shape));
 }
 
-/** Names of the containers that run beside the main one. */
+/** Names of the containers that run alongside the main one. */
 export function sidecarsOf({ early = [], sidecars }: PodShape): string[] {
   return [...early, ...sidecars];
 }
 
-/** `sidecar proxy`, `init container migrate`. */
+/** A container's name for messages: `sidecar proxy`, `init container migrate`. */
 export function memberTitle(shape: PodShape, name: string): string {
   return `${sidecarsOf(shape).includes(name) ? 'sidecar' : 'init container'} ${name}`;
 }
 
-/** The shape in the label of the container `id`. Null where it is no part of it: images and users write labels, too. */
+/**
+ * Parses the pod label of container `id`. Null unless the container is a member: images and users can set labels too.
+ */
 export function parseShape(label: string | undefined, id: TaskId): PodShape | null {
   if (label === undefined) return null;
   try {
@@ -54,13 +58,13 @@ export function parseShape(label: string | undefined, id: TaskId): PodShape | nu
   }
 }
 
-/** A container of a task, as a task of its own. */
+/** One container of a pod, represented as a task. */
 export interface PodMember {
   readonly task: Task;
   readonly pod?: PodPlace;
 }
 
-/** The task as tasks of one container each, the holder first, then the main one; itself where it is no pod. */
+/** One task per container: the holder first, then the main one. A task that is not a pod is returned as it is. */
 export function splitPod(task: Task): readonly PodMember[] {
   if (!isPod(task.spec)) return [{ task }];
   const { initContainers = [], sidecars = [], ...spec } = task.spec;
@@ -73,7 +77,7 @@ export function splitPod(task: Task): readonly PodMember[] {
     ...(early.length === 0 ? {} : { early: namesOf(early) }),
   };
   const { hostname, hosts, dns, ...main } = spec.container;
-  // The others have these by the namespace that they join.
+  // Containers that join the holder's network namespace inherit these.
   const names = {
     ...(hostname === undefined ? {} : { hostname }),
     ...(hosts === undefined ? {} : { hosts }),
@@ -101,7 +105,10 @@ export function splitPod(task: Task): readonly PodMember[] {
   return [other(holder), member({ shape, name: '', sharedPaths }, main, spec.resources), ...others];
 }
 
-/** Only the engine knows the name of an anonymous volume: the holder makes it as the main container asks, the others are given it. */
+/**
+ * Resolves mounts shared with the main container. Only the engine knows the name of an anonymous volume, so the holder
+ * creates it with the main container's options, and the others get its name later.
+ */
 function withSharedMounts(container: ContainerSpec, main: ContainerSpec, isHolder: boolean): ContainerSpec {
   const mounts = container.mounts.map((own) => {
     const shared = sharedMount(own, main);
@@ -114,7 +121,7 @@ function withSharedMounts(container: ContainerSpec, main: ContainerSpec, isHolde
 /** The containers of a pod that exist, by name. */
 export type MemberStates = ReadonlyMap<string, RuntimeTaskState>;
 
-/** Whether a task that runs is whole and can be judged by its health. */
+/** Whether a running task has no pending pod operation and waits for no container, so that its health applies. */
 export function isSettled({ needs, waitsFor }: Observation): boolean {
   return needs === undefined && waitsFor === undefined;
 }
@@ -123,7 +130,7 @@ function hasSucceeded(state: RuntimeTaskState | undefined): boolean {
   return state?.phase === 'exited' && state.container.exitCode === 0 && state.error === '';
 }
 
-/** Whether what follows the init container may start: it has succeeded, or is up where it stays. */
+/** Whether the next container may start: this init container has succeeded or, if it is a sidecar, is healthy. */
 function isPassed(shape: PodShape, states: MemberStates, name: string): boolean {
   const state = states.get(name);
   if (!sidecarsOf(shape).includes(name)) return hasSucceeded(state);
@@ -139,7 +146,7 @@ export function dueToStart(shape: PodShape, states: MemberStates): string[] {
   return next.filter((name) => states.get(name)?.phase === 'created');
 }
 
-/** The state of the task; null where nothing is left of it. */
+/** The state of the whole pod; null if none of its containers exists. */
 export function podState(shape: PodShape, states: MemberStates): RuntimeTaskState | null {
   if (states.size === 0) return null;
   const main = mainOf(shape, states);
@@ -163,7 +170,7 @@ export function podState(shape: PodShape, states: MemberStates): RuntimeTaskStat
   return failure ?? (isWhole(shape, states) ? main : { ...main, needs: 'create' });
 }
 
-/** The main container, with the ports and networks that the holder has for it. */
+/** The main container's state, with the holder's ports and networks. */
 function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
   const { taskId } = shape;
   const main = states.get('');
@@ -173,7 +180,7 @@ function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
     const { ports = [], networks } = holder ?? {};
     return { ...own, ports, ...(networks === undefined ? {} : { networks }) };
   }
-  // The worker ended between making the one and the other.
+  // The worker stopped after creating the holder and before creating the main container.
   if (holder?.phase === 'created' && states.size === 1) return { ...holder, taskId };
   const container = { containerId: '', pid: 0, exitCode: 137 };
   return {
@@ -190,7 +197,7 @@ function isWhole(shape: PodShape, states: MemberStates): boolean {
   return memberNames(shape).every((name) => states.has(name));
 }
 
-/** The init container that failed, or the early sidecar that ended, first: the others were stopped for that. */
+/** The first init container to fail or early sidecar to exit. The others were stopped because of it. */
 function failureBeforeMain(shape: PodShape, states: MemberStates): RuntimeTaskState | null {
   const [first] = [...states]
     .filter(
@@ -201,7 +208,7 @@ function failureBeforeMain(shape: PodShape, states: MemberStates): RuntimeTaskSt
   return first === undefined ? null : failedBy(shape, ...first);
 }
 
-/** What a pod is at whose main container has not started, while another one runs and none has failed. */
+/** The next step of a pod whose main container has not started, while another one runs and none has failed. */
 function nextBeforeMain(shape: PodShape, states: MemberStates): Partial<RuntimeTaskState> {
   const sick = sidecarsOf(shape).find((name) => states.get(name)?.health === 'unhealthy');
   if (sick !== undefined) return { health: 'unhealthy', reason: `sidecar ${sick} is unhealthy` };
@@ -213,7 +220,10 @@ function nextBeforeMain(shape: PodShape, states: MemberStates): Partial<RuntimeT
   return { needs: isWhole(shape, states) ? 'start' : 'create' };
 }
 
-/** A main container that ends well after a sidecar failed was stopped for that, perhaps by the worker before this one. */
+/**
+ * A main container that exits with 0 after a sidecar failed was stopped because of it, possibly by a previous worker
+ * process. The pod has then failed.
+ */
 function ended(shape: PodShape, states: MemberStates, main: RuntimeTaskState): RuntimeTaskState {
   for (const name of hasSucceeded(main) ? sidecarsOf(shape) : []) {
     const state = states.get(name);
@@ -228,7 +238,7 @@ function failedBy(shape: PodShape, name: string, state: RuntimeTaskState): Runti
   return { ...state, taskId: shape.taskId, error: `${memberTitle(shape, name)} ${how}` };
 }
 
-/** Init containers do not count any more: ended containers may have been pruned. */
+/** Adds the sidecars' state. Init containers are ignored from here on: exited containers may have been pruned. */
 function withSidecars(shape: PodShape, states: MemberStates, main: RuntimeTaskState): RuntimeTaskState {
   for (const name of sidecarsOf(shape)) {
     const fault = faultOf(states.get(name));

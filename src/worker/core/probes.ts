@@ -1,8 +1,10 @@
 /**
- * Probes of a task as the worker runs them: when each is due, and what their results say together.
+ * Schedules a task's probes and combines their results.
  *
- * Invariants: nothing but the startup probe runs until that has passed; a probe changes its mind only after as many
- * results in a row as its thresholds ask for; liveness and startup can end a task, readiness never does.
+ * Invariants:
+ * - No other probe runs until the startup probe has passed.
+ * - A probe's verdict changes only after its threshold of consecutive results.
+ * - Startup and liveness probes can fail a task; a readiness probe cannot.
  */
 import type { Probe, ProbeAction, Probes } from '../../model/spec.ts';
 
@@ -13,20 +15,20 @@ export const PROBE_INTERVAL_MS = 10_000;
 export const PROBE_TIMEOUT_MS = 1_000;
 export const PROBE_FAILURES = 3;
 
-/** What became of one run. `output`: what went wrong, in words. */
+/** The result of one run. `output` describes a failure. */
 export interface ProbeResult {
   readonly passed: boolean;
   readonly output: string;
 }
 
 interface ProbeState {
-  /** What it says of the task; null: nothing yet. */
+  /** Whether the probe counts as passing; null until a threshold is first reached. */
   readonly verdict: boolean | null;
-  /** The last result, and how many of the kind came in a row. */
+  /** The last result, and how many consecutive runs had it. */
   readonly last: boolean;
   readonly streak: number;
   readonly nextAtMs: number;
-  /** Why it does not pass, from the result that decided. */
+  /** The output of the failure that reached the threshold. */
   readonly reason: string;
 }
 
@@ -36,14 +38,14 @@ export interface ProbesState {
   readonly states: Readonly<Partial<Record<ProbeKind, ProbeState>>>;
 }
 
-/** What the probes say of a task. */
+/** A task's health according to its probes. */
 export interface ProbeHealth {
   readonly health: 'starting' | 'healthy' | 'unready' | 'unhealthy';
-  /** Why it is not healthy; '' while there is nothing to say. */
+  /** Why it is not healthy; may be empty. */
   readonly reason: string;
 }
 
-/** A task that was first seen running at `nowMs`. */
+/** The state for a task that was first seen running at `nowMs`. */
 export function initialProbes(probes: Probes, nowMs: number): ProbesState {
   const first = probes.startup === undefined ? (['readiness', 'liveness'] as const) : (['startup'] as const);
   return { probes, states: begin(probes, first, nowMs) };
@@ -88,7 +90,7 @@ export function afterProbe(
   const nextAtMs = Math.max(times.nowMs, times.startedAtMs + (probe.intervalMs ?? PROBE_INTERVAL_MS));
   const next = { ...judged(probe, before, result), nextAtMs };
   if (kind === 'startup' && next.verdict === true) {
-    // It has done its work.
+    // The startup probe never runs again.
     return { ...state, states: begin(state.probes, ['readiness', 'liveness'], times.nowMs) };
   }
   return { ...state, states: { ...state.states, [kind]: next } };
@@ -102,7 +104,7 @@ function judged(probe: Probe, before: ProbeState, { passed, output }: ProbeResul
   return { ...next, verdict: passed, reason: passed ? '' : output };
 }
 
-/** What all probes say together. */
+/** Combines the verdicts of all probes. */
 export function probeHealth({ probes, states }: ProbesState): ProbeHealth {
   for (const kind of ['startup', 'liveness'] as const) {
     const state = states[kind];
@@ -116,7 +118,7 @@ export function probeHealth({ probes, states }: ProbesState): ProbeHealth {
   return { health: 'starting', reason: '' };
 }
 
-/** A probe in few words, such as `GET :8080/health`. */
+/** A short description of a probe, such as `GET :8080/health`. */
 export function probeName(action: ProbeAction): string {
   switch (action.kind) {
     case 'http':

@@ -1,9 +1,11 @@
 /**
- * Creates a task again whose container, image or network was removed before its command started, as by
- * `docker system prune`. To the engine, a container that waits for its start is unused.
+ * Recreates a task whose container, image or network was removed before its command started, for example by `docker
+ * system prune`: the engine considers a container that has not started unused.
  *
- * Invariants: only a task whose command certainly never ran is rebuilt, at most {@link REBUILDS_MAX} times; a task that
- * waits for its start is rebuilt only when it is due; an init container that runs is not interrupted.
+ * Invariants:
+ * - Only a task whose command certainly never ran is rebuilt, at most {@link REBUILDS_MAX} times.
+ * - A task that is waiting to start is rebuilt only when it is due.
+ * - A running init container is not interrupted.
  */
 import { backoffMs } from '../../base/backoff.ts';
 import type { ErrorCode } from '../../base/errors.ts';
@@ -18,7 +20,7 @@ import {
 /** Rebuilds of one task before it fails. */
 export const REBUILDS_MAX = 5;
 
-/** What the engine and the kernel say of a container or a bridge that is removed while it is being set up. */
+/** Errors of the engine and the kernel for a container or bridge that is removed while it is being set up. */
 const REMOVED_MEANWHILE =
   /marked for removal|Device does not exist|Link not found|network \S+ (not found|does not exist)|RWLayer of container/;
 
@@ -33,14 +35,14 @@ export function isIncomplete(seen: Observation | null): boolean {
   return seen === null || seen.needs === 'create' || seen.main === 'missing';
 }
 
-/** The record with what an observation proves about the task's command. */
+/** Updates `neverRan` from an observation, and cancels a rebuild if the command did run. */
 export function withEvidence(local: LocalTask, seen: Observation | null): LocalTask {
   if (seen === null || (seen.main === 'missing' && seen.waitsFor === undefined)) return local;
   const neverRan = seen.phase === 'created' || seen.main !== undefined;
   return { ...local, neverRan, rebuild: neverRan ? local.rebuild : null };
 }
 
-/** The record at the beginning of a rebuild; null when the task has had them all. */
+/** Starts a rebuild; null if the task has used up its rebuilds. */
 export function beginRebuild(local: LocalTask, nowMs: number): LocalTask | null {
   const { rebuilds } = local;
   if (rebuilds >= REBUILDS_MAX) return null;
@@ -54,7 +56,7 @@ export function rebuildOperation({ rebuild, prepared }: LocalTask, seen: Observa
   return prepared ? 'create' : 'prepare';
 }
 
-/** What is left of a rebuild after `operation` succeeded. */
+/** The rebuild step after `operation` succeeded. */
 export function rebuildAfter({ rebuild }: LocalTask, operation: Operation): LocalTask['rebuild'] {
   if (rebuild === 'remove' && operation === 'remove') return 'create';
   return operation === 'create' ? null : rebuild;

@@ -1,10 +1,9 @@
 /**
- * The worker's reconcile machine: events in, the next state and effects out.
+ * The worker's reconciler: a pure state machine that takes an event and returns the next state and effects.
  *
- * Data owned: the record of every task on this node.
- * Invariants: nothing found in a runtime is removed before a complete set of assignments came in this life of
- * the worker; effects of one call are in the order they must be carried out; `wakeAt` is when the machine wants
- * a `wake` event at the latest.
+ * Invariants:
+ * - Nothing found in a runtime is removed until this process has received a complete set of assignments.
+ * - The driver must run the effects in order, and send a `wake` event no later than `wakeAt`.
  */
 import { assertNever } from '../../base/assert.ts';
 import type { TaskId } from '../../model/ids.ts';
@@ -26,26 +25,25 @@ import {
 import { rebuildAfter, withEvidence } from './rebuild.ts';
 import { advance, afterFailure } from './task-step.ts';
 
-/** Why a task ended that its service does not want on a node without managers. */
+/** The error of a task that was stopped on a partition, as its service requires. */
 export const PARTITIONED_VERDICT = 'the node lost all managers';
 
 /** The error of a task between the exit of its container and the engine's report of the outcome. */
 export const EXIT_UNCONFIRMED = 'its container has exited; waiting for the engine to report the exit code';
 
-/** A worker that knows nothing yet. */
 export function initialWorkerState(): WorkerState {
   return { tasks: new Map(), complete: false, leaving: false, sequence: 0 };
 }
 
-/** What one event leads to. */
+/** The result of one event. */
 export interface WorkerStep {
   readonly state: WorkerState;
   readonly effects: readonly WorkerEffect[];
-  /** Wall-clock milliseconds; null: only events matter. */
+  /** Wall-clock milliseconds; null if no timer is needed. */
   readonly wakeAt: number | null;
 }
 
-/** Takes one event at time `nowMs`. */
+/** Processes one event at time `nowMs`. */
 export function reconcile(state: WorkerState, event: WorkerEvent, nowMs: number): WorkerStep {
   const draft: Draft = {
     tasks: new Map(state.tasks),
@@ -60,7 +58,7 @@ export function reconcile(state: WorkerState, event: WorkerEvent, nowMs: number)
   return { state: { tasks, complete, leaving, sequence }, effects, wakeAt: earliestRetry(tasks, nowMs) };
 }
 
-/** The state being built by one call. */
+/** The mutable state of one `reconcile` call. */
 interface Draft {
   readonly tasks: Map<TaskId, LocalTask>;
   complete: boolean;
@@ -70,7 +68,7 @@ interface Draft {
   readonly nowMs: number;
 }
 
-/** Puts the event into the records; answers with the tasks that may have something to do now. */
+/** Applies the event to the records, and returns the tasks that may be able to advance. */
 function absorb(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
   switch (event.kind) {
     case 'restored':
@@ -106,7 +104,7 @@ function absorb(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
   }
 }
 
-/** The fields of a record for which nothing was done yet. */
+/** Initial values of a new record. */
 const UNTOUCHED = {
   busy: null,
   aborting: false,
@@ -130,7 +128,7 @@ function newRecord(task: Task, status: TaskStatus, nowMs: number): LocalTask {
     task,
     assigned: true,
     status,
-    // A task no worker ever took up cannot have anything in a runtime.
+    // A task that no worker has accepted cannot exist in a runtime.
     observed: compareTaskStates(status.state, 'assigned') <= 0 ? null : 'unknown',
     neverRan: compareTaskStates(status.state, 'starting') < 0,
     stopAt: isReached(status, task) ? nowMs + UNROUTED_WAIT_MS : null,
@@ -150,7 +148,7 @@ function absorbAssignments(
       local === undefined ? newRecord(task, task.status, draft.nowMs) : reassigned(local, task, draft.nowMs);
     draft.tasks.set(task.id, next);
     if (isNews(local, task)) draft.effects.push({ kind: 'persist', task, status: next.status });
-    // What the managers missed while the worker was away.
+    // Resend a status that the managers missed while the worker was disconnected.
     if (local !== undefined && event.complete && differs(next.status, task.status)) {
       draft.effects.push({ kind: 'report', taskId: task.id, status: next.status });
     }
@@ -174,7 +172,7 @@ function absorbAssignments(
   return affected;
 }
 
-/** Whether an assigned task says more than the managers' echo of its status. */
+/** Whether an assignment is new or changes the desired state or spec, rather than just echoing our own status. */
 function isNews(local: LocalTask | undefined, task: Task): boolean {
   const known = local?.task ?? null;
   return known === null || known.desiredState !== task.desiredState || known.specVersion !== task.specVersion;
@@ -182,16 +180,16 @@ function isNews(local: LocalTask | undefined, task: Task): boolean {
 
 function reassigned(local: LocalTask, task: Task, nowMs: number): LocalTask {
   const wanted = local.task?.desiredState !== task.desiredState;
-  // A stray that turns out to be assigned takes over what the managers know of it.
+  // A stray that turns out to be assigned adopts the managers' status.
   const status = local.task === null ? task.status : local.status;
   const next = { ...local, task, assigned: true, status };
   if (!wanted) return next;
-  // The change that ends it took back its routes; the managers say when every node has followed.
+  // The change that stops a task also withdraws its routes; the managers report when every node has applied it.
   const begins = isReached(status, task) && !(local.task !== null && awaitsUnrouting(local.task));
   return { ...next, retryAt: null, stopAt: begins ? nowMs + UNROUTED_WAIT_MS : local.stopAt };
 }
 
-/** Whether others may be on their way to a task that is to end. */
+/** Whether a stopping task may still receive new connections. */
 function isReached(status: TaskStatus, task: Task): boolean {
   return status.state === 'running' && awaitsUnrouting(task);
 }
@@ -212,7 +210,7 @@ function absorbList(draft: Draft, event: Extract<WorkerEvent, { kind: 'listed' }
       ...withEvidence(local, found.get(id) ?? null),
       observed: found.get(id) ?? null,
       outages: 0,
-      // The runtime answers again: what waited for that waits no longer.
+      // The runtime is reachable again: cancel the outage backoff.
       retryAt: local.outages > 0 ? null : local.retryAt,
     });
     affected.add(id);
@@ -290,15 +288,15 @@ function absorbDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>)
     ...withEvidence({ ...local, rebuild: rebuildAfter(local, event.operation) }, event.observed),
     busy: null,
     aborting: false,
-    // Pulling does not look at the task itself.
+    // `prepare` does not inspect the task.
     observed: local.stale ? 'unknown' : event.operation === 'prepare' ? local.observed : event.observed,
     stale: false,
     prepared: local.prepared || event.operation === 'prepare',
     listens: local.listens || event.operation === 'listen',
-    // The look that follows a refusal is no success of what was refused.
+    // The inspect after a failed stop or remove must not reset its failure count.
     ...(local.stuck !== null && event.operation === 'inspect' ? {} : { stuck: null, attempts: 0 }),
     outages: 0,
-    // Set while the operation was under way: the managers asked for something else.
+    // Keep a value that was set while the operation was in flight.
     retryAt: local.retryAt,
     touched: draft.sequence,
   });
@@ -315,7 +313,7 @@ function absorbFailure(draft: Draft, event: Extract<WorkerEvent, { kind: 'failed
   return [local.id];
 }
 
-/** Tells how far it is; nothing else changes by it, not even since when the task is in its state. */
+/** Reports progress in the status message only. The status keeps its timestamp and is not persisted. */
 function absorbProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { kind: 'progress' }>): void {
   const local = draft.tasks.get(taskId);
   if (local === undefined || local.busy === null || local.aborting) return;
@@ -324,7 +322,7 @@ function absorbProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { k
   if (local.assigned) draft.effects.push({ kind: 'report', taskId, status });
 }
 
-/** Ends the tasks that must not run beside their replacement. */
+/** On a partition, fails the tasks that must not run alongside their replacement. */
 function absorbCutOff(draft: Draft): Iterable<TaskId> {
   const affected: TaskId[] = [];
   for (const [id, local] of draft.tasks) {

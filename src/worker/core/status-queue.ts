@@ -1,9 +1,8 @@
 /**
- * Task statuses on their way to the managers.
+ * Task statuses that no manager has acknowledged yet.
  *
- * Data owned: the last status of each task that no manager has acknowledged yet.
- * Invariants: one entry a task, the newest; an entry leaves only when that very status was acknowledged, or the
- * task is forgotten. Bounded by the number of tasks on the node.
+ * The queue holds only the latest status of each task, so it is limited by the number of tasks. An entry is removed
+ * when that exact status is acknowledged, or when the task is forgotten.
  */
 import type { TaskId } from '../../model/ids.ts';
 import type { StatusReport } from '../../model/session/messages.ts';
@@ -17,7 +16,7 @@ export function post(outbox: StatusQueue, taskId: TaskId, status: TaskStatus): S
   return new Map(outbox).set(taskId, status);
 }
 
-/** Drops a task nobody asks about any more. */
+/** Drops the status of a task that no longer exists. */
 export function forget(outbox: StatusQueue, taskId: TaskId): StatusQueue {
   if (!outbox.has(taskId)) return outbox;
   const next = new Map(outbox);
@@ -35,7 +34,7 @@ export function nextReport(outbox: StatusQueue, limit: number): StatusUpdates {
   return updates;
 }
 
-/** Takes out what was acknowledged, except where something newer came in meanwhile. */
+/** Removes acknowledged statuses, unless a newer one has replaced them. */
 export function acknowledge(outbox: StatusQueue, updates: StatusUpdates): StatusQueue {
   const next = new Map(outbox);
   for (const { taskId, status } of updates) if (next.get(taskId) === status) next.delete(taskId);

@@ -1,7 +1,6 @@
 /**
- * PURE: a task with its templates filled in for this node, and the files it gets.
- *
- * Invariant: a placeholder that cannot be filled in is an error of the task (INVALID_ARGUMENT), never left as it is.
+ * Expands the templates of a task and of its secrets and configs for this node. A placeholder that cannot be expanded
+ * fails the task with INVALID_ARGUMENT.
  */
 import { Buffer } from 'node:buffer';
 import { SwarmdError } from '../../base/errors.ts';
@@ -18,7 +17,7 @@ function filled(result: Result<string>, what: string): string {
   throw new SwarmdError('INVALID_ARGUMENT', `${what} cannot be filled in: ${result.reason}`);
 }
 
-/** The task with the placeholders of its variables' values, host name and mounts filled in. */
+/** Expands the templates in environment values, host name and mounts. */
 export function expandTask(task: Task, data: TaskTemplateData): Task {
   const { container } = task.spec;
   const expand = (text: string, what: string): string => filled(expandTemplate(text, data), what);
@@ -49,7 +48,7 @@ interface AssignedFiles {
   readonly config: ReadonlyMap<string, AssignedFile>;
 }
 
-/** What the task's secrets and configs hold, templates filled in. `task` is expanded already. */
+/** The contents of a task's secrets and configs, with templates expanded. `task` must already be expanded. */
 export function taskFiles(task: Task, data: TaskTemplateData, files: AssignedFiles): TaskFiles {
   const { secrets, configs, env, privileges } = task.spec.container;
   const payload = (kind: 'secret' | 'config', id: string, name: string): Buffer =>

@@ -1,9 +1,11 @@
 /**
- * One transition of one task: given what is wanted, recorded and observed, the next thing to happen.
+ * The state machine of one task: picks the next step from its desired, recorded and observed state.
  *
- * Invariants: a call makes at most one transition or begins at most one operation; the state never goes back;
- * a fatal error before STARTING ends in REJECTED, from STARTING on in FAILED; a container that was ever started
- * is never started again.
+ * Invariants:
+ * - A call makes at most one transition or starts at most one operation.
+ * - The state never moves backward.
+ * - A fatal error leads to REJECTED before STARTING, and to FAILED from then on.
+ * - A container is never started twice.
  */
 import { assertNever } from '../../base/assert.ts';
 import { backoffMs } from '../../base/backoff.ts';
@@ -24,9 +26,9 @@ import {
 import { isSettled } from './pod.ts';
 import { beginRebuild, isIncomplete, rebuildOperation } from './rebuild.ts';
 
-/** What a transition leads to. */
+/** The next step of a task. */
 export type Advance =
-  /** The record changed; with `status` when that is news for the managers. */
+  /** The record changed. `status` must also be persisted and reported; `record` is local only. */
   | { readonly kind: 'status'; readonly local: LocalTask }
   | { readonly kind: 'record'; readonly local: LocalTask }
   | { readonly kind: 'run'; readonly operation: Operation }
@@ -54,7 +56,7 @@ export function advance(local: LocalTask, context: StepContext): Advance | null 
   return down ? bringDown(local, local.observed, context) : bringUp(local, local.observed, context);
 }
 
-/** Whether the task has to end. */
+/** Whether the task must be stopped. */
 function wantsDown(local: LocalTask, context: StepContext): boolean {
   if (context.leaving || !local.assigned || local.verdict !== null || local.task === null) return true;
   const { desiredState, status } = local.task;
@@ -67,12 +69,12 @@ function endStray(local: LocalTask): Advance {
   return { kind: 'run', operation: local.observed.phase === 'running' ? 'stop' : 'remove' };
 }
 
-/** A task that has ended: makes sure nothing of it runs, and cleans up once nobody wants to look at it. */
+/** Handles a task in a terminal state: stops whatever still runs, and removes it once it is unassigned. */
 function settle(local: LocalTask, context: StepContext): Advance | null {
   if (local.observed === 'unknown') return { kind: 'run', operation: 'inspect' };
   if (local.observed?.phase === 'running') return { kind: 'run', operation: 'stop' };
   if (local.assigned && !context.leaving) {
-    // What could not be stopped may have ended by itself.
+    // A task that could not be stopped has since exited by itself.
     return local.stuck === null ? null : { kind: 'record', local: { ...local, stuck: null } };
   }
   return local.observed === null ? { kind: 'forget' } : { kind: 'run', operation: 'remove' };
@@ -96,7 +98,7 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
   if (local.rebuild !== null) return { kind: 'run', operation: rebuildOperation(local, seen) };
   if ((state === 'ready' || state === 'starting') && local.neverRan && isIncomplete(seen))
     return replaceRemoved(local, seen, context);
-  // Half a pod is as good as none.
+  // Treat a partially created pod as not created.
   const observed = seen?.needs === 'create' ? null : seen;
   switch (state) {
     case 'new':
@@ -129,7 +131,7 @@ function bringUp(local: LocalTask, seen: Observation | null, context: StepContex
   }
 }
 
-/** A task that lost its container before its command started. */
+/** Handles a task that lost its container before its command started. */
 function replaceRemoved(local: LocalTask, seen: Observation | null, context: StepContext): Advance | null {
   if (local.task?.desiredState === 'ready' || seen?.waitsFor !== undefined) return null;
   const next = beginRebuild(local, context.nowMs);
@@ -137,7 +139,7 @@ function replaceRemoved(local: LocalTask, seen: Observation | null, context: Ste
   return fail(local, context, 'its container was removed again and again before it could start');
 }
 
-/** A task that was or is about to be started. */
+/** Handles a task that is starting or running. */
 function keepUp(local: LocalTask, observed: Observation | null, context: StepContext): Advance | null {
   if (observed === null) {
     return fail(local, context, 'what ran for the task is gone; it was removed by somebody else');
@@ -155,14 +157,14 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
   }
 }
 
-/** A pod on its way up, or one whose main container has ended before the others. */
+/** Handles a pod that is still starting, or whose main container has exited before the others. */
 function unsettled(local: LocalTask, { needs, waitsFor }: Observation, context: StepContext): Advance | null {
   const { status } = local;
   const told = (news: Partial<TaskStatus>): Advance => ({
     kind: 'status',
     local: { ...local, status: { ...status, ...news, at: context.nowMs } },
   });
-  // Nobody is to be sent to it while its sidecars take their time.
+  // Take it out of routing while its sidecars stop.
   if (needs === 'stop' && status.state === 'running' && status.healthy !== false)
     return told({ healthy: false });
   if (needs !== undefined) return { kind: 'run', operation: needs };
@@ -188,7 +190,7 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
   }
   const isUp = observed.health !== 'starting' && observed.health !== 'unready';
   if (local.status.state === 'starting' && isUp) {
-    // Without a health check a task is ready, for routes and updates, once it listens.
+    // Without a health check, a task counts as ready for routing and updates once it listens.
     const hasPorts = local.task?.endpointPorts.some(({ protocol }) => protocol === 'tcp') ?? false;
     if (observed.health === undefined && hasPorts && !local.listens)
       return { kind: 'run', operation: 'listen' };
@@ -206,7 +208,7 @@ function running(local: LocalTask, observed: Observation, context: StepContext):
   return { kind: 'status', local: { ...local, status: { ...next, at: context.nowMs } } };
 }
 
-/** Ends the task because it cannot go on: REJECTED before STARTING, FAILED from there on. */
+/** Fails the task: REJECTED before STARTING, FAILED from then on. */
 function fail(local: LocalTask, context: StepContext, error: string): Advance {
   const early = compareTaskStates(local.status.state, 'starting') < 0;
   const state = early ? 'rejected' : 'failed';
@@ -215,7 +217,7 @@ function fail(local: LocalTask, context: StepContext, error: string): Advance {
 
 function withFacts(observed: Observation, state: TaskState): Partial<TaskStatus> {
   const { container, ports, health } = observed;
-  // A running task stays healthy while its checks start over, as they do after a restart of the worker.
+  // A running task stays healthy while its checks start over after a worker restart.
   const healthy = health === 'healthy' || (health === 'starting' && state === 'running');
   return {
     container,
@@ -257,11 +259,11 @@ function sameStatus(a: TaskStatus, b: TaskStatus): boolean {
 function needsRebuild(local: LocalTask, operation: Operation, { code, waits }: OperationFailure): boolean {
   if (waits || code === 'TIMEOUT') return false;
   if (operation === 'create') return code === 'NOT_FOUND';
-  // CONFLICT: the container is being removed. One created before a reboot lacks the files that were held in memory.
+  // CONFLICT means that the container is being removed. One created before a reboot has lost its tmpfs files.
   return operation === 'start' && (code === 'NOT_FOUND' || code === 'CONFLICT' || !local.prepared);
 }
 
-/** The record after a failed operation; `news` when the managers should hear of it. */
+/** The record after a failed operation, and whether its status must be reported. */
 export function afterFailure(
   local: LocalTask,
   operation: Operation,
@@ -273,7 +275,7 @@ export function afterFailure(
     busy: null,
     aborting: false,
     stale: false,
-    // Whatever was tried may have been half done, except for pulling and looking.
+    // Any operation except `prepare` may have been partially applied.
     observed: operation === 'prepare' ? local.observed : 'unknown',
   };
   if (local.aborting || failure.code === 'CANCELLED') return { local: idle, news: false };

@@ -1,6 +1,6 @@
 /** The API socket that containers mount, as the container runtime sees it. */
 
-/** Its name in the data directory. Running containers are recognised by it, so it must not change. */
+/** The socket's name in the data directory. It identifies the mounts of running containers, so it must not change. */
 export const TASK_SOCKET_NAME = 'tasks-api.sock';
 
 export interface TaskApi {

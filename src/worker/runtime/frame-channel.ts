@@ -1,26 +1,24 @@
 /**
- * A channel to a task over whatever carries it: a socket, a process, an archive on its way.
+ * Adapts a transport (a socket, a process, an archive stream) to a task channel.
  *
- * Invariants: what is under it is let go of exactly once, when both directions are over or the channel is destroyed;
- * after that writes are refused.
+ * The transport is released exactly once, when its output ends or the channel is destroyed. Later writes are rejected.
  */
 import type { Writable } from 'node:stream';
 import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { ChannelFrame, TaskChannel } from '../../model/task-io.ts';
 
-/** What a channel is made of. */
+/** The transport underneath a channel. */
 export interface FrameCarrier {
-  /** Everything the task's side says. The channel is over when it ends. */
+  /** The frames from the task. The channel closes when they end. */
   frames(): AsyncIterable<ChannelFrame>;
-  /** Takes a frame of the caller. */
+  /** Sends a frame from the client to the task. */
   write(frame: ChannelFrame): Promise<void>;
-  /** The caller writes no more. */
+  /** The client has half-closed the channel. */
   end(): void;
-  /** Lets go of everything; `finished` when the task's side had ended by itself. */
+  /** Frees all resources. `finished` is true if the task's side ended by itself. */
   release(finished: boolean): void;
 }
 
-/** A channel over `carrier`. */
 export class FrameChannel implements TaskChannel {
   readonly closed: Promise<void>;
   readonly #carrier: FrameCarrier;
@@ -36,7 +34,7 @@ export class FrameChannel implements TaskChannel {
   }
 
   async write(frame: ChannelFrame): Promise<void> {
-    if (this.#over) throw this.#failure ?? new SwarmdError('CANCELLED', 'the channel to the task is over');
+    if (this.#over) throw this.#failure ?? new SwarmdError('CANCELLED', 'the channel to the task is closed');
     await this.#carrier.write(frame);
   }
 
@@ -55,7 +53,7 @@ export class FrameChannel implements TaskChannel {
     } catch (error) {
       this.#finish(toSwarmdError(error, 'RUNTIME'), false);
     } finally {
-      // A reader that leaves early ends it.
+      // Destroy the channel if the reader stops early.
       this.destroy();
     }
     if (this.#failure !== null) throw this.#failure;
@@ -71,7 +69,7 @@ export class FrameChannel implements TaskChannel {
   }
 }
 
-/** Writes bytes and resolves once they are on their way: they may be changed then. */
+/** Writes bytes, and resolves once they are flushed and the buffer may be reused. */
 export function writeBytes(to: Writable, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     to.write(bytes, (error) => {
@@ -81,7 +79,7 @@ export function writeBytes(to: Writable, bytes: Uint8Array): Promise<void> {
   });
 }
 
-/** Refuses a frame that makes no sense where it came. */
+/** The error for a frame kind that this channel does not support. */
 export function unexpectedFrame(frame: ChannelFrame, what: string): SwarmdError {
-  return new SwarmdError('INVALID_ARGUMENT', `${what} takes no "${frame.kind}"`);
+  return new SwarmdError('INVALID_ARGUMENT', `${what} does not accept "${frame.kind}" frames`);
 }

@@ -1,13 +1,13 @@
-/** Output as bytes, cut into records that say it exactly. Pure. */
+/** Splits raw output into log records, losslessly. */
 import { isUtf8 } from 'node:buffer';
 import type { LogRecord, LogStream } from '../../model/task-io.ts';
 
-/** A longer line comes in pieces. */
+/** Longer lines are split into partial records. */
 export const LOG_LINE_BYTES_MAX = 16 * 1024;
-/** A batch is closed when its lines have this many bytes. */
+/** A batch is flushed when its lines reach this size. */
 export const LOG_BATCH_BYTES = 64 * 1024;
 
-/** One line (or piece of one), without its newline. `isText`: the bytes are known to be UTF-8. */
+/** The record of a line or part of one, without its newline. Pass `isText` if the bytes are known to be UTF-8. */
 export function logRecord(
   stream: LogStream,
   atMs: number,
@@ -26,20 +26,20 @@ export function logRecord(
   };
 }
 
-/** The bytes a record stands for, its newline included. */
+/** The original bytes of a record, including its newline. */
 export function bytesOf({ line, bytes, partial }: LogRecord): Buffer {
   const exact = bytes === undefined ? Buffer.from(line, 'utf8') : Buffer.from(bytes, 'base64');
   return partial === true ? exact : Buffer.concat([exact, Buffer.from('\n')]);
 }
 
-/** Where a line lies in its piece of output: from `start` up to `end`, the newline not counted. */
+/** A line's range in a chunk of output, excluding the newline. */
 export interface LineSpan {
   readonly start: number;
   readonly end: number;
   readonly partial: boolean;
 }
 
-/** Cuts a piece of output into lines. What has no newline yet is left for later, unless it is the end of all. */
+/** Splits a chunk into lines. An unterminated last line is left unconsumed, unless `atEnd`. */
 export function cutLines(
   content: Buffer,
   atEnd: boolean,

@@ -1,9 +1,9 @@
 /**
- * Runs pods on a runtime that knows single containers; tasks that are no pods pass through (ADR 22).
+ * Runs pods on top of a runtime for single containers; other tasks pass through (ADR 22). Pod membership is recovered
+ * from the label of any member.
  *
- * Data owned: which containers belong to which pod, learned again from whichever of them is seen.
- * Invariants: the holder of the network and the shared volumes is made first, and stopped and removed last; ids of the
- * other containers are never told as those of tasks.
+ * The holder, which owns the network namespace and shared volumes, is created first, and stopped and removed last. The
+ * ids of member containers are never exposed as task ids.
  */
 import { type Clock, sleep } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -33,14 +33,14 @@ import type {
 
 type Containers = Required<Runtime>;
 
-/** Time in which an engine learns that a container has ended, milliseconds. */
+/** Time for an engine to notice that a container has exited. */
 const END_TOLD_MS = 1_000;
 
 export class PodRuntime implements Runtime {
   readonly kind = 'docker';
   readonly #containers: Containers;
   readonly #clock: Clock;
-  /** By the id of each container. */
+  /** The pod of each container id. */
   readonly #shapes = new Map<TaskId, PodShape>();
 
   constructor(containers: Containers, clock: Clock) {
@@ -56,7 +56,7 @@ export class PodRuntime implements Runtime {
   readonly describe: Containers['describe'] = (signal) => this.#containers.describe(signal);
   readonly close: Containers['close'] = () => this.#containers.close();
 
-  /** Makes one container; those of a pod come in the order of `splitPod`. */
+  /** Creates one container. Those of a pod must come in the order of `splitPod`. */
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
     const { shape, name, sharedPaths = [] } = setup.pod;
@@ -74,7 +74,7 @@ export class PodRuntime implements Runtime {
     );
   }
 
-  /** Starts what is due. The state says when it is to be called again. */
+  /** Starts the containers that are due. The pod's state has `needs: 'start'` when more are. */
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const shape = this.#shapes.get(taskId);
     if (shape === undefined) return await this.#containers.start(taskId, signal);
@@ -82,7 +82,7 @@ export class PodRuntime implements Runtime {
       try {
         await onMember(shape, name, (id) => this.#containers.start(id, signal));
       } catch (error) {
-        // A holder that is done at once leaves no namespace to join: its end is the task's.
+        // A holder that exits at once leaves no namespace to join; its exit decides the task's state.
         if (!hasOwnNetwork(shape, name) && (await this.#hasEnded(this.#holder(taskId), signal))) return;
         throw error;
       }
@@ -90,7 +90,7 @@ export class PodRuntime implements Runtime {
   }
 
   async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    // It may need its sidecars to the last.
+    // Stop the main container first: it may need its sidecars until it exits.
     await this.#containers.stop(taskId, signal);
     const shape = this.#shapes.get(taskId);
     if (shape === undefined) return;
@@ -159,7 +159,7 @@ export class PodRuntime implements Runtime {
     return await this.#containers.open(id, purpose, signal);
   }
 
-  /** Of the main container and the sidecars together. */
+  /** The combined usage of the main container and the sidecars. */
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
     const shape = this.#shapes.get(taskId);
     const ids = [
@@ -191,7 +191,7 @@ export class PodRuntime implements Runtime {
     return shape === undefined ? taskId : memberId(shape, holderOf(shape));
   }
 
-  /** A container that was made before another one, which builds on it. */
+  /** Inspects an already created container that the next one depends on. */
   async #made(
     shape: PodShape,
     name: string,
@@ -213,12 +213,12 @@ export class PodRuntime implements Runtime {
   }
 
   async #hasEnded(taskId: TaskId, signal: AbortSignal): Promise<boolean> {
-    // The engine hears of an end a moment after the namespace is gone.
+    // The engine notices an exit shortly after the namespace is gone.
     await sleep(this.#clock, END_TOLD_MS, signal);
     return (await this.#containers.inspect(taskId, signal))?.phase === 'exited';
   }
 
-  /** The main container is looked at last: a sidecar that followed it into the end must not be taken for the cause. */
+  /** Inspects the main container last, so that a sidecar that exited after it is not mistaken for the cause. */
   async #states(shape: PodShape, signal: AbortSignal): Promise<MemberStates> {
     const states = new Map<string, RuntimeTaskState>();
     for (const name of memberNames(shape)) {
@@ -234,7 +234,7 @@ function namespaceOf({ container }: Pick<RuntimeTaskState, 'container'>): TaskNe
   return { attachments: [attachment], dnsServers: [], publishOnNode: false };
 }
 
-/** Does `work` with one container of a pod; a failure says which it was. */
+/** Runs `work` on one container of a pod, and adds the container's name to any error. */
 async function onMember(shape: PodShape, name: string, work: (id: TaskId) => Promise<void>): Promise<void> {
   const id = memberId(shape, name);
   try {
@@ -246,7 +246,7 @@ async function onMember(shape: PodShape, name: string, work: (id: TaskId) => Pro
   }
 }
 
-/** The network is one for all, and counted once. */
+/** Adds up usage. The network is shared, so it is counted once. */
 function together(sum: TaskStats, one: TaskStats): TaskStats {
   const isLimited = sum.memoryLimitBytes > 0 && one.memoryLimitBytes > 0;
   const disk = (key: 'readBytes' | 'writtenBytes'): number => (sum.disk?.[key] ?? 0) + (one.disk?.[key] ?? 0);

@@ -1,4 +1,4 @@
-/** How far the pull of an image is, from the lines in which engines tell of it; and how far a download. */
+/** Progress messages for image pulls and downloads. */
 
 interface Layer {
   readonly current: number;
@@ -13,7 +13,7 @@ interface ProgressLine {
 }
 
 const MEGABYTE = 1_000_000;
-/** A layer that is there: nothing more of it is fetched, though it may still be unpacked. */
+/** Statuses of a layer that is fully downloaded, though perhaps not yet extracted. */
 const fetched: readonly string[] = [
   'Download complete',
   'Verifying Checksum',
@@ -31,7 +31,7 @@ export class PullProgress {
     this.#image = image;
   }
 
-  /** In words; empty until a layer is known. Sizes are known of the layers that were begun. */
+  /** The progress message; empty until a layer is known. Sizes include only layers whose download has started. */
   get text(): string {
     const layers = [...this.#layers.values()];
     if (layers.length === 0) return '';
@@ -42,7 +42,7 @@ export class PullProgress {
     return `pulling ${this.#image}: ${done} of ${layers.length} layers, ${sizes}`;
   }
 
-  /** Takes one line; one that tells of no layer changes nothing. */
+  /** Processes one line of the engine's progress stream. Lines that are not about a layer are ignored. */
   read(line: string): void {
     const { id, status, progressDetail = {} } = parsed(line);
     if (typeof id !== 'string' || typeof status !== 'string' || status.startsWith('Pulling from')) return;
@@ -52,7 +52,7 @@ export class PullProgress {
     if (fetched.includes(status)) {
       this.#layers.set(id, { current: before.total, total: before.total, isDone: true });
     } else if (status === 'Downloading' && typeof current === 'number') {
-      // Registries may leave out how much it will be.
+      // Some registries omit the total size.
       this.#layers.set(id, { current, total: typeof total === 'number' ? total : current, isDone: false });
     } else {
       this.#layers.set(id, before);
@@ -69,12 +69,12 @@ function parsed(line: string): ProgressLine {
   }
 }
 
-/** How long a fetch takes before those who wait hear of it, milliseconds: most are over by then. */
+/** Delay before the first progress report; most downloads finish sooner. */
 export const FIRST_PROGRESS_MS = 2_000;
-/** How often they hear from then on. Managers write it down each time. */
+/** Minimum interval between later reports. The managers store each one. */
 export const PROGRESS_MS = 10_000;
 
-/** Tells what `read` gives, when it changed and it is time. */
+/** Throttles progress: reports the result of `read` when it has changed, at most every {@link PROGRESS_MS}. */
 export function atIntervals(
   setTimer: (delayMs: number, callback: () => void) => { cancel(): void },
   read: () => string,
@@ -98,7 +98,7 @@ export function atIntervals(
   return { changed, stop: () => timer?.cancel() };
 }
 
-/** How far a download of `total` bytes is; 0: nobody said how many. */
+/** The progress message of a download. `total` is 0 if the size is unknown. */
 export function downloadText(source: string, bytes: number, total: number): string {
   const size = Math.round(bytes / MEGABYTE);
   return `fetching ${source}: ${size}${total === 0 ? '' : ` of ${Math.round(total / MEGABYTE)}`} MB`;

@@ -1,8 +1,7 @@
-/** Signals as users name them. */
 import { constants } from 'node:os';
 import { SwarmdError } from '../../base/errors.ts';
 
-/** SIGTERM and the like from `TERM`, `SIGTERM`, `sigterm` or a number. */
+/** Normalizes `TERM`, `SIGTERM`, `sigterm` or a number to a signal name. Throws INVALID_ARGUMENT if it is unknown. */
 export function signalName(name: string): NodeJS.Signals {
   const signals = constants.signals as Readonly<Record<string, number>>;
   const full = /^\d+$/.test(name)

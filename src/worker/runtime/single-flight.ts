@@ -1,12 +1,11 @@
 /**
- * What several tasks of a node wait for is fetched once: an image, a download.
+ * Single-flight: tasks that need the same image or download share one fetch.
  *
- * Invariants: one fetch a key at a time; it ends with the last task that waits for it; each hears how far it is, at once
- * when it comes and then as the fetch tells.
+ * A fetch is aborted when its last waiter leaves. Each waiter gets the latest progress on joining, and every update.
  */
 import { SwarmdError } from '../../base/errors.ts';
 
-/** Hears how far a fetch is, in words. */
+/** Receives a progress message. */
 export type OnProgress = (text: string) => void;
 
 interface Fetch<T> {
@@ -19,7 +18,7 @@ interface Fetch<T> {
 export class SingleFlight<T> {
   readonly #fetches = new Map<string, Fetch<T>>();
 
-  /** The outcome of the fetch under way for `key`, or of one begun now. `fetch` must end when `abort` does. */
+  /** Joins the fetch in flight for `key`, or starts one. `fetch` must stop when `abort` fires. */
   async join(
     key: string,
     fetch: (abort: AbortController, tell: OnProgress) => Promise<T>,
@@ -28,7 +27,7 @@ export class SingleFlight<T> {
   ): Promise<T> {
     signal.throwIfAborted();
     const shared = this.#fetches.get(key) ?? this.#begin(key, fetch);
-    // Callers may share a function: each has a place of its own.
+    // Wrap it, so that callers that pass the same function are counted separately.
     const listener: OnProgress = (text) => onProgress(text);
     shared.listeners.add(listener);
     if (shared.told !== '') onProgress(shared.told);
@@ -41,7 +40,7 @@ export class SingleFlight<T> {
       signal.removeEventListener('abort', onAbort);
       shared.listeners.delete(listener);
       if (shared.listeners.size === 0) {
-        // Who comes now begins anew.
+        // Later callers must start a new fetch.
         if (this.#fetches.get(key) === shared) this.#fetches.delete(key);
         shared.abort.abort(new SwarmdError('CANCELLED', 'nobody waits for it any more'));
       }
@@ -55,7 +54,7 @@ export class SingleFlight<T> {
       shared.told = text;
       for (const listener of listeners) listener(text);
     };
-    // Begun a moment later, so that the first to wait hears all of it.
+    // Start in a microtask, so that the first waiter is registered before any progress.
     const done = Promise.resolve()
       .then(() => fetch(abort, tell))
       .finally(() => {

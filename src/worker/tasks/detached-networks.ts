@@ -1,8 +1,8 @@
 /**
- * Tasks that somebody took off a network of theirs, such as with `docker network disconnect`.
+ * Reconnects tasks that were disconnected from a network externally, as by `docker network disconnect`.
  *
- * The name of their service goes on leading to them, so they are put back, with their addresses. One that cannot return
- * counts as unhealthy: it is replaced, and the reason is told.
+ * The service's name still resolves to them, so they are reconnected with the same addresses. A task that cannot be
+ * reconnected is reported as unhealthy, with the reason, and replaced.
  */
 import { toSwarmdError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
@@ -16,7 +16,7 @@ export interface DetachedNetworksDependencies {
   readonly log: Logger;
 }
 
-/** Puts a running `task` back where it should be. Gives what is to be thought of it now; never rejects. */
+/** Reconnects a running task to its missing networks, and returns the resulting observation. Never rejects. */
 export async function reattachNetworks(
   { networks, log }: DetachedNetworksDependencies,
   runtime: Runtime,
@@ -34,12 +34,12 @@ export async function reattachNetworks(
       .filter((name) => !on.includes(name));
     if (lost.length === 0) return seen;
     await runtime.join(task.id, networking, lost, signal);
-    log.warn('a task was taken off its network, and is back', { task: task.id, networks: lost.join(', ') });
+    log.warn('reconnected a task that was disconnected from its network', { task: task.id, networks: lost.join(', ') });
     return seen;
   } catch (error) {
     const { code, message, details } = toSwarmdError(error, 'RUNTIME');
-    log.warn('a task was taken off its network, and could not return', { task: task.id, error: message });
-    // What may go over says nothing about the task.
+    log.warn('cannot reconnect a task that was disconnected from its network', { task: task.id, error: message });
+    // A transient error says nothing about the task.
     const isOver = details['waits'] === true || code === 'UNAVAILABLE' || code === 'CANCELLED';
     return isOver ? seen : { ...seen, health: 'unhealthy', reason: `taken off its network: ${message}` };
   }

@@ -1,8 +1,7 @@
 /**
- * What the kernel says of a task's listening TCP sockets. Nothing is sent to the task, so no program notices.
+ * Reads a task's listening TCP sockets from /proc, without connecting to it.
  *
- * Invariants: a task counts as listening when that cannot be told (another machine's engine, no rights); waits are
- * bounded by the caller's signal and by the time given.
+ * If the sockets cannot be read (a remote engine, no permission), the task counts as listening.
  */
 import { readFile } from 'node:fs/promises';
 import { backoffMs } from '../../base/backoff.ts';
@@ -10,18 +9,18 @@ import { type Clock, sleep } from '../../base/clock.ts';
 import type { Task } from '../../model/objects.ts';
 import type { RuntimeTaskState } from '../types.ts';
 
-/** Connections that wait to be accepted, by listening port, in the network namespace of a process; null: unknown. */
+/** The accept queue length of each listening port in a process's network namespace; null if unknown. */
 export type ReadListeners = (pid: number) => Promise<ReadonlyMap<number, number> | null>;
 
-/** Time a task has to listen on its published TCP ports before it counts as running all the same. */
+/** How long to wait for a task to listen on its published TCP ports before it counts as running anyway. */
 export const LISTEN_WAIT_MS = 10_000;
-/** Time a task that is to end has to accept what waits at its ports. */
+/** How long a stopping task gets to drain its accept queues. */
 export const ACCEPT_WAIT_MS = 5_000;
 const LOOK_FIRST_MS = 10;
 const LOOK_MAX_MS = 250;
 const LISTEN_STATE = '0A';
 
-/** Reads the lines of /proc/PID/net/tcp or tcp6. */
+/** Parses /proc/PID/net/tcp or tcp6. */
 export function parseListeners(text: string): Map<number, number> {
   const found = new Map<number, number>();
   for (const line of text.split('\n').slice(1)) {
@@ -34,7 +33,6 @@ export function parseListeners(text: string): Map<number, number> {
   return found;
 }
 
-/** Reads them from this machine's kernel. */
 export const readListeners: ReadListeners = async (pid) => {
   const read = (file: string): Promise<string> =>
     readFile(`/proc/${pid}/net/${file}`, 'utf8').catch((): string => '');
@@ -42,7 +40,7 @@ export const readListeners: ReadListeners = async (pid) => {
   return four === '' && six === '' ? null : parseListeners(`${four}\n${six}`);
 };
 
-/** The published TCP ports of a task as it sees them: a process listens on the port of the node it was given. */
+/** The ports on which a task should listen. A process task uses the host ports allocated to it. */
 function portsOf(task: Task, state: RuntimeTaskState): number[] {
   return task.endpointPorts.flatMap(({ protocol, targetPort }) => {
     if (protocol !== 'tcp') return [];
@@ -51,7 +49,7 @@ function portsOf(task: Task, state: RuntimeTaskState): number[] {
   });
 }
 
-/** Waits for the sockets of one running task. */
+/** Polls the sockets of running tasks. */
 export class TaskSockets {
   readonly #read: ReadListeners;
   readonly #clock: Clock;
@@ -61,13 +59,13 @@ export class TaskSockets {
     this.#clock = clock;
   }
 
-  /** Resolves when the task listens on every published TCP port, with those it still does not when time is up. */
+  /** Waits until the task listens on every published TCP port. On a timeout, returns the missing ports. */
   listening(task: Task, state: RuntimeTaskState, signal: AbortSignal): Promise<number[]> {
     const ports = portsOf(task, state);
     return this.#until(LISTEN_WAIT_MS, state, signal, (found) => ports.filter((port) => !found.has(port)));
   }
 
-  /** Resolves when no connection waits at a published TCP port of the task, with those where one does otherwise. */
+  /** Waits until the accept queue of every published TCP port is empty. On a timeout, returns the other ports. */
   accepted(task: Task, state: RuntimeTaskState, signal: AbortSignal): Promise<number[]> {
     const ports = portsOf(task, state);
     return this.#until(ACCEPT_WAIT_MS, state, signal, (found) =>

@@ -1,4 +1,4 @@
-/** One run of a probe. Invariant: it ends within its time, whatever it met; what it began is ended with it. */
+/** Runs one probe. It always returns within its timeout, and closes whatever it opened. */
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect } from 'node:net';
@@ -9,10 +9,10 @@ import type { Probe, ProbeAction } from '../../model/spec.ts';
 import { PROBE_TIMEOUT_MS, probeName, type ProbeResult } from '../core/probes.ts';
 import type { Runtime, TaskAddress } from '../types.ts';
 
-/** Kept of what a command prints, characters. */
+/** How much of a command's output is kept. */
 const OUTPUT_CHARACTERS_MAX = 200;
 
-/** What probes need of a runtime. */
+/** What probes need from a runtime. */
 export type Probed = Pick<Runtime, 'open' | 'addressOf'>;
 
 /** Runs a probe against a task. Never rejects. */
@@ -30,7 +30,7 @@ export async function runProbe(
   const timer = clock.setTimer(timeoutMs, () =>
     inner.abort(new SwarmdError('TIMEOUT', `no answer in ${timeoutMs} ms`)),
   );
-  // What hangs in spite of its signal is left behind.
+  // Race against the abort, in case the action ignores its signal.
   const ended = new Promise<never>((_, reject) => {
     inner.signal.addEventListener('abort', () => reject(inner.signal.reason as Error), { once: true });
   });
@@ -52,7 +52,7 @@ function named(action: ProbeAction, failure: string): string {
   return `${probeName(action)}: ${failure}`;
 }
 
-/** Why it failed, '' when it did not. */
+/** Returns why the action failed, or '' on success. */
 async function act(
   runtime: Probed,
   taskId: TaskId,
@@ -90,12 +90,12 @@ function get(
       signal,
       agent: false,
       headers: { 'user-agent': 'swarmd-probe', ...headers },
-      // Tasks show whatever certificate they have: they are reached by address.
+      // Accept any certificate: the task is reached by IP address.
       rejectUnauthorized: false,
     });
     call.once('response', (answer) => {
       const { statusCode = 0 } = answer;
-      // The status is all that counts; a body may be endless.
+      // Only the status matters, and the body may be endless.
       answer.destroy();
       resolve(statusCode >= statusMin && statusCode <= statusMax ? '' : `answered ${statusCode}`);
     });
@@ -112,7 +112,7 @@ async function runCommand(
 ): Promise<string> {
   const purpose = { kind: 'exec', command, env: [], tty: false, stdin: false, detach: false } as const;
   const channel = await runtime.open(taskId, purpose, signal);
-  // The command ends with its channel.
+  // Destroying the channel kills the command.
   const onAbort = (): void => channel.destroy();
   signal.addEventListener('abort', onAbort, { once: true });
   if (signal.aborted) onAbort();

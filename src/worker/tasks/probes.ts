@@ -1,8 +1,7 @@
 /**
- * Runs the probes of this node's tasks and adds what they say to what the runtimes say.
+ * Runs the probes of this node's tasks, and merges their results into the runtimes' observations.
  *
- * Data owned: the state of the probes of every running task that has some, in this life of the worker.
- * Invariant: after a task was seen to run no more, or `stop`, none of its probes is begun, and those under way end.
+ * Probe state is kept in memory only. When a task stops running, or on `stop`, its probes are aborted.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
 import { SwarmdError } from '../../base/errors.ts';
@@ -23,9 +22,9 @@ import type { Runtime, TaskAddress } from '../types.ts';
 
 export interface TaskProbesDependencies {
   readonly clock: Clock;
-  /** The probes a task is to have; undefined: none. */
+  /** The probes in a task's spec, if any. */
   probesOf(taskId: TaskId): Probes | undefined;
-  /** What the probes say of a task is another thing now. */
+  /** Called when a task's probe health or its reason changes. */
   changed(taskId: TaskId): void;
 }
 
@@ -37,7 +36,7 @@ interface Watched {
   timer: Timer | null;
 }
 
-/** A running task keeps its addresses: an engine need not be asked for them with every probe. */
+/** Caches addresses, which do not change while a task runs, to avoid an engine call per probe. */
 function rememberingAddresses(runtime: Runtime): Probed {
   const known = new Map<number, TaskAddress>();
   return {
@@ -60,7 +59,7 @@ export class TaskProbes {
     this.#dependencies = dependencies;
   }
 
-  /** What a runtime says of a task, together with its probes; begins and ends them as the task does. */
+  /** Adds probe health to an observation. Also starts and stops the task's probes as its phase changes. */
   judge(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
     if (seen?.phase !== 'running' || !isSettled(seen)) {
       this.#end(taskId);
@@ -69,12 +68,12 @@ export class TaskProbes {
     const watched = this.#watched.get(taskId) ?? this.#begin(runtime, taskId);
     if (watched === null) return seen;
     const { health, reason } = probeHealth(watched.state);
-    // The engine's own check counts as well: the worse of the two is true.
+    // The runtime's own health check counts too; the worse result wins.
     if (seen.health === 'unhealthy' || (seen.health === 'starting' && health !== 'unhealthy')) return seen;
     return { ...seen, health, ...(reason === '' ? {} : { reason }) };
   }
 
-  /** Ends every probe. */
+  /** Aborts all probes. */
   stop(): void {
     this.#stopped = true;
     for (const taskId of [...this.#watched.keys()]) this.#end(taskId);
@@ -103,7 +102,7 @@ export class TaskProbes {
     watched.abort.abort(new SwarmdError('CANCELLED', 'the task has ended'));
   }
 
-  /** Runs what is due, and comes back when the next probe is. One run of each at a time. */
+  /** Starts the probes that are due, and sets a timer for the next. Runs of one probe never overlap. */
   #schedule(taskId: TaskId, watched: Watched): void {
     const { clock } = this.#dependencies;
     const nowMs = clock.nowMs();

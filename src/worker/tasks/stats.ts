@@ -1,13 +1,13 @@
-/** What the running tasks of a node use, asked of their runtimes. Invariant: an answer takes no longer than its signal. */
+/** Collects resource usage metrics of this node's running tasks from their runtimes. */
 import type { MetricValues, Sample } from '../../model/metrics.ts';
 import type { Task } from '../../model/objects.ts';
 import type { TaskStats } from '../../model/task-io.ts';
 import type { LocalTask } from '../core/local-task.ts';
 import type { Runtime } from '../types.ts';
 
-/** Running tasks of a node of which figures are told. */
+/** Maximum number of tasks per node with metrics. */
 export const MEASURED_TASKS_MAX = 1_000;
-/** Tasks asked about at once: an engine has other things to do. */
+/** Concurrent stats requests, limited to spare the engine. */
 const ASKED_AT_ONCE = 8;
 
 interface Measured {
@@ -15,7 +15,10 @@ interface Measured {
   readonly stats: TaskStats;
 }
 
-/** Figures of the tasks that run; those that end meanwhile, or whose runtime does not answer, have none. */
+/**
+ * Metrics of the running tasks. Omits those that exit meanwhile, or whose runtime does not respond before `signal`
+ * aborts.
+ */
 export async function taskMetrics(
   tasks: readonly LocalTask[],
   runtimes: readonly Runtime[],
@@ -38,7 +41,7 @@ export async function taskMetrics(
   return { ...samplesOf(measured), swarmd_metrics_tasks_left_out: running.length - measured.length };
 }
 
-/** Null where there is no answer, for whatever reason: a task that just ended is no failure. */
+/** Resolves with null on abort or on any error, since the task may just have exited. */
 function withinSignal<T>(answer: Promise<T | null>, signal: AbortSignal): Promise<T | null> {
   return new Promise((resolve) => {
     const giveUp = (): void => resolve(null);

@@ -1,9 +1,11 @@
 /**
- * What managers may ask of the tasks on this node, over the connections the worker holds to them: output, channels,
- * statistics.
+ * The RPC handlers through which managers reach this node's tasks: logs, channels and stats.
  *
- * Invariants: only managers are served; a reader that is slow slows nobody but itself; a task whose output cannot be
- * read says why and leaves the others alone; an engine that is away is waited for by those who follow.
+ * Invariants:
+ * - Only managers are served.
+ * - A slow reader blocks only itself.
+ * - A task whose logs cannot be read reports its error without affecting the others.
+ * - Log followers wait out an engine outage.
  */
 import { connect, type Socket } from 'node:net';
 import { joinChannels } from '../../base/channel.ts';
@@ -33,18 +35,17 @@ import type { Runtime, TaskAddress } from '../types.ts';
 
 export interface TaskStreamDependencies {
   readonly clock: Clock;
-  /** The runtime that holds a task. NOT_FOUND when this node holds nothing of it. */
+  /** The runtime that has the task. Throws NOT_FOUND if none does. */
   runtimeOf(taskId: TaskId, signal: AbortSignal): Promise<Runtime>;
-  /** Connects to a manager that wants to open channels. */
+  /** Opens a reverse connection to a manager that needs channels. */
   visit(request: LinkRequest): Promise<null>;
 }
 
-/** Wait before the output of a task is asked for again whose engine was away, milliseconds. */
+/** Delay before a task's logs are requested again after an engine outage. */
 export const LOGS_RETRY_MS = 1_000;
-/** Time a connection to a port of a task may take, milliseconds. */
+/** Timeout for connecting to a task's port. */
 export const DIAL_TIMEOUT_MS = 10_000;
 
-/** The handlers for the node's connections. */
 export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHandlers {
   return {
     notifications: {},
@@ -71,7 +72,7 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
           purpose.kind === 'dial'
             ? await dial(await runtime.addressOf(taskId, purpose.port, context.signal), context.signal)
             : await runtime.open(taskId, purpose, context.signal);
-        // Frames from a manager have their shape: it checked them where they came in.
+        // The cast is safe: the manager validated the frames when it received them.
         await joinChannels(stream as unknown as TaskChannel, channel);
       },
     },
@@ -98,7 +99,7 @@ async function statsOf(
       try {
         return await (await runtimeOf(taskId, signal)).stats(taskId, signal);
       } catch (error) {
-        // A task that just ended uses nothing.
+        // The task has just been removed.
         if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
         throw error;
       }
@@ -107,7 +108,7 @@ async function statsOf(
   return found.filter((stats) => stats !== null);
 }
 
-/** Reads every task wished for, all at once, until the manager wishes for no more and all have ended. */
+/** Streams the logs of all requested tasks concurrently, until the manager ends its side and all readers finish. */
 async function serveLogs(
   dependencies: TaskStreamDependencies,
   selection: LogSelection,
@@ -116,7 +117,7 @@ async function serveLogs(
 ): Promise<void> {
   const reading = new Set<Promise<void>>();
   let last: Promise<void> = Promise.resolve();
-  // One after the other: the bound of waiting writes is no bound of tasks.
+  // Serialize writes, so that the limit on waiting writes does not limit the number of tasks.
   const send = (message: WorkerLogs): Promise<void> => {
     last = last.then(() => stream.write(message, signal));
     return last;
@@ -124,7 +125,7 @@ async function serveLogs(
   for await (const message of stream) {
     for (const wish of parsed(readLogWishes(message))) {
       const read = readTask(dependencies, selection, wish, send, signal).finally(() => reading.delete(read));
-      // Its failure is the stream's: the loop or the wait below sees that.
+      // It fails only if the stream does, which the loop or the wait below reports.
       read.catch(() => {});
       reading.add(read);
     }
@@ -149,7 +150,7 @@ async function readTask(
         await send({ kind: 'lines', taskId, ...batch });
         position = batch.position;
       }
-      // An engine that ends in good order ends its streams as if all were said.
+      // An engine that shuts down cleanly ends its log streams as if they were complete.
       const goesOn = selection.follow && (await runtime.inspect(taskId, signal))?.phase === 'running';
       if (!goesOn) return await send({ kind: 'end', taskId, error: '' });
     } catch (error) {
@@ -162,12 +163,12 @@ async function readTask(
   }
 }
 
-/** A connection to a port of a task as a channel. */
+/** Connects to a task's port, and returns the connection as a channel. */
 export async function dial(address: TaskAddress, signal: AbortSignal): Promise<TaskChannel> {
   const socket = await connected(address, signal);
   return new FrameChannel({
     frames: async function* (): AsyncGenerator<ChannelFrame> {
-      // What was written to it must still go out.
+      // Keep the socket open, so that pending writes are still sent.
       for await (const bytes of socket.iterator({ destroyOnReturn: false }))
         yield { kind: 'data', bytes: bytes as Buffer };
     },
@@ -191,7 +192,7 @@ function connected({ host, port }: TaskAddress, signal: AbortSignal): Promise<So
       signal.removeEventListener('abort', onAbort);
       reject(new SwarmdError('UNAVAILABLE', `port ${port} of the task cannot be reached: ${reason}`));
     };
-    const onAbort = (): void => fail('the caller gave up');
+    const onAbort = (): void => fail('the request was cancelled');
     signal.addEventListener('abort', onAbort, { once: true });
     socket.setTimeout(DIAL_TIMEOUT_MS, () => fail('no answer'));
     socket.once('error', (error) => fail(error.message));

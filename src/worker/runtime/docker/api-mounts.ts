@@ -1,9 +1,11 @@
 /**
- * Containers that mount the engine's socket or swarmd's get the daemon's socket for tasks, which serves the swarm and
- * the engine together, as Docker's own socket does (ADR 39).
+ * Redirects mounts of the engine's socket, or swarmd's, to the daemon's socket for tasks. That socket serves both the
+ * Swarm and the engine API, as Docker's own does (ADR 39).
  *
- * Invariants: that socket is listening before a container that mounts it is created or started; a container from before
- * this daemon's start has it mounted again, or else is stopped and reported as failed, so that it is replaced.
+ * Invariants:
+ * - The socket is listening before a container that mounts it is created or started.
+ * - A container that predates this daemon gets the new socket remounted. If that fails, it is stopped and reported as
+ *   failed, so that it is replaced.
  */
 import { realpath } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
@@ -20,7 +22,7 @@ import { TASK_SOCKET_NAME, type TaskApi } from '../api-socket.ts';
 /** A label of the container or its service: `engine` keeps the engine's own socket, `swarm` is the default. */
 export const SOCKET_LABEL = 'swarmd.docker-socket';
 
-/** What tutorials mount, whichever engine the node uses. */
+/** The conventional paths, which are redirected whichever engine the node uses. */
 const USUAL_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
 
 type Stop = (signal: AbortSignal) => Promise<void>;
@@ -29,7 +31,7 @@ export interface ApiMountsDependencies {
   readonly api: TaskApi;
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly log: Logger;
-  /** Defaults to the system's. */
+  /** Injected by tests. */
   readonly remount?: typeof remount;
 }
 
@@ -38,7 +40,7 @@ export class ApiMounts {
   readonly #dependencies: ApiMountsDependencies;
   /** Ids of the containers of earlier daemons that mount the socket. */
   readonly #adopted = new Set<string>();
-  /** When those whose socket stayed dead were stopped. */
+  /** When each container whose socket could not be remounted was stopped. */
   readonly #stoppedAtMs = new Map<string, number>();
   #isVisibleToEngine = true;
 
@@ -48,14 +50,14 @@ export class ApiMounts {
     this.#dependencies = dependencies;
   }
 
-  /** The task with the socket for tasks as the source of such mounts. INVALID_ARGUMENT for an invalid label. */
+  /** Rewrites the task's socket mounts to the socket for tasks. Throws INVALID_ARGUMENT for an invalid label. */
   async redirect(task: Task): Promise<Task> {
     if (!this.#isVisibleToEngine) return task;
     const { container } = task.spec;
     const mounts: Mount[] = [];
     for (const mount of container.mounts) {
       const { target, readOnly } = mount;
-      // Without the bind options: one of them would have the engine create a directory where the socket is missing.
+      // Drop the bind options: one of them would make the engine create a directory if the socket is missing.
       if (await this.#isRedirected(task, mount))
         mounts.push({ type: 'bind', source: await this.#dependencies.api.open(), target, readOnly });
       else mounts.push(mount);
@@ -70,8 +72,8 @@ export class ApiMounts {
   }
 
   /**
-   * Whether the engine refused a container because it does not see the socket for tasks, as when it runs on another
-   * machine. From then on, mounts stay as they were written.
+   * Disables redirection if `error` shows that the engine cannot see the socket for tasks, as when it runs on another
+   * machine. Returns whether it did.
    */
   giveUpAfter(error: unknown): boolean {
     if (!this.#isVisibleToEngine || !errorMessage(error).includes(`/${TASK_SOCKET_NAME}`)) return false;
@@ -83,7 +85,7 @@ export class ApiMounts {
     return true;
   }
 
-  /** Mounts the socket again in a container of an earlier daemon; where that fails, begins to `stop` it. */
+  /** Remounts the socket in a container of an earlier daemon. If that fails, calls `stop` without waiting for it. */
   async adopt(info: Dockerode.ContainerInspectInfo, stop: Stop): Promise<void> {
     const { api, clock, log, remount: replaceMounts = remount } = this.#dependencies;
     const targets = info.Mounts.filter(
@@ -93,7 +95,7 @@ export class ApiMounts {
     this.#adopted.add(info.Id);
     try {
       const source = await api.open();
-      // The engine mounts the present socket when it starts a container that was only created.
+      // A container that has not started yet gets the current socket when it starts.
       if (isUp(info)) await replaceMounts({ pid: info.State.Pid, containerId: info.Id, source, targets });
     } catch (error) {
       const container = info.Name;
@@ -131,7 +133,7 @@ function keepsEngineSocket({ spec, serviceAnnotations }: Task): boolean {
 /** Whether `path` names one of the sockets, directly or through symbolic links. */
 async function isOneOf(path: string, sockets: readonly string[]): Promise<boolean> {
   if (sockets.includes(resolve(path))) return true;
-  // Other sources are not looked up: one may lie on a network file system that hangs.
+  // Resolve no other paths: they may be on a network file system that hangs.
   if (!path.endsWith('.sock')) return false;
   const [real, ...known] = await Promise.all([path, ...sockets].map((one) => realpath(one).catch(() => one)));
   return known.includes(real ?? path);

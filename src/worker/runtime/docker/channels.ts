@@ -1,8 +1,8 @@
 /**
- * Channels to containers, and what they use: the engine's exec, attach, archive and stats.
+ * Exec, attach, copy and stats for containers.
  *
- * Invariant: a command run beside a task ends with its channel, unless it was detached. The engine has no call for
- * that, so the process itself is signalled; never one that is not of the container.
+ * An exec'd command is killed when its channel closes, unless it was detached. The engine has no API for that, so the
+ * process is signalled directly, after checking that it belongs to the container.
  */
 import { readFile } from 'node:fs/promises';
 import { normalize } from 'node:path/posix';
@@ -28,13 +28,13 @@ import type { TaskAddress, TaskPurpose } from '../../types.ts';
 
 type Purpose<K extends ChannelPurpose['kind']> = Extract<ChannelPurpose, { readonly kind: K }>;
 
-/** How often a command is looked at whose output ended before it did. */
+/** Poll interval for the exit of a command that has closed its output. */
 const EXIT_POLL_MS = 50;
-/** Older engines give a command its terminal a moment after they say that it runs. */
+/** Older engines allocate a command's terminal shortly after they report it as running. */
 const FIRST_RESIZE_TRIES = 10;
-/** Engines tell a command's process a moment after its first output, and later under load. */
+/** Engines report a command's pid shortly after its first output, and later under load. */
 const PID_TRIES = 200;
-/** Bit of a folder in the file modes of the engine. */
+/** Go's `os.ModeDir`, as used in the engine's file modes. */
 const FOLDER_MODE = 2 ** 31;
 
 /** Opens channels to the containers of one engine. */
@@ -104,7 +104,7 @@ export class DockerChannels {
     });
   }
 
-  /** The process of a command, once the engine knows it; 0 if the command has ended. */
+  /** Waits until the engine reports the command's pid; 0 if the command has exited. */
   async #pidOf(inspect: () => Promise<ExecState>): Promise<number> {
     for (let left = PID_TRIES; left > 0; left--) {
       const { Pid: pid, ExitCode: exitCode } = await inspect();
@@ -129,7 +129,7 @@ export class DockerChannels {
     }
     const path = `/containers/${info.Id}`;
     const query = { stream: true, stdout: true, stderr: true, stdin };
-    // Without a body the request would not leave before something is typed.
+    // Without a body, the request would not be flushed until the first input.
     const socket = await this.#hijack(`${path}/attach`, query, { stream: true }, signal);
     return socketChannel(socket, tty, {
       exitCode: async () => {
@@ -173,7 +173,7 @@ export class DockerChannels {
     sent.catch(() => body.destroy());
     const { host } = this.#engine;
     return new FrameChannel({
-      // Over when the engine has unpacked it.
+      // Finishes when the engine has extracted the archive.
       frames: async function* (): AsyncGenerator<ChannelFrame> {
         try {
           await sent;
@@ -184,17 +184,17 @@ export class DockerChannels {
       },
       write: async (frame) => {
         if (frame.kind !== 'data') throw unexpectedFrame(frame, 'a copy');
-        // A refusal comes as the channel's end.
+        // An upload error surfaces in `frames`.
         if (body.writable) await writeBytes(body, frame.bytes).catch(() => {});
       },
       end: () => body.end(),
       release: (finished) => {
-        if (!finished) body.destroy(new Error('the copy was given up'));
+        if (!finished) body.destroy(new Error('the copy was aborted'));
       },
     });
   }
 
-  /** What a container uses now. */
+  /** A container's current resource usage. */
   async stats(taskId: TaskId, info: Dockerode.ContainerInspectInfo, signal: AbortSignal): Promise<TaskStats> {
     const path = `/containers/${info.Id}/stats?stream=false&one-shot=true`;
     const stats = await this.#get<Dockerode.ContainerStats>(path, signal);
@@ -208,7 +208,7 @@ export class DockerChannels {
         await this.#post(`${path}?h=${rows}&w=${columns}`, signal, {});
         return;
       } catch {
-        // A command that has just been started has no terminal yet, one that has just ended none any more.
+        // A command has no terminal just after it starts or exits.
         await sleep(this.#clock, EXIT_POLL_MS, signal).catch(() => {});
       }
     }
@@ -228,7 +228,7 @@ export class DockerChannels {
   }
 }
 
-/** Engines copy below a tmpfs, not into it: what is sent there would be lost without a word. */
+/** Engines copy underneath a tmpfs mount instead of into it, so the data would be silently lost. */
 export function rejectTmpfsPath(
   { Mounts: mounts }: Pick<Dockerode.ContainerInspectInfo, 'Mounts'>,
   path: string,
@@ -244,7 +244,7 @@ export function rejectTmpfsPath(
   );
 }
 
-/** The first size, for engines that take it with the command (25 and newer). */
+/** The initial terminal size, for engines that accept it with the command (25 and newer). */
 function consoleSize(size: TerminalSize | undefined): object {
   return size === undefined ? {} : { ConsoleSize: [size.rows, size.columns] };
 }
@@ -255,7 +255,7 @@ interface ExecState {
   readonly Pid: number;
 }
 
-/** A channel with nothing to say. */
+/** A channel without output. */
 const silent = {
   frames: async function* (): AsyncGenerator<ChannelFrame> {},
   write: (): Promise<void> => Promise.resolve(),
@@ -267,11 +267,11 @@ interface SocketControls {
   exitCode(): Promise<number | null>;
   resize(size: TerminalSize): Promise<void>;
   kill(signal: string): Promise<void>;
-  /** The caller left without detaching. */
+  /** Called when the client disconnects without detaching. */
   abandon(): void;
 }
 
-/** A channel over a connection the engine gave up to us. */
+/** A channel over a hijacked engine connection. */
 function socketChannel(socket: Duplex, tty: boolean, controls: SocketControls): TaskChannel {
   let detached = false;
   socket.on('error', () => {});
@@ -312,7 +312,7 @@ async function* outputFrames(source: AsyncIterable<Buffer>): AsyncGenerator<Chan
   }
 }
 
-/** Signals a process the engine named, if it is on this machine and of that container. */
+/** Signals a pid reported by the engine, if it is on this machine and in that container. */
 async function signalInside(container: string, pid: number, signal: string): Promise<void> {
   const groups = pid > 0 ? await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '') : '';
   if (!groups.includes(container)) {
@@ -324,7 +324,7 @@ async function signalInside(container: string, pid: number, signal: string): Pro
   sendSignal(pid, signal as NodeJS.Signals);
 }
 
-/** Where a port of a running container is reached from the engine's machine. */
+/** The address of a running container's port, as seen from the engine's host. */
 export function containerAddress(info: Dockerode.ContainerInspectInfo, port: number): TaskAddress {
   if (!info.State.Running) {
     throw new SwarmdError('FAILED_PRECONDITION', 'the task does not run (any more); it has no ports');
@@ -336,7 +336,7 @@ export function containerAddress(info: Dockerode.ContainerInspectInfo, port: num
   throw new SwarmdError('FAILED_PRECONDITION', 'the task is on no network; its ports cannot be reached');
 }
 
-/** The engine's counters as ours. Caches that the kernel gives back at will are not counted as used. */
+/** Converts the engine's stats. Reclaimable page cache does not count as used memory. */
 export function containerUsage(
   taskId: TaskId,
   atMs: number,

@@ -1,8 +1,8 @@
 /**
- * From a task to what the engine is asked to create. Pure: no engine, no clock.
+ * Pure translation of a task into the engine's container create options.
  *
- * Invariants: the engine never restarts a task by itself (a task is one-shot); what belongs to swarmd is known by
- * its labels; further networks are added after the container was made and before it is started.
+ * A task runs once, so the engine's restart policy is always off. Labels identify swarmd's containers. Networks after
+ * the first are connected between create and start.
  */
 import type Dockerode from 'dockerode';
 import { hasShortForm } from '../../../model/placement/engine-requirements.ts';
@@ -17,7 +17,7 @@ import { resolvConfFiles } from './resolv-conf.ts';
 import { isolationSettings } from './security.ts';
 import type { TaskNetworking, TaskSetup } from '../../types.ts';
 
-/** Labels by which swarmd finds its containers again. */
+/** Labels that identify swarmd's containers. */
 export const TASK_LABEL = 'swarmd.task';
 export const CLUSTER_LABEL = 'swarmd.cluster';
 /** On every container of a pod: its shape as JSON. */
@@ -34,13 +34,13 @@ export interface ContainerIdentity {
 
 type Attachment = TaskNetworking['attachments'][number];
 
-/** How a container comes onto one of the engine's networks. */
+/** A container's attachment to an engine network. */
 export interface NetworkJoin {
   readonly network: string;
   readonly endpoint: Dockerode.EndpointSettings;
 }
 
-/** What to do to make a task's container. */
+/** Everything needed to create a task's container. */
 export interface ContainerPlan {
   readonly name: string;
   readonly body: Dockerode.ContainerCreateOptions;
@@ -50,7 +50,6 @@ export interface ContainerPlan {
   readonly files: readonly ArchiveFile[];
 }
 
-/** Plans the container of a task. */
 export function containerCreateOptions(
   task: Task,
   setup: TaskSetup,
@@ -177,7 +176,7 @@ function shared(mount: Mount, { sharedVolumes }: TaskSetup): Mount {
   return source === undefined ? mount : { ...mount, source };
 }
 
-/** Reservations are for the scheduler alone, as in Docker's Swarm mode. */
+/** Applies limits only. Reservations affect just the scheduler, as in Docker's Swarm mode. */
 function limits({ limits: max }: ResourceRequirements): Dockerode.HostConfig {
   return {
     ...(max?.nanoCpus === undefined ? {} : { NanoCpus: max.nanoCpus }),
@@ -188,7 +187,7 @@ function limits({ limits: max }: ResourceRequirements): Dockerode.HostConfig {
   };
 }
 
-/** The engine counts memory and swap together; -1 is no limit. */
+/** The engine's swap limit includes memory; -1 means unlimited. */
 function memoryAndSwap(memoryBytes = 0, swapBytes: number): number {
   return swapBytes === -1 ? -1 : memoryBytes + swapBytes;
 }
@@ -199,7 +198,7 @@ function extraHosts(line: string): string[] {
   return names.map((name) => `${name}:${address}`);
 }
 
-/** Ports on the node: those in host mode, and all of them where the node has no ingress of its own. */
+/** Host port bindings: for host-mode ports, and with `publishOnNode` for ingress ports too. */
 function portBindings(task: Task, publishOnNode: boolean): Record<string, PortBinding[]> {
   const bindings: Record<string, PortBinding[]> = {};
   for (const port of task.endpointPorts) {
@@ -226,7 +225,7 @@ function bindingsOf(port: PortConfig, all: readonly PortConfig[]): PortBinding[]
     const HostPort = publishedPort > 0 ? String(publishedPort) : '';
     return hostIps?.map((HostIp) => ({ HostIp, HostPort })) ?? [{ HostPort }];
   }
-  // The proxies connect to this port. Unless the target is public anyway, only this node's proxy may.
+  // The ingress proxies connect to this port. Bind it to loopback unless the target is public anyway.
   const isPublic = all.some(
     (one) => one.protocol === protocol && one.targetPort === targetPort && !isBound(one),
   );
@@ -247,7 +246,7 @@ export function networkJoins({ attachments }: TaskNetworking): NetworkJoin[] {
   }));
 }
 
-/** `priority`: the highest has the default route (engines from 28 on; older ones go by the name's order). */
+/** The network with the highest `priority` provides the default route. Engines before 28 go by name instead. */
 function endpointSettings(attachment: Attachment, priority: number): Dockerode.EndpointSettings {
   const settings: Dockerode.EndpointSettings & { GwPriority?: number } = {
     ...(attachment.address === '' ? {} : { IPAMConfig: addressConfig(attachment) }),

@@ -1,8 +1,8 @@
 /**
- * The one door to `dockerode`, loaded with the first engine and without what swarmd never calls.
+ * The adapter for `dockerode`, which is loaded on first use.
  *
- * The library loads an SSH client and gRPC with its protocol compiler, for engines reached by SSH and for builds. They cost
- * memory and time at the start of every daemon. Empty modules stand for them while it is loaded.
+ * The library eagerly loads an SSH client and gRPC with its protocol compiler, for remote engines and builds. swarmd
+ * uses neither, and they cost memory and startup time, so they are replaced by empty modules while it loads.
  * @see docs/adr/0013-dockerode-in-parts.md
  */
 import { Agent } from 'node:http';
@@ -10,7 +10,7 @@ import { createRequire, registerHooks } from 'node:module';
 import { inspect } from 'node:util';
 import type Dockerode from 'dockerode';
 
-/** Packages that the library loads at once and uses for SSH and builds alone. */
+/** Packages that the library loads eagerly but uses only for SSH and builds. */
 export const unusedPackages: readonly string[] = ['ssh2', '@grpc/grpc-js', '@grpc/proto-loader'];
 const EMPTY = 'swarmd:unused';
 
@@ -19,14 +19,14 @@ type Library = new (options: Dockerode.DockerOptions) => Dockerode;
 let library: Library | null = null;
 
 /**
- * A client of the engine that `options` lead to. One for `changes` opens a connection a request: an engine that is ending
- * refuses new connections but serves those it has, and a container started then fails, or leaves a mount behind that
- * keeps it from ever being removed.
+ * Creates an engine client. One for `changes` opens a new connection per request: an engine that is shutting down
+ * refuses new connections but still serves open ones, and a container started then fails, or leaks a mount that
+ * prevents its removal.
  */
 export function engineClient(options: Dockerode.DockerOptions, use: 'reads' | 'changes'): Dockerode {
   library ??= load();
   if (use === 'reads') return new library(options);
-  // The library prints the options of every request in full depth, wanted or not: that must not walk the agent's sockets.
+  // The library always deep-inspects each request's options for its debug log; keep it out of the agent's sockets.
   const agent = Object.assign(new Agent({ keepAlive: false }), { [inspect.custom]: () => 'Agent' });
   return new library({ ...options, agent } as Dockerode.DockerOptions);
 }

@@ -1,9 +1,7 @@
 /**
- * One engine: its address, bounded calls, its event stream, and whether it answers.
+ * The connection to one container engine: calls with timeouts, its event stream and its availability.
  *
- * Data owned: the connection's state and the facts the engine told about itself.
- * Invariants: every call ends within its time; while the engine does not answer `facts` is null; the event stream
- * is opened again for as long as the engine object lives.
+ * `facts` is null while the engine is unreachable. The event stream is reopened until `close`.
  */
 import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
@@ -13,23 +11,23 @@ import type { NodeDescription } from '../../../model/objects.ts';
 import { engineError, engineOutage } from './errors.ts';
 import { engineClient } from './dockerode.ts';
 
-/** Time a plain call may take. */
+/** Timeout of an ordinary call. */
 export const ENGINE_CALL_MS = 15_000;
-/** Making, starting and removing containers: engines are slow under load. */
+/** Timeout for creating, starting and removing containers, which is slow under load. */
 export const ENGINE_SLOW_CALL_MS = 90_000;
-/** An engine that ends closes its event stream; only one that hangs must be asked. */
+/** An engine that exits closes its event stream; pings only detect one that hangs. */
 export const ENGINE_PING_INTERVAL_MS = 10_000;
-/** As long as any call: an engine that is only slow is not away. */
+/** The same as for any call: a slow engine must not count as down. */
 export const ENGINE_PING_TIMEOUT_MS = ENGINE_CALL_MS;
 export const ENGINE_RECONNECT_MS = 500;
-/** After this many attempts they are made more rarely: there may be no engine at all. */
+/** After this many attempts, reconnect less often: the host may have no engine. */
 const RECONNECTS_SOON = 20;
 const ENGINE_RECONNECT_LATER_MS = 2_000;
-/** Containers that ended this long before the engine went away were ended by it, too. */
+/** Containers that exited up to this long before an engine outage count as stopped by the engine's shutdown. */
 export const ENGINE_ENDING_MS = 2_000;
 export const ENGINE_EVENT_BYTES_MAX = 1024 * 1024;
 
-/** A container event, as far as the worker cares. */
+/** The fields of a container event that the worker uses. */
 export interface EngineEvent {
   readonly action: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -41,15 +39,15 @@ export interface DockerEngineDependencies {
   /** Only events of containers with these labels (`name=value` or `name`). */
   readonly labels: readonly string[];
   onEvent(event: EngineEvent): void;
-  /** The event stream is open (again): what happened before may have been missed. */
+  /** The event stream was opened or reopened; earlier events may have been missed. */
   onConnected(): void;
   /** The event stream ended, or could not be opened. */
   onDisconnected?(): void;
 }
 
-/** The engine's address as dockerode takes it. `unix:///path`, `tcp://host:port` or `http://host:port`. */
+/** Converts `unix:///path`, `tcp://host:port` or `http://host:port` to dockerode's options. */
 export function engineAddress(host: string): Dockerode.DockerOptions {
-  // What is not given here the client would take from DOCKER_HOST and its relatives in the environment.
+  // Set every option, or the client would take it from DOCKER_HOST and related environment variables.
   const closed = {
     protocol: 'http',
     host: undefined,
@@ -73,7 +71,6 @@ export function engineAddress(host: string): Dockerode.DockerOptions {
   return address as Dockerode.DockerOptions;
 }
 
-/** A bounded connection to one engine. */
 export class DockerEngine {
   readonly host: string;
   readonly reads: Dockerode;
@@ -83,7 +80,7 @@ export class DockerEngine {
   readonly #abort = new AbortController();
   #facts: Partial<NodeDescription> | null = null;
   #remapsUsers = false;
-  /** Since when the engine is away, wall-clock milliseconds; null while it answers or before it ever did. */
+  /** Wall-clock start of the current outage; null while the engine is up, and before it was first reached. */
   #awaySinceMs: number | null = null;
   #failures = 0;
   #outage: { readonly fromMs: number; readonly toMs: number } | null = null;
@@ -99,7 +96,7 @@ export class DockerEngine {
     this.#firstTry = new Promise((resolve) => (this.#tried = resolve));
   }
 
-  /** What the engine says of itself; null while it does not answer. Waits for the first attempt, or `signal`. */
+  /** The engine's part of the node description; null while it is down. Waits for the first attempt to connect. */
   async facts(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
     this.start();
     if (!signal.aborted) {
@@ -115,29 +112,32 @@ export class DockerEngine {
     return this.#facts;
   }
 
-  /** Whether users in containers are others on the host, which then cannot give them files. */
+  /** Whether the engine remaps user ids, so that host files cannot be given to a container's users. */
   get remapsUsers(): boolean {
     return this.#remapsUsers;
   }
 
-  /** What the engine said of itself last; null while it does not answer. */
+  /** Like {@link facts}, without waiting. */
   get factsNow(): Partial<NodeDescription> | null {
     return this.#facts;
   }
 
-  /** Whether the last attempts to follow the engine failed. */
+  /** Whether the last attempt to connect to the engine failed. */
   get isAway(): boolean {
     return this.#failures > 0;
   }
 
-  /** Whether the engine was away at `atMs` (wall clock), in its last outage: what ended then, it ended. */
+  /**
+   * Whether the wall-clock time `atMs` is in the current or last outage. A container that exited then was stopped by
+   * it.
+   */
   wasAwayAt(atMs: number): boolean {
-    // It may answer a call before the stream of its events is open again.
+    // The engine may answer calls before its event stream has been reopened.
     if (this.#awaySinceMs !== null && atMs >= this.#awaySinceMs - ENGINE_ENDING_MS) return true;
     return this.#outage !== null && atMs >= this.#outage.fromMs && atMs <= this.#outage.toMs;
   }
 
-  /** Begins to watch the engine. */
+  /** Starts to monitor the engine. Idempotent. */
   start(): void {
     this.#running ??= this.#run(this.#abort.signal);
   }
@@ -149,8 +149,8 @@ export class DockerEngine {
   }
 
   /**
-   * Calls the engine: `work` gets a signal that aborts with the caller's or after `limitMs`. `what` names the try
-   * and its object for the message.
+   * Runs an engine call with a timeout. `work` gets a signal that aborts with the caller's or after `limitMs`. `what`
+   * describes the call in error messages.
    */
   async call<T>(
     what: string,
@@ -178,7 +178,7 @@ export class DockerEngine {
     }
   }
 
-  /** Sends `body` as JSON and parses the answer. For what the client library keeps to itself. */
+  /** POSTs `body` as JSON and parses the response. For options that the client library does not expose. */
   post<T>(
     what: string,
     signal: AbortSignal,
@@ -191,10 +191,7 @@ export class DockerEngine {
     return this.call(what, signal, work, limitMs);
   }
 
-  /**
-   * Opens a stream answer. The stream ends when `signal` aborts. With `hijack` the connection itself is given, for
-   * both directions.
-   */
+  /** Opens a streaming response, which ends when `signal` aborts. With `hijack`, returns the raw duplex connection. */
   async stream(
     what: string,
     signal: AbortSignal,
@@ -205,7 +202,7 @@ export class DockerEngine {
       readonly body?: object;
       readonly hijack?: boolean;
       readonly registryAuth?: string | undefined;
-      /** Time until the answer begins. */
+      /** Timeout until the response starts. */
       readonly limitMs?: number;
     },
   ): Promise<NodeJS.ReadableStream> {
@@ -224,9 +221,9 @@ export class DockerEngine {
     return this.call(what, signal, open, limitMs);
   }
 
-  /** Calls a path of the engine's API with a JSON body; answers with its JSON. */
+  /** Calls an API path with a JSON body, and returns the JSON response. */
   json<T>(method: 'GET' | 'POST', path: string, signal: AbortSignal, body: object = {}): Promise<T> {
-    // The library cuts the last letter off a query that it did not write itself.
+    // The library drops the last character of a query string that it did not build itself.
     const [base = '', query] = path.split('?');
     const options = { _query: Object.fromEntries(new URLSearchParams(query)), _body: body };
     return this.call(`${method} ${base}`, signal, (abortSignal) =>
@@ -234,7 +231,7 @@ export class DockerEngine {
     );
   }
 
-  /** Sends a stream as the body of a PUT; resolves when the engine has taken it in. Bounded by `signal` alone. */
+  /** PUTs a stream, and resolves when the engine has consumed it. There is no timeout. */
   upload(
     path: string,
     query: Record<string, unknown>,
@@ -262,12 +259,12 @@ export class DockerEngine {
     while (!signal.aborted) {
       try {
         await this.#follow(signal, () => {
-          if (this.isAway) log.info('engine answers again', { engine: this.host });
+          if (this.isAway) log.info('engine is reachable again', { engine: this.host });
           this.#failures = 0;
         });
       } catch (error) {
         if (!signal.aborted && !this.isAway) {
-          log.warn('engine does not answer', { engine: this.host, error: (error as Error).message });
+          log.warn('engine is unreachable', { engine: this.host, error: (error as Error).message });
         }
         this.#failures += 1;
       }
@@ -280,7 +277,7 @@ export class DockerEngine {
     }
   }
 
-  /** Learns the facts and follows the events until the stream breaks or pings go unanswered. */
+  /** Fetches the engine's info, then follows its events until the stream breaks or a ping times out. */
   async #follow(signal: AbortSignal, connected: () => void): Promise<void> {
     const filters = JSON.stringify({ type: ['container'], label: [...this.#dependencies.labels] });
     const inner = new AbortController();
@@ -316,7 +313,7 @@ export class DockerEngine {
     }
   }
 
-  /** The typings of these two know no options, which is where the signal goes. */
+  /** The typings of these two methods lack the options argument, which carries the abort signal. */
   #plain(method: 'info' | 'ping', abortSignal: AbortSignal): Promise<unknown> {
     const docker = this.reads as unknown as Record<typeof method, (options: object) => Promise<unknown>>;
     return docker[method]({ abortSignal });
@@ -338,7 +335,7 @@ export class DockerEngine {
     }
   }
 
-  /** A hung engine keeps its connections open: only asking tells. */
+  /** A hung engine keeps its connections open, so only a ping detects it. */
   async #ping(inner: AbortController): Promise<void> {
     const { clock } = this.#dependencies;
     while (!inner.signal.aborted) {
@@ -353,12 +350,12 @@ export class DockerEngine {
   }
 }
 
-/** Engines pass over credentials whose base64 text lacks its padding. */
+/** Engines ignore credentials whose base64 lacks padding. */
 function withPadding(base64: string): string {
   return base64.padEnd(Math.ceil(base64.length / 4) * 4, '=');
 }
 
-/** One line of the event stream; null for what is no container event. */
+/** Parses one line of the event stream; null if it is not a container event. */
 export function parseEvent(line: string): EngineEvent | null {
   if (line.trim() === '') return null;
   try {
@@ -370,7 +367,7 @@ export function parseEvent(line: string): EngineEvent | null {
   }
 }
 
-/** The parts of `docker info` a node's description shows. */
+/** Extracts the fields of a node description from `docker info`. */
 export function engineFacts(info: Readonly<Record<string, unknown>>): Partial<NodeDescription> {
   const labels: Record<string, string> = {};
   for (const label of (info['Labels'] as string[] | null) ?? []) {

@@ -1,4 +1,4 @@
-/** What the engine's failures mean for a task: which may be waited out, which are final. Pure. */
+/** Classifies the engine's errors as outages, retriable or fatal. */
 import { type ErrorCode, errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
 
 const connectionCodes = [
@@ -14,20 +14,20 @@ const connectionCodes = [
   'ABORT_ERR',
 ];
 
-/** The HTTP status of an engine's refusal, or undefined when it did not answer. */
+/** The HTTP status of an engine error, or undefined if there was no response. */
 export function statusOf(error: unknown): number | undefined {
   if (typeof error !== 'object' || error === null || !('statusCode' in error)) return undefined;
   return typeof error.statusCode === 'number' ? error.statusCode : undefined;
 }
 
-/** The engine makes its chains of rules when it starts, and cannot publish a port or make a network without them. */
+/** The engine creates its iptables chains only at startup, and needs them to publish ports and create networks. */
 const RULES_GONE = /iptables.*No chain\/target\/match by that name/s;
 
-/** What each layer below the engine (shim, runtime) puts before the cause of a container that does not start. */
+/** Prefixes that the shim and the OCI runtime add to the cause of a failed start. */
 const LAYERS =
   /^(?:(?:failed to create (?:shim )?task(?: for container)?|OCI runtime create failed|runc create failed|container_linux\.go:\d+|starting container process caused|unable to start container process): )+/;
 
-/** The engine's own words from the cause on, after what to do about them where they do not say it. */
+/** The engine's message without those prefixes, preceded by advice where it needs some. */
 export function engineText(error: unknown): string {
   const whole = wordsOf(error);
   const text = LAYERS.test(whole) ? whole.replace(LAYERS, '').replace(/: unknown$/, '') : whole;
@@ -41,7 +41,7 @@ function wordsOf(error: unknown): string {
     const { json } = error;
     if (typeof json === 'object' && json !== null && 'message' in json) return String(json.message);
   }
-  // Of stream answers the client library keeps the text alone, behind words of its own.
+  // For streaming responses the client library keeps only the text, after a prefix of its own.
   return errorMessage(error)
     .replace(/^\(HTTP code \d+\) [\w ]+ - /, '')
     .trim();
@@ -54,7 +54,7 @@ const codeByStatus: Readonly<Record<number, ErrorCode>> = {
   409: 'CONFLICT',
 };
 
-/** An outage of the engine: says nothing about the task. */
+/** The error for an unreachable engine. It says nothing about the task, and is retried without limit. */
 export function engineOutage(host: string, reason: string, cause?: unknown): SwarmdError {
   return new SwarmdError(
     'UNAVAILABLE',
@@ -64,8 +64,8 @@ export function engineOutage(host: string, reason: string, cause?: unknown): Swa
 }
 
 /**
- * Whatever a call of the engine threw, as a SwarmdError. `what` says what was tried, on what; it comes last, because
- * listings show only the beginning of a task's error.
+ * Converts any error of an engine call. `what` describes the call; it comes last, because listings truncate a task's
+ * error.
  */
 export function engineError(error: unknown, host: string, what: string): SwarmdError {
   if (error instanceof SwarmdError) return error;
@@ -95,9 +95,9 @@ export function engineError(error: unknown, host: string, what: string): SwarmdE
 const REGISTRY_BUSY =
   /too ?many ?requests|rate limit|rate exceeded|quota exceeded|bad gateway|service unavailable|gateway time-?out|internal server error|(?:status|status code|http):? (?:408|429|5\d\d)\b/;
 
-/** What the registry's words about an image mean. */
+/** Classifies a registry's error message. */
 export function pullError(image: string, text: string): SwarmdError {
-  // An image may be called "tls-proxy" or "forbidden": names and URLs say nothing about the cause.
+  // Ignore names and URLs: an image may be called "tls-proxy" or "forbidden".
   const isName = (word: string): boolean =>
     word.startsWith(`${image}:`) || word === image || /\/.{3}/.test(word);
   const lower = text

@@ -1,8 +1,8 @@
 /**
- * Records how containers end while the daemon is stopped: a detached `cat` copies the engine's event stream into a file.
+ * Records container exits while the daemon is stopped: a detached `cat` copies the engine's event stream to a file.
  *
- * Invariants: the recorder exits when the engine closes the stream, or is ended by the next daemon; the file names its
- * process, so that no other one is ever signalled; a recorder that cannot be started costs evidence and nothing else.
+ * The recorder exits when the engine closes the stream, or is killed by the next daemon. The file identifies its
+ * process, so no other one is ever signalled. If it cannot be started, only this evidence is lost.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,16 +16,15 @@ import { isAlive, type ProcessIdentity, readBootId, readStat, sendSignal } from 
 
 /** Lines of the event log that a starting daemon keeps. */
 const EVENT_LINES_MAX = 4_096;
-/** Time to connect to the engine, milliseconds. */
+/** Timeout for connecting to the engine. */
 const CONNECT_MS = 1_000;
 const RECORDER = 'recorder ';
 
-/** Where a data directory has its event log. */
 export function eventLogPath(dataDir: string): string {
   return join(dataDir, 'worker', 'engine-events.log');
 }
 
-/** Whether a container runs that would not be replaced if it exited with 0. */
+/** Whether any running container would not be replaced if it exited with 0. */
 export function needsRecorder(tasks: readonly LocalTask[]): boolean {
   return tasks.some(
     ({ runtime, task, status }) =>
@@ -43,7 +42,7 @@ export async function startRecorder(engineHost: string, nodeId: string, path: st
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MS) });
     const filters = { type: ['container'], event: ['kill', 'die'], label: [`${NODE_LABEL}=${nodeId}`] };
-    // HTTP/1.0 has no chunks: the body is one event a line.
+    // HTTP/1.0 avoids chunked encoding, so the body is one event per line.
     const request = `GET /events?filters=${encodeURIComponent(JSON.stringify(filters))} HTTP/1.0\r\nHost: docker\r\n\r\n`;
     await new Promise((resolve, reject) => socket.on('error', reject).write(request, resolve));
     await copyInBackground(socket, path);
@@ -67,7 +66,7 @@ async function copyInBackground(socket: Socket, path: string): Promise<void> {
   }
 }
 
-/** Ends the recorder that the event log names, and returns the latest events. They stay in the file. */
+/** Kills the recorder named in the event log, and returns the latest events. They stay in the file. */
 export function takeRecording(path: string): string[] {
   try {
     const lines = readFileSync(path, 'utf8').split('\n');

@@ -1,11 +1,10 @@
 /**
- * Tells a container that finished from one that was stopped. Both may exit with 0, and the engine keeps no trace of the
- * difference in a container's state: only its `kill` and `die` events show it (ADR 35).
+ * Distinguishes a container that finished from one that was stopped. Both may exit with 0 and have the same state in
+ * the engine; only their `kill` and `die` events differ (ADR 35).
  *
- * Data owned: the latest of those events, in memory and in a log file, one event of the engine a line. While the daemon
- * is stopped, `exit-recorder.ts` appends to that file.
- * Invariant: without evidence, a container that exited before its engine last started counts as interrupted, because
- * running a job again is the lesser harm.
+ * The latest of these events are kept in memory and in a log file, one per line. While the daemon is stopped,
+ * exit-recorder.ts appends to that file. Without evidence, a container that exited before its engine last started
+ * counts as interrupted, because running a job twice is the lesser harm.
  */
 import { appendFileSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -23,19 +22,19 @@ const CONTAINERS_MAX = 4_096;
 export const STOPPED_FROM_OUTSIDE = 'it was stopped by the engine or by another program';
 export const ENDED_WITH_ENGINE = 'it ended while the engine was away';
 
-/** What is known of one container's end. */
+/** What is known about one container's exit. */
 interface Exit {
   /** Signals that others sent through the engine, by number. */
   readonly signals: Set<number>;
   /** From its `die` event. */
   exitCode?: number;
-  /** This daemon stops it. */
+  /** This daemon is stopping it. */
   isOwnStop?: boolean;
-  /** What the engine's start time said, where there was no event. */
+  /** The cause inferred from the engine's start time, if there was no event. */
   inferred?: string;
 }
 
-/** The ends of one node's containers, by the id in their task label. */
+/** The exits of one node's containers, by the id in their task label. */
 export class DockerExits {
   readonly #engine: DockerEngine;
   readonly #path: string | undefined;
@@ -51,7 +50,6 @@ export class DockerExits {
     }
   }
 
-  /** Takes an event of the engine. */
   record(event: EngineEvent): void {
     if (!this.#remember(event) || event.action !== 'kill' || this.#path === undefined) return;
     const { [TASK_LABEL]: task, signal } = event.labels;
@@ -64,7 +62,7 @@ export class DockerExits {
     }
   }
 
-  /** The signals that follow come from this daemon. */
+  /** Marks the signals that follow as sent by this daemon. */
   stopping(taskId: TaskId): void {
     this.#exitOf(taskId).isOwnStop = true;
   }
@@ -139,7 +137,10 @@ export class DockerExits {
   }
 }
 
-/** Others, such as a SIGHUP for a reload, interrupt nothing. Real-time signals have no name here and match any. */
+/**
+ * Other signals, such as SIGHUP for a reload, are not interruptions. A real-time stop signal has no known number here,
+ * so any signal matches it.
+ */
 function hasStopSignal(signals: ReadonlySet<number>, stopSignal = ''): boolean {
   const name = `SIG${stopSignal.toUpperCase().replace(/^SIG/, '') || 'TERM'}`;
   const number = Number(stopSignal) || (constants.signals as Record<string, number | undefined>)[name];

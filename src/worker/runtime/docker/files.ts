@@ -17,17 +17,17 @@ export function isExecutable({ mode }: ArchiveFile): boolean {
   return (mode & 0o111) !== 0;
 }
 
-/** Where a secret goes: `/run/secrets/NAME`, or its own absolute path. */
+/** A secret's path in the container: `/run/secrets/NAME`, unless the name is absolute. */
 export function secretPath(name: string): string {
   return normalize(name.startsWith('/') ? name : `/run/secrets/${name}`);
 }
 
-/** Where a config goes: `/NAME`, or its own absolute path. */
+/** A config's path in the container: `/NAME`, unless the name is absolute. */
 export function configPath(name: string): string {
   return normalize(name.startsWith('/') ? name : `/${name}`);
 }
 
-/** Followed by a task's id, the name of the volume for its files where they cannot be in memory. */
+/** This prefix plus the task id names the volume that holds a task's files when a tmpfs cannot be used. */
 export const FILES_VOLUME_PREFIX = 'swarmd-files-';
 
 /** Largest uid or gid that tar-stream writes into a ustar header. It clamps larger ones, so those go in a PAX record. */

@@ -1,9 +1,8 @@
 /**
- * What tasks leave on their engine: images they were pulled for, and volumes of services that are gone.
+ * Removes the images that swarmd pulled and the named volumes of deleted services, after a retention period.
  *
- * Data owned: a file with every image that swarmd pulled and every named volume its tasks used, each with the time it
- * was last needed. Invariants: nothing that is not in the file is ever removed, nor what a container uses; what a
- * rollback would need counts as needed.
+ * A file lists each of them with the time it was last needed. Nothing that is not listed, or that a container uses, is
+ * ever removed. What a rollback would need counts as needed.
  */
 import { readFile } from 'node:fs/promises';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
@@ -13,26 +12,26 @@ import { statusOf } from './errors.ts';
 import type { Needs } from '../../types.ts';
 import { writeFileAtomically } from '../../store.ts';
 
-/** How long things are kept once nothing needs them, milliseconds; null: for ever. */
+/** Retention periods after the last use; null means forever. */
 export interface KeepTimes {
   readonly imageMs: number | null;
   readonly volumeMs: number | null;
 }
 
-/** Images are cheap to fetch again; data is not. */
+/** An image can be pulled again; a volume's data cannot. */
 export const defaultKeepTimes: KeepTimes = { imageMs: 7 * 24 * 3_600_000, volumeMs: null };
 
-/** Something on the engine that may be removed one day. */
+/** An image or volume that is tracked for garbage collection. */
 export interface Leftover {
   readonly kind: 'image' | 'volume';
   readonly name: string;
-  /** Volumes: the service whose tasks use it. */
+  /** For a volume, the service whose tasks use it. */
   readonly serviceId: string;
   /** Wall-clock milliseconds. */
   readonly neededAt: number;
 }
 
-/** Brings the times up to date and tells what is over. */
+/** Refreshes the last-use times, and splits the entries into kept and expired. */
 export function sweep(
   leftovers: readonly Leftover[],
   needs: Needs,
@@ -44,12 +43,12 @@ export function sweep(
   for (const one of leftovers) {
     const isNeeded = one.kind === 'image' ? needs.images.has(one.name) : needs.services.has(one.serviceId);
     const keepMs = one.kind === 'image' ? keep.imageMs : keep.volumeMs;
-    // A clock that was set back must not keep things for ever.
+    // Clamp, so that a clock that was set back does not keep entries forever.
     const neededAt = isNeeded ? nowMs : Math.min(one.neededAt, nowMs);
     if (keepMs !== null && nowMs - neededAt > keepMs) over.push(one);
     else kept.push({ ...one, neededAt });
   }
-  // Services may share a volume: it stays while one of them keeps it.
+  // A volume shared by several services stays as long as one of them keeps it.
   const shared = new Set(kept.map(({ kind, name }) => `${kind} ${name}`));
   const isShared = ({ kind, name }: Leftover): boolean => shared.has(`${kind} ${name}`);
   return { kept: [...kept, ...over.filter(isShared)], over: over.filter((one) => !isShared(one)) };
@@ -60,7 +59,6 @@ function keyOf({ kind, name, serviceId }: Leftover): string {
   return kind === 'volume' ? `${kind} ${name} ${serviceId}` : `${kind} ${name}`;
 }
 
-/** The leftovers of one engine. */
 export class GarbageCollector {
   readonly #engine: DockerEngine;
   readonly #path: string;
@@ -77,7 +75,7 @@ export class GarbageCollector {
     this.#log = log;
   }
 
-  /** Takes note of what was pulled or will be used. */
+  /** Tracks images that were pulled and volumes that are about to be used. */
   async note(found: readonly Leftover[]): Promise<void> {
     const leftovers = await this.#load();
     let news = false;
@@ -86,11 +84,11 @@ export class GarbageCollector {
       news ||= !leftovers.has(key);
       leftovers.set(key, one);
     }
-    // Times matter to the hour, and each sweep writes them.
+    // Updated times alone need no write: the hourly sweep saves them.
     if (news) await this.#save();
   }
 
-  /** Removes what is over. What cannot be removed now stays noted. */
+  /** Removes expired entries. Those that cannot be removed now stay tracked. */
   async collect(needs: Needs, nowMs: number, signal: AbortSignal): Promise<void> {
     const leftovers = await this.#load();
     const { kept, over } = sweep([...leftovers.values()], needs, this.#keep, nowMs);
@@ -109,12 +107,12 @@ export class GarbageCollector {
         : changes.getVolume(name).remove({ abortSignal } as object);
     try {
       await this.#engine.call(`remove ${kind} ${name}`, signal, work);
-      this.#log.info('removed what no service needs any more', { kind, name });
+      this.#log.info('removed an unused image or volume', { kind, name });
       return true;
     } catch (error) {
       const status = statusOf(error instanceof SwarmdError ? error.cause : error);
-      // Used by a container that is not swarmd's: looked at again next time.
-      if (status !== 404) this.#log.debug('stays for now', { kind, name, error: errorMessage(error) });
+      // Probably in use by a container that is not swarmd's; the next sweep retries.
+      if (status !== 404) this.#log.debug('cannot remove an unused image or volume yet', { kind, name, error: errorMessage(error) });
       return status === 404;
     }
   }

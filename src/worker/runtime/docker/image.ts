@@ -1,8 +1,10 @@
 /**
- * Images: pulled when missing, and again for each new task of an unpinned tag.
+ * Pulls images: when missing, and again for each new task of an unpinned tag.
  *
- * Invariants: one pull of an image at a time, shared by the tasks that wait for it; an image that was built or loaded on the node
- * is never replaced; a registry that fails does not stop a task whose image the node has.
+ * Invariants:
+ * - Concurrent tasks share one pull of an image.
+ * - An image that was built or loaded on the node is never replaced.
+ * - A registry failure does not block a task whose image is already present.
  */
 import { json } from 'node:stream/consumers';
 import type { Clock } from '../../../base/clock.ts';
@@ -14,22 +16,22 @@ import { engineText, pullError, statusOf } from './errors.ts';
 import { atIntervals, PullProgress } from '../pull-progress.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
 
-/** A pull may take as long as it likes, but not be silent for longer than this. */
+/** A pull has no overall timeout, but fails after this long without progress. */
 export const PULL_SILENCE_MS = 120_000;
 
 /** How long a task waits for a registry's first response when the node already has its image. */
 export const REFRESH_TIMEOUT_MS = 15_000;
 
-/** How long a registry that was unavailable is not asked about images that the node already has. */
+/** After a registry outage, how long images that are already present are not refreshed. */
 export const REFRESH_BACKOFF_MS = 60_000;
 
-/** A reference with the tag the engine would otherwise not assume. */
+/** Adds `:latest` if there is no tag or digest; the engine would not assume it. */
 export function withTag(reference: string): string {
   const name = reference.slice(reference.lastIndexOf('/') + 1);
   return name.includes(':') || name.includes('@') ? reference : `${reference}:latest`;
 }
 
-/** What one line of a pull's progress says went wrong, or null. */
+/** The error in one line of pull progress, or null. */
 export function pullFailure(line: string): string | null {
   try {
     const value = JSON.parse(line) as { error?: unknown; errorDetail?: { message?: unknown } };
@@ -55,12 +57,11 @@ interface Pull {
   readonly onProgress: OnProgress;
 }
 
-/** The images of one engine. */
 export class DockerImages {
   readonly #engine: DockerEngine;
   readonly #clock: Pick<Clock, 'setTimer' | 'monotonicMs'>;
   readonly #fetches = new SingleFlight<EnsuredImage>();
-  /** By registry, its last outage and when to ask it again. */
+  /** By registry, its last outage and when to retry. */
   readonly #outages = new Map<string, { readonly reason: string; readonly retryAtMs: number }>();
   /** By repository, the image id that its registry was last seen to have. */
   readonly #confirmed = new Map<string, string>();
@@ -70,7 +71,7 @@ export class DockerImages {
     this.#clock = clock;
   }
 
-  /** Makes sure the image is there. NOT_FOUND, PERMISSION_DENIED or UNAVAILABLE say what to do otherwise. */
+  /** Pulls or refreshes the image as needed. Rejects with NOT_FOUND, PERMISSION_DENIED or UNAVAILABLE, with advice. */
   async ensure(
     image: string,
     signal: AbortSignal,
@@ -86,7 +87,7 @@ export class DockerImages {
       const note = present === null || image.includes('@') ? null : await this.#refresh(pull, present);
       return { isNew: present === null, ...(note === null ? {} : { note }) };
     };
-    // Whoever may not pull it must not be let in, or kept out, by another's credentials.
+    // The key includes the credentials, so that no task succeeds or fails on another's.
     return await this.#fetches.join(`${image} ${registryAuth ?? ''}`, fetch, signal, onProgress);
   }
 
@@ -101,7 +102,7 @@ export class DockerImages {
     }
   }
 
-  /** Pulls what the tag means now, unless the node's copy is its own. Returns a note for the task if that failed. */
+  /** Pulls the tag again, unless the node's copy is local. Returns a note for the task if that failed. */
   async #refresh(pull: Pull, present: ImageInfo): Promise<string | null> {
     const origin = imageOrigin(pull.image, present);
     if (origin === 'local') return null;

@@ -4,9 +4,11 @@
  * Two sources need no API call: the `die` event, which an engine that is shutting down still sends on an open stream,
  * and /proc, which is polled while the engine is disconnected.
  *
- * Data owned: the containers that were running when last inspected.
- * Invariants: an exit is reported once; a container whose process is not visible from here (a remote engine, another
- * PID namespace) is reported only after its `die` event; no timer runs while the engine works.
+ * Invariants:
+ * - An exit is reported once.
+ * - A container whose process is not visible (remote engine, other PID namespace) is reported only after its `die`
+ *   event.
+ * - No timer runs while the engine works.
  */
 import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import type { Clock, Timer } from '../../../base/clock.ts';

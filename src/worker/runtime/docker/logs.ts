@@ -1,7 +1,7 @@
 /**
- * The engine's log stream as batches of lines: frames taken apart, time stamps read.
+ * Demultiplexes the engine's log stream into batches of timestamped lines.
  *
- * A position is the engine's own time stamp of a line and how many lines with that very stamp were read.
+ * A resume position is the engine's timestamp of a line, plus the number of lines already read with that timestamp.
  */
 import type { LogBatch, LogRecord, LogStream } from '../../../model/task-io.ts';
 import { LOG_BATCH_BYTES, LOG_LINE_BYTES_MAX, logRecord } from '../log-lines.ts';
@@ -13,7 +13,7 @@ interface Frame {
 
 const HEADER_BYTES = 8;
 
-/** Takes whole frames (1 byte stream, 3 zero, 4 length) from the front of `buffer`; `rest` is what is left. */
+/** Parses the complete frames (1 byte stream, 3 zero, 4 length) at the start of `buffer`; `rest` is the remainder. */
 export function takeFrames(buffer: Buffer): { readonly frames: Frame[]; readonly rest: Buffer } {
   const frames: Frame[] = [];
   let offset = 0;
@@ -28,12 +28,12 @@ export function takeFrames(buffer: Buffer): { readonly frames: Frame[]; readonly
   return { frames, rest: buffer.subarray(offset) };
 }
 
-/** Characters of a stamp (`2026-01-02T03:04:05.678901234Z`); the engine writes them all, and in UTC. */
+/** Length of a timestamp (`2026-01-02T03:04:05.678901234Z`); the engine always writes it in full, in UTC. */
 const STAMP_LENGTH = 30;
-/** Bytes of the longest piece of a line the engine keeps, with its stamp and the blank after it. */
+/** The longest chunk of a line that the engine stores, including its timestamp and a space. */
 const PIECE_BYTES_MAX = STAMP_LENGTH + 1 + LOG_LINE_BYTES_MAX;
 
-/** Takes whole lines from the front of a terminal's output, which has no frames; long ones as the engine cut them. */
+/** Splits a TTY's output, which has no frames, into complete lines. Long lines are split as the engine split them. */
 function takeTerminalLines(buffer: Buffer): { readonly frames: Frame[]; readonly rest: Buffer } {
   const frames: Frame[] = [];
   let start = 0;
@@ -55,24 +55,24 @@ function takeTerminalLines(buffer: Buffer): { readonly frames: Frame[]; readonly
   }
 }
 
-/** The stamp and count behind which reading goes on. */
+/** The position after which reading resumes. */
 export interface EnginePosition {
   readonly stamp: string;
   readonly count: number;
 }
 
-/** Reads a position; null when it is none of this runtime's. */
+/** Parses a position; null if it is not in this runtime's format. */
 export function parsePosition(text: string): EnginePosition | null {
   const match = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z)\/(\d{1,15})$/.exec(text);
   return match === null ? null : { stamp: match[1] as string, count: Number(match[2]) };
 }
 
-/** The engine's `since` for a stamp: seconds with nine decimals. */
+/** The engine's `since` parameter for a position: seconds with nine decimals. */
 export function sinceOf({ stamp }: EnginePosition): string {
   return `${Date.parse(`${stamp.slice(0, 19)}Z`) / 1_000}.${stamp.slice(20, 29)}`;
 }
 
-/** Reads the lines of one log stream. */
+/** Converts the frames of one log stream to records, and tracks the position. */
 export class EngineLines {
   #second = '';
   #secondMs = 0;
@@ -88,7 +88,7 @@ export class EngineLines {
     return `${this.#last.stamp}/${this.#last.count}`;
   }
 
-  /** The record of a frame; null when it was read before. */
+  /** The record of a frame; null if it precedes the resume position. */
   read({ stream, payload }: Frame): LogRecord | null {
     const partial = payload.at(-1) !== 10;
     const end = partial ? payload.length : payload.length - 1;
@@ -101,7 +101,7 @@ export class EngineLines {
     return logRecord(stream, atMs, payload.subarray(Math.min(end, STAMP_LENGTH + 1), end), partial);
   }
 
-  /** Lines of one time come in the order they were written: as many of them as were read are passed over. */
+  /** Lines with equal timestamps arrive in write order, so skip as many as were already read. */
   #wasRead(stamp: string): boolean {
     const skip = this.#skip;
     if (skip === null || stamp > skip.stamp) return false;
@@ -120,7 +120,7 @@ export class EngineLines {
   }
 }
 
-/** Batches of a container's log stream. With a terminal there are no frames, and everything is stdout. */
+/** Reads a container's log stream in batches. With a TTY there are no frames, and everything is stdout. */
 export async function* logBatches(
   source: AsyncIterable<Buffer>,
   tty: boolean,

@@ -1,9 +1,9 @@
-/** Mounts as the engine takes them. Pure. */
+/** Converts mounts to the engine's format. */
 import { resolve } from 'node:path/posix';
 import type Dockerode from 'dockerode';
 import type { Mount } from '../../../model/spec.ts';
 
-/** One mount of the spec; members left out there are left to the engine. */
+/** Converts one mount. Fields that the spec omits keep the engine's defaults. */
 export function mountSettings(mount: Mount): Dockerode.MountSettings {
   const bind = bindOptions(mount);
   const { volume, tmpfs } = mount;
@@ -49,7 +49,7 @@ function volumeOptions(volume: NonNullable<Mount['volume']>): object {
     NoCopy: noCopy,
     Labels: { ...labels },
     ...(subpath === undefined ? {} : { Subpath: subpath }),
-    // Options without a driver are the default driver's.
+    // Options without a driver apply to the default driver.
     ...(driver === undefined && driverOptions === undefined
       ? {}
       : { DriverConfig: { Name: driver ?? 'local', Options: { ...driverOptions } } }),
@@ -85,7 +85,10 @@ export function withFileMounts(
   return { ...config, Binds, Mounts };
 }
 
-/** The files that lie directly in a read-only bind mount or named volume, with those mounts writable; null if none does. */
+/**
+ * Settings for a helper container that creates mount points: the files that lie directly in a read-only bind mount or
+ * named volume, with those mounts made writable. Null if there are no such files.
+ */
 export function mountPointSettings(
   config: Dockerode.HostConfig,
   files: readonly FileMount[],

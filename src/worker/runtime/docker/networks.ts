@@ -1,8 +1,6 @@
 /**
- * The container engine's networks as src/network needs them.
- *
- * Owns nothing: every call is one request to the engine. Invariant: only networks with swarmd's label are listed, so
- * that nothing else can be removed.
+ * Implements src/network's `EngineNetworks` on the engine's API. Only networks with swarmd's label are listed, so no
+ * other can be removed.
  */
 import type Docker from 'dockerode';
 import { errorMessage, SwarmdError, systemErrorCode } from '../../../base/errors.ts';
@@ -11,20 +9,21 @@ import type { EngineNetwork, EngineNetworks, EngineNetworkSpec } from '../../../
 import { engineText } from './errors.ts';
 import { engineClient } from './dockerode.ts';
 
-/** Labels on every engine network swarmd makes: the cluster's id of the network, and the node that owns it. */
+/** Labels on every engine network that swarmd creates: the network's id in the cluster, and the owning node. */
 const NETWORK_LABEL = 'swarmd.network';
 const NODE_LABEL = 'swarmd.node';
 const BRIDGE_OPTION = 'com.docker.network.bridge.name';
 const MTU_OPTION = 'com.docker.network.driver.mtu';
-/** From 28 on the engine drops connections to ports that it has not published itself, unless a network has this mode. */
+/**
+ * Since version 28 the engine drops connections to ports that it has not published, unless the network has this mode.
+ */
 const UNPROTECTED = {
   'com.docker.network.bridge.gateway_mode_ipv4': 'nat-unprotected',
   'com.docker.network.bridge.gateway_mode_ipv6': 'nat-unprotected',
 };
-/** Longest wait for the engine to answer one request. */
 const REQUEST_TIMEOUT_MS = 30_000;
 
-/** The networks of the engine that `options` lead to (`{ socketPath }` or `{ host, port }`). */
+/** The networks of the engine at `options` (`{ socketPath }` or `{ host, port }`). */
 export function dockerEngineNetworks(options: Docker.DockerOptions): EngineNetworks {
   const docker = engineClient({ timeout: REQUEST_TIMEOUT_MS, ...options }, 'changes');
   let rootDirectory: string | undefined;

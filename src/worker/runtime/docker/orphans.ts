@@ -1,4 +1,7 @@
-/** The containers that other nodes created on this node's engine. Their volumes are never removed, anonymous ones included. */
+/**
+ * Finds containers that other nodes created on this node's engine. Their volumes are never removed, even anonymous
+ * ones.
+ */
 import { hostname } from 'node:os';
 import type Dockerode from 'dockerode';
 import type { Clock } from '../../../base/clock.ts';
@@ -10,13 +13,13 @@ import { DockerEngine, ENGINE_SLOW_CALL_MS } from './engine.ts';
 import { statusOf } from './errors.ts';
 import { DockerTaskFiles } from './task-files.ts';
 
-/** A task of another node, and the way to end it. */
+/** A task of another node. */
 export interface OrphanedTask extends Orphan {
   /** Stops it with its stop signal and removes it. */
   remove(signal: AbortSignal): Promise<void>;
 }
 
-/** Lists them. Rejects while the engine does not respond. */
+/** Lists the containers of other nodes. Rejects if the engine is unreachable. */
 export async function orphanedContainers(
   own: { readonly engineHost: string; readonly nodeId: string; readonly dataDir: string },
   dependencies: { readonly clock: Clock; readonly log: Logger },

@@ -1,4 +1,4 @@
-/** The resolv.conf that a container gets in place of the engine's. Pure. */
+/** The resolv.conf that replaces the engine's in a container. */
 import { posix } from 'node:path';
 import type { Task } from '../../../model/objects.ts';
 import { type ArchiveFile, configPath, secretPath } from './files.ts';
@@ -6,7 +6,7 @@ import type { TaskNetworking } from '../../types.ts';
 
 const PATH = '/etc/resolv.conf';
 
-/** Nothing if the engine's file will do, or if the service mounts its own. */
+/** Empty if the engine's file is sufficient, or if the service mounts its own. */
 export function resolvConfFiles(task: Task, { resolvConf }: TaskNetworking): ArchiveFile[] {
   const { mounts, configs, secrets } = task.spec.container;
   const targets = [

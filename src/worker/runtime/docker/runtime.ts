@@ -1,9 +1,10 @@
 /**
- * Runs tasks as containers of an engine.
+ * Runs tasks as containers. It has no durable state: containers are found by their labels, and their ids are cached.
  *
- * Data owned: none that matters; containers are found by their labels. A cache of container ids.
- * Invariants: a container that is still being made is called `<name>.partial` and counts as nothing; no call waits
- * for an engine without bound; an engine that does not answer is an outage (`details.waits`), never a verdict.
+ * Invariants:
+ * - A container whose creation is incomplete is named `<name>.partial`, and treated as absent.
+ * - Every engine call has a timeout.
+ * - An unreachable engine is an outage (`details.waits`), and never fails a task.
  */
 import type Dockerode from 'dockerode';
 import { type Clock, sleep } from '../../../base/clock.ts';
@@ -51,32 +52,31 @@ export interface DockerRuntimeOptions {
   readonly engineHost: string;
   readonly nodeId: string;
   readonly clusterId: string;
-  /** The node's data directory; absent: containers do not name it, and nothing is kept there. */
+  /** The node's data directory. If omitted, containers get no label for it and no event log is kept. */
   readonly dataDir?: string;
-  /** Where it is noted what tasks leave behind; absent: nothing is noted or removed. */
+  /** The garbage collector's file and retention periods. If omitted, nothing is collected. */
   readonly garbage?: { readonly path: string; readonly keep: KeepTimes };
 }
 
 export interface DockerRuntimeDependencies {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Absent: containers mount sockets as their specs say. */
+  /** If omitted, socket mounts are not redirected. */
   readonly taskApi?: TaskApi;
 }
 
-/** Containers looked at together when everything is listed. */
+/** Concurrent inspections in `list`. */
 const INSPECT_AT_ONCE = 8;
 const PARTIAL = '.partial';
-/** How often a container that is being removed is looked at. */
+/** Poll interval while a container is being removed. */
 const REMOVAL_POLL_MS = 100;
 /**
- * Events that change nothing the worker knows. It looks at what it creates and starts itself; were it told of that
- * once more, every start would cost two looks in vain.
+ * Events that the worker does not need. It already inspects after its own create and start, so reporting those would
+ * cost two redundant inspections per task.
  */
 const ignoredActions =
   /^(create|start$|exec_|attach|detach|resize|top|rename|archive-path|extract-to-dir|export|commit|copy)/;
 
-/** The container runtime of one node. */
 export class DockerRuntime implements Runtime {
   readonly kind = 'docker';
   readonly #options: DockerRuntimeOptions;
@@ -107,7 +107,7 @@ export class DockerRuntime implements Runtime {
         if (taskId !== null && action === 'die') this.#liveness.died(taskId);
         if (taskId !== null && !ignoredActions.test(action)) this.#emit(taskId);
       },
-      // What happened while nobody listened: everything known is looked at again.
+      // Events may have been missed: have every known task inspected again.
       onConnected: () => {
         for (const taskId of this.#ids.keys()) this.#emit(taskId);
       },
@@ -147,7 +147,7 @@ export class DockerRuntime implements Runtime {
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
     await this.#files.keepOnly(async () => {
       const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
-      // A container that is being made is not listed yet; its task is known.
+      // A container that is being created is not listed yet, but its task is assigned.
       return [...found.map(({ Labels }) => Labels[TASK_LABEL] ?? ''), ...needs.tasks];
     }, signal);
     await this.#garbage?.collect(needs, this.#clock.nowMs(), signal);
@@ -169,7 +169,7 @@ export class DockerRuntime implements Runtime {
     }
   }
 
-  /** `remove` is never called for a task without a container. */
+  /** Cleans up after a failed create, since `remove` is never called for a task without a container. */
   async #dropUnusedFiles(taskId: TaskId, signal: AbortSignal): Promise<void> {
     if (this.#files.has(taskId) && (await this.#find(taskId, signal)) === null)
       await this.#files.remove(taskId, signal);
@@ -179,7 +179,7 @@ export class DockerRuntime implements Runtime {
     this.#requireVersion(task);
     const found = await this.#find(task.id, signal);
     if (found !== null && !found.partial) return;
-    // A remapped user cannot reach into the data directory, where the socket for tasks is.
+    // A remapped user cannot access the data directory, which holds the socket for tasks.
     const redirected = this.#engine.remapsUsers ? task : await this.#apiMounts?.redirect(task);
     const bare = containerCreateOptions(redirected ?? task, setup, this.#options);
     const named = task.spec.container.mounts.flatMap(({ type, source = '' }) =>
@@ -206,14 +206,14 @@ export class DockerRuntime implements Runtime {
     try {
       if (!simple) await this.#complete(id, plan, signal);
     } catch (error) {
-      // What is left of it is found and removed by the next try, if it cannot be removed now.
+      // If this fails too, the next attempt finds the partial container and removes it.
       await this.#delete(id, AbortSignal.timeout(5_000)).catch(() => {});
       throw error;
     }
     this.#ids.set(task.id, id);
   }
 
-  /** The managers choose a node whose engine is new enough; an engine may have been replaced since. */
+  /** The scheduler checks the engine's version, but the engine may have been replaced since. */
   #requireVersion(task: Task): void {
     const version = this.#engine.factsNow?.engineVersion ?? '';
     const need = unmetRequirement(engineRequirements(task.spec), version);
@@ -236,7 +236,7 @@ export class DockerRuntime implements Runtime {
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(found.id)
         .start({ abortSignal } as object)
-        // 304: it runs already.
+        // 304: already running.
         .catch((error: unknown) => (statusOf(error) === 304 ? null : Promise.reject(error as Error)));
     await this.#engine.call(`start the container of task ${taskId}`, signal, work, ENGINE_SLOW_CALL_MS);
   }
@@ -264,7 +264,7 @@ export class DockerRuntime implements Runtime {
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(found.id)
         .stop({ abortSignal } as object)
-        // 304: it has stopped; 404: it is gone.
+        // 304: already stopped; 404: already removed.
         .catch((error: unknown) =>
           [304, 404].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
         );
@@ -273,7 +273,7 @@ export class DockerRuntime implements Runtime {
   }
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    // The engine removes in its own time, and a crash may have left more than one.
+    // Removal is asynchronous, and a crash may have left more than one container.
     let found = await this.#find(taskId, signal);
     while (found !== null) {
       await this.#delete(found.id, signal);
@@ -308,7 +308,7 @@ export class DockerRuntime implements Runtime {
     return await this.#stateOf(taskId, info, signal);
   }
 
-  /** A container that others stopped did not finish, whatever its exit code says. */
+  /** The task's state. A container stopped by another program has not finished, whatever its exit code. */
   async #stateOf(
     taskId: TaskId,
     info: Dockerode.ContainerInspectInfo,
@@ -322,7 +322,7 @@ export class DockerRuntime implements Runtime {
   }
 
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
-    // It is tried all the time anyway.
+    // Fail fast: the engine connection is already retrying.
     if (this.#engine.isAway) throw engineOutage(this.#engine.host, 'it does not answer');
     const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
     const ids = found.flatMap(({ Labels }) => parseId<TaskId>(Labels[TASK_LABEL] ?? '') ?? []);
@@ -421,7 +421,7 @@ export class DockerRuntime implements Runtime {
       { path: '/containers/create', query: { name }, body: plan.body },
       ENGINE_SLOW_CALL_MS,
     );
-    // What the host cannot enforce is told with the task.
+    // The engine warns of limits that the host cannot enforce; show them in the task's status.
     this.#addNotes(taskId, Warnings ?? []);
     return Id;
   }
@@ -441,7 +441,7 @@ export class DockerRuntime implements Runtime {
     await this.#engine.call(what, signal, work, ENGINE_SLOW_CALL_MS);
   }
 
-  /** Networks, and then the name by which it counts. */
+  /** Connects the remaining networks, then gives the container its final name. */
   async #complete(id: string, plan: ContainerPlan, signal: AbortSignal): Promise<void> {
     for (const one of plan.furtherNetworks) await this.#connect(id, one, signal);
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
@@ -453,20 +453,20 @@ export class DockerRuntime implements Runtime {
     const work = (abortSignal: AbortSignal): Promise<unknown> =>
       this.#container(id)
         .remove({ force: true, v: true, abortSignal } as object)
-        // 404: gone; 409: somebody else removes it already.
+        // 404: already removed; 409: removal in progress.
         .catch((error: unknown) =>
           [404, 409].includes(statusOf(error) ?? 0) ? null : Promise.reject(error as Error),
         );
     await this.#engine.call(`remove container ${id.slice(0, 12)}`, signal, work, ENGINE_SLOW_CALL_MS);
   }
 
-  /** The container of a task, without asking for what is known. */
+  /** A task's container, from the cache if possible. */
   async #known(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
     const id = this.#ids.get(taskId);
     return id === undefined ? this.#find(taskId, signal) : { id, partial: false };
   }
 
-  /** The container of a task, by its labels. */
+  /** Looks up a task's container by label. */
   async #find(taskId: TaskId, signal: AbortSignal): Promise<{ id: string; partial: boolean } | null> {
     const [found] = await this.#search([`${TASK_LABEL}=${taskId}`], signal);
     if (found === undefined) return null;

@@ -1,7 +1,6 @@
 /**
- * Secrets and configs of tasks as files in memory, so that they never reach a disk.
- *
- * Data owned: a directory on a tmpfs of the host, with one subdirectory for each task. Only root can enter it.
+ * Writes secrets and configs to a host tmpfs, so that they never reach a disk. Each task has a subdirectory, which only
+ * root can enter.
  */
 import {
   access,
@@ -19,17 +18,16 @@ import { dirname, join } from 'node:path';
 import type { TaskId } from '../../../model/ids.ts';
 import { type ArchiveFile, isExecutable } from './files.ts';
 
-/** Where hosts have memory as a file system. */
+/** The usual tmpfs mount points. */
 const PLACES = ['/run', '/dev/shm'];
 const TMPFS_MAGIC = 0x01021994;
 const DIRECTORY_NAME = 'swarmd-secrets';
 
-/** Whether a path of the host is in such a directory. */
+/** Whether a host path is inside one of swarmd's secret directories. */
 export function isMemoryPath(path: string): boolean {
   return PLACES.some((place) => path.startsWith(`${place}/${DIRECTORY_NAME}/`));
 }
 
-/** Where the files of a task are. */
 export interface WrittenFiles {
   /** Each file is named by its index. */
   readonly directory: string;
@@ -45,7 +43,7 @@ export class SecretDirectory {
     this.#roots = roots;
   }
 
-  /** Null where this process may not create such files, or the host has no place for them. */
+  /** Null if this process is not root, or the host has no tmpfs. */
   static async open(nodeId: string): Promise<SecretDirectory | null> {
     if (process.getuid?.() !== 0) return null;
     const roots: string[] = [];
@@ -70,7 +68,7 @@ export class SecretDirectory {
   async remove(taskId: TaskId): Promise<void> {
     for (const root of this.#roots) {
       await rm(join(root, taskId), { recursive: true, force: true });
-      // With the last task its directories go, too.
+      // Remove the parent directories once they are empty.
       for (const directory of [root, dirname(root)]) await rmdir(directory).catch(() => {});
     }
   }
@@ -82,7 +80,7 @@ export class SecretDirectory {
 }
 
 async function writeFiles(directory: string, files: readonly ArchiveFile[]): Promise<WrittenFiles> {
-  // The removal of another task may take the parent away in between.
+  // Retry once: removing another task may delete the parent directory concurrently.
   const create = (): Promise<unknown> => mkdir(directory, { recursive: true, mode: 0o700 });
   await create().catch(create);
   let canExecute = true;

@@ -1,9 +1,9 @@
-/** Privileges, devices and namespaces of a container as the engine takes them. Pure. */
+/** Converts a container's privileges, devices and namespaces to the engine's format. */
 import { Buffer } from 'node:buffer';
 import type Dockerode from 'dockerode';
 import type { ContainerSpec, Privileges } from '../../../model/spec.ts';
 
-/** What a container may do and see of its host. `configs` holds the content of a credential spec. */
+/** `configs` supplies the content of a credential spec. */
 export function isolationSettings(
   container: ContainerSpec,
   configs: ReadonlyMap<string, Uint8Array>,

@@ -1,4 +1,4 @@
-/** What the engine says of a container, as the state of its task. Pure. */
+/** Converts the engine's container inspection to a task's state. */
 import type Dockerode from 'dockerode';
 import type { TaskId } from '../../../model/ids.ts';
 import type { PortMapping } from '../../../model/objects.ts';
@@ -11,7 +11,6 @@ export function isUp({ State }: Dockerode.ContainerInspectInfo): boolean {
   return State.Running || State.Paused || State.Restarting;
 }
 
-/** What an inspected container says of its task. */
 export function taskState(taskId: TaskId, info: Dockerode.ContainerInspectInfo): RuntimeTaskState {
   const { State } = info;
   const container = { containerId: info.Id, pid: State.Pid };
@@ -47,7 +46,7 @@ function portMappings(info: Dockerode.ContainerInspectInfo): PortMapping[] {
         targetPort: Number(target),
         hostPort: Number(HostPort),
       };
-      // IPv4 and IPv6 are listed each; a task has one port a target.
+      // Deduplicate: the engine lists the IPv4 and IPv6 bindings separately.
       mappings.set(`${key} ${HostPort}`, mapping);
     }
   }

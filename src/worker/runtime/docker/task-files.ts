@@ -1,10 +1,9 @@
 /**
- * Gives containers their secrets and configs as read-only mounts of single files (ADR 33).
+ * Gives containers their secrets and configs as read-only bind mounts of single files (ADR 33).
  *
- * The files are in memory where the engine sees this process's files under the same owners. Otherwise (a daemon that is not
- * root, remapped users, an engine on another machine) they are in a volume of the task, written through the engine. So are
- * executable files where every tmpfs is mounted `noexec`.
- * Invariant: no content is written to a container's file system, or to anything that is mounted there.
+ * The files are on a tmpfs if the engine sees this process's files with the same owners. Otherwise (a non-root daemon,
+ * remapped users, a remote engine) they are uploaded through the engine into a per-task volume. So are executable files
+ * if every tmpfs is mounted `noexec`. No content is ever written to a container's file system or its other mounts.
  */
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -22,7 +21,7 @@ import { isMemoryPath, SecretDirectory, type WrittenFiles } from './secrets.ts';
 interface Job {
   readonly taskId: TaskId;
   readonly plan: ContainerPlan;
-  /** A name under which a container counts as incomplete, so that one left by a crash is removed. */
+  /** The helper container's name. It marks the container as incomplete, so that one left by a crash is removed. */
   readonly helperName: string;
   readonly signal: AbortSignal;
 }
@@ -40,7 +39,7 @@ export class DockerTaskFiles {
   readonly #engine: DockerEngine;
   readonly #nodeId: string;
   readonly #memory: Promise<SecretDirectory | null>;
-  /** Whether the engine sees a directory in memory, found out with its first task. */
+  /** Whether the engine can see each tmpfs directory; tested with the first task that uses it. */
   readonly #isSeen = new Map<string, boolean>();
   /** Tasks whose container this process created, and whether their files are in a volume. */
   readonly #created = new Map<TaskId, { readonly inVolume: boolean }>();
@@ -82,7 +81,7 @@ export class DockerTaskFiles {
     return this.#created.has(taskId);
   }
 
-  /** Throws where the files of a container that has not started are gone: the engine would mount empty directories. */
+  /** Throws if the files of a container that has not started are gone: the engine would mount empty directories. */
   async require(taskId: TaskId, containerId: string, signal: AbortSignal): Promise<void> {
     if (this.#created.get(taskId)?.inVolume === false) return;
     const { Mounts, State } = await this.#call(
@@ -109,7 +108,9 @@ export class DockerTaskFiles {
     this.#created.delete(taskId);
   }
 
-  /** Removes the files of all tasks but those that `needed` returns: somebody else removed their containers. */
+  /**
+   * Removes the files of all tasks except those that `needed` returns. Cleans up after containers removed externally.
+   */
   async keepOnly(needed: () => Promise<readonly string[]>, signal: AbortSignal): Promise<void> {
     const earlier = new Set(this.#created.keys());
     const found = [...((await (await this.#memory)?.tasks()) ?? []), ...(await this.#volumeTasks(signal))];
@@ -120,7 +121,7 @@ export class DockerTaskFiles {
     }
   }
 
-  /** Null where the engine cannot use files in memory. */
+  /** Null if the engine cannot use files on a tmpfs. */
   async #writeToMemory(job: Job): Promise<WrittenFiles | null> {
     const memory = await this.#memory;
     if (memory === null || this.#engine.remapsUsers) return null;
@@ -133,7 +134,7 @@ export class DockerTaskFiles {
     return null;
   }
 
-  /** The engine checks the source of a mount in the long form only. */
+  /** Whether the engine can see `directory`. It checks a mount's source only in the long form. */
   async #sees(job: Job, directory: string): Promise<boolean> {
     const Mounts = [{ Type: 'bind' as const, Source: directory, Target: HELPER_PATH, ReadOnly: true }];
     try {

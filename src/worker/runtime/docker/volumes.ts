@@ -1,8 +1,8 @@
 /**
- * The named volumes of an engine: the list that the node reports, and options that a task asks for in vain.
+ * Reports an engine's named volumes, and warns of mount options that an existing volume ignores. Never changes a
+ * volume.
  *
- * Invariants: the list is read again only after the engine reported a change, because listing asks every volume plugin;
- * no volume is changed or removed here.
+ * The list is cached until the engine reports a change, because listing queries every volume plugin.
  */
 import type Dockerode from 'dockerode';
 import { isLocalStorage, REPORTED_VOLUMES_MAX } from '../../../model/placement/local-volumes.ts';
@@ -38,12 +38,12 @@ export function volumeReport(engineId: string, volumes: readonly EngineVolume[])
 }
 
 /**
- * A warning where the engine ignores the driver or options of a mount because its volume exists with others; else null.
- * It names options without their values, which may hold passwords.
+ * A warning if the engine ignores a mount's driver or options because the volume exists with different ones; else null.
+ * It omits option values, which may contain passwords.
  */
 export function staleOptionsWarning({ volume = {} }: Mount, existing: EngineVolume): string | null {
   const { driver = '', driverOptions = {}, labels = {} } = volume;
-  // A stack's own volume without options is a plain one; any other mount without options takes the volume as it is.
+  // A stack's own volume without options must be a plain one; any other mount without options accepts any volume.
   if (driver === '' && Object.keys(driverOptions).length === 0 && labels[STACK_LABEL] === undefined)
     return null;
   const options = existing.Options ?? {};
@@ -71,7 +71,7 @@ export class DockerVolumes {
     this.#engine = engine;
   }
 
-  /** The present list; the last one, if any, where the engine does not answer before `signal` aborts. */
+  /** The current list, or the cached one if the engine does not respond before `signal` aborts. */
   async report(signal: AbortSignal): Promise<NodeVolumes | undefined> {
     if (this.#isStale) this.#refreshing ??= this.#refresh().finally(() => (this.#refreshing = null));
     const refreshing = this.#refreshing;

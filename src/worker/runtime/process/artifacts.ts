@@ -1,9 +1,9 @@
 /**
- * What a process task is made of: files and folders, of the node, the cluster or an address, put into its folder.
+ * Fetches the artifacts of a process task (local paths, configs or URLs) and unpacks them into its directory. Downloads
+ * are cached in `<dataDir>/downloads/`, one file per URL and digest.
  *
- * Data owned: `<dataDir>/downloads/`, a file for each address and digest that a task on this node was made of.
- * Invariants: what has a digest is used only when it has it; archives are unpacked as the task's user, so that nothing
- * in them reaches further than the task itself.
+ * A file with a digest is verified before use. Archives are extracted as the task's user, so that their entries can
+ * reach nothing that the task could not.
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
@@ -25,25 +25,25 @@ import type { TaskSetup } from '../../types.ts';
 
 const isAddress = ({ source }: Artifact): boolean => /^https?:\/\//.test(source);
 
-/** The name a download is kept under. Without a digest an address may give something else next time. */
+/** A download's cache key. Without a digest the content may change, so it is not shared between tasks. */
 function downloadName({ source, sha256 }: Artifact, taskId: string): string {
   const key = sha256 === undefined ? `${source}\n${taskId}` : `${source}\n${sha256.toLowerCase()}`;
   return createHash('sha256').update(key).digest('hex');
 }
 
-/** Names of the downloads a task is made of. */
+/** The cache keys of a task's downloads. */
 export function downloadsOf(container: ContainerSpec, taskId: string): string[] {
   return (container.artifacts ?? []).filter(isAddress).map((artifact) => downloadName(artifact, taskId));
 }
 
-/** Where downloads are kept, and those under way. */
+/** The download cache, and the downloads in progress. */
 export interface Downloads {
   readonly folder: string;
   readonly fetches: SingleFlight<void>;
   readonly clock: Pick<Clock, 'setTimer'>;
 }
 
-/** Fetches what is missing, once for all tasks that wait for it. UNAVAILABLE may be tried again. */
+/** Downloads missing artifacts; concurrent tasks share one download. UNAVAILABLE is retriable. */
 export async function fetchArtifacts(
   { folder, fetches, clock }: Downloads,
   container: ContainerSpec,
@@ -86,7 +86,7 @@ async function download(
     throw new SwarmdError(code, `${source} cannot be fetched: its server answered ${response.status}`);
   }
   const hash = createHash('sha256');
-  // What comes compressed is counted as it was.
+  // With a content encoding, Content-Length is not the size of the decoded body.
   const isPlain = response.headers.get('content-encoding') === null;
   const total = isPlain ? Number(response.headers.get('content-length') ?? 0) : 0;
   let bytes = 0;
@@ -115,7 +115,7 @@ async function download(
   requireDigest(source, sha256, hash.digest('hex'));
 }
 
-/** `fetch failed` says nothing; its cause does. */
+/** The error's cause, since `fetch failed` alone is useless. */
 function reasonOf(error: unknown): string {
   const cause = error instanceof Error ? error.cause : undefined;
   return errorMessage(cause ?? error);
@@ -129,15 +129,15 @@ function requireDigest(source: string, wanted: string | undefined, found: string
   );
 }
 
-/** Removes downloads that no task is made of any more. */
+/** Removes cached downloads that no task uses. */
 export async function removeDownloads(folder: string, used: ReadonlySet<string>): Promise<void> {
   for (const name of await readdir(folder).catch(() => [])) {
-    // One that is being fetched has more to its name.
+    // A name with a suffix is a download in progress.
     if (!used.has(name) && !name.includes('.')) await rm(join(folder, name), { force: true });
   }
 }
 
-/** Puts every artifact into the task's working folder. */
+/** Unpacks every artifact into the task's working directory. */
 export async function unpackArtifacts(
   downloads: string,
   work: string,
@@ -160,7 +160,7 @@ export async function unpackArtifacts(
   }
 }
 
-/** Where the content is on this node. That of a config is written to a file first. */
+/** The local path of an artifact's content. A config is written to a temporary file first. */
 async function localPath(
   artifact: Artifact,
   downloads: string,
@@ -200,10 +200,10 @@ async function placeFile(
   const name = target === '' || target.endsWith('/') ? join(target, fileName(source)) : target;
   const place = join(work, pathBelow(name));
   await folderIn(work, join(pathBelow(name), '..'), user);
-  // A link of that name is replaced, not written through.
+  // Remove first, so that a symlink of that name is replaced instead of followed.
   await rm(place, { force: true });
   await copyFile(path, place);
-  // What is fetched has no mode of its own, and may be what the task runs.
+  // Downloads and configs have no mode of their own, and may be the task's executable.
   await chmod(
     place,
     isAddress(artifact) || source.startsWith('config:') ? 0o755 : (await stat(path)).mode & 0o777,
@@ -229,7 +229,7 @@ async function folderIn(work: string, target: string, user: ProcessUser | null):
   return folder;
 }
 
-/** Tar archives, also compressed ones: by what is in them, not by their names. */
+/** Detects tar and gzip by their magic bytes, not by file name. */
 async function archiveKind(path: string): Promise<'tar' | 'gzip' | null> {
   const file = await open(path, 'r');
   try {
@@ -252,7 +252,7 @@ async function copyFolder(
   const child = await startCommand(tar(argv, null), ['ignore', 'pipe', 'ignore']);
   const [exit, archive] = [exitCodeOf(child), keepOutput(child.stdout as Readable)];
   const folder = await folderIn(work, target, user);
-  // Read by iteration: output that is kept does not flow by itself.
+  // Wrap it in an iterator: a stream held by `keepOutput` does not flow when piped.
   await extract(folder, Readable.from(archive), { source, compressed: false }, user);
   if ((await exit) !== 0) throw new SwarmdError('RUNTIME', `${source} could not be read whole`);
 }
@@ -279,7 +279,7 @@ async function extract(
   child.stderr?.on('data', (bytes: Buffer) => {
     if (complaint.length < 500) complaint += bytes.toString('utf8');
   });
-  // A tar that gives up says why itself.
+  // Ignore pipe errors: if tar fails, its stderr has the reason.
   if (child.stdin !== null) await pipeline(archive, child.stdin).catch(() => {});
   const code = await exit;
   if (code === 0) return;

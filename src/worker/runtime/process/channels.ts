@@ -1,7 +1,5 @@
 /**
- * Channels to process tasks: commands beside them, their output as it comes, files in and out.
- *
- * Invariant: a command that was not detached ends with its channel.
+ * Exec, attach and copy for process tasks. An exec'd command is killed when its channel closes, unless it was detached.
  */
 import type { ChildProcess } from 'node:child_process';
 import { basename, dirname, resolve } from 'node:path';
@@ -34,16 +32,15 @@ async function* framesOf(source: AsyncIterable<Buffer>, stream?: 'stderr'): Asyn
     yield { kind: 'data', bytes, ...(stream === undefined ? {} : { stream }) };
 }
 
-/** A process task as channels see it. */
+/** What channels need from a process task. */
 export interface ProcessTask extends TaskSandbox {
   readonly isRunning: boolean;
-  /** Its output from now on, until it ends. */
+  /** Follows its output until it exits. */
   follow(signal: AbortSignal): AsyncIterable<LogBatch>;
-  /** null while it is not known. */
+  /** Null if it is not known yet. */
   exitCode(): Promise<number | null>;
 }
 
-/** Opens a channel to a task. */
 export async function openProcessChannel(task: ProcessTask, purpose: TaskPurpose): Promise<TaskChannel> {
   const { record } = task;
   if (purpose.kind === 'copy-out') return await copyOutChannel(task, purpose);
@@ -62,7 +59,7 @@ export async function openProcessChannel(task: ProcessTask, purpose: TaskPurpose
   }
 }
 
-/** Runs a command in the task's surroundings. */
+/** Runs a command in the task's sandbox. */
 async function execChannel(task: ProcessTask, purpose: Purpose<'exec'>): Promise<TaskChannel> {
   const command = await execCommand(task, purpose.command, purpose);
   if (purpose.detach) {
@@ -75,7 +72,7 @@ async function execChannel(task: ProcessTask, purpose: Purpose<'exec'>): Promise
   return commandChannel(child, command);
 }
 
-/** A channel with nothing to say. */
+/** A channel without output. */
 const nothing = {
   frames: async function* (): AsyncGenerator<ChannelFrame> {},
   write: () => Promise.resolve(),
@@ -104,7 +101,7 @@ function commandChannel(child: ChildProcess, command: Command): TaskChannel {
     end: () => stdin?.end(),
     release: (finished) => {
       if (finished) return;
-      // Output of a command that was left running goes nowhere, so that it is not held up by it.
+      // Discard the output, so that a command that keeps running does not block on a full pipe.
       for (const output of [stdout, stderr]) discardOutput(output);
       if (detached) child.unref();
       else sendSignal(-pid, 'SIGKILL');
@@ -112,7 +109,7 @@ function commandChannel(child: ChildProcess, command: Command): TaskChannel {
   });
 }
 
-/** A command that has closed its input, or ended, does not fail because somebody still types. */
+/** Writes to stdin, ignoring errors: the command may have closed it or exited. */
 async function writeInput(stdin: Writable, bytes: Uint8Array): Promise<void> {
   if (stdin.writable) await writeBytes(stdin, bytes).catch(() => {});
 }
@@ -130,7 +127,7 @@ function terminalChannel(terminal: TerminalProcess, command: Command): TaskChann
       else if (frame.kind === 'signal') await signalCommand(terminal.pid, command, signalName(frame.name));
       else if (frame.kind === 'detach') detached = true;
     },
-    // End of input, as typed.
+    // Ctrl-D.
     end: () => terminal.write(Buffer.from([4])),
     release: (finished) => {
       if (!finished && !detached) sendSignal(-terminal.pid, 'SIGKILL');
@@ -138,7 +135,7 @@ function terminalChannel(terminal: TerminalProcess, command: Command): TaskChann
   });
 }
 
-/** The task's output from now on, by whole lines. Its input is empty: it must not depend on this daemon. */
+/** Streams the task's new output, line by line. There is no stdin: the task must not depend on this daemon. */
 function attachChannel(purpose: Purpose<'attach'>, task: ProcessTask): TaskChannel {
   if (purpose.stdin) {
     throw new SwarmdError(
@@ -165,7 +162,7 @@ function attachChannel(purpose: Purpose<'attach'>, task: ProcessTask): TaskChann
   });
 }
 
-/** What is at a path of the task: `folder`, `file`, or nothing. As the task sees it, so the task's own shell looks. */
+/** The type of a path as the task sees it, tested by a shell in its sandbox; null if it does not exist. */
 async function kindOf(task: ProcessTask, path: string): Promise<'folder' | 'file' | null> {
   const look = 'if [ -d "$0" ]; then exit 10; elif [ -e "$0" ] || [ -L "$0" ]; then exit 11; fi; exit 12';
   const command = await execCommand(task, ['/bin/sh', '-c', look, path], { dir: '/' });
@@ -173,11 +170,11 @@ async function kindOf(task: ProcessTask, path: string): Promise<'folder' | 'file
   return code === 10 ? 'folder' : code === 11 ? 'file' : null;
 }
 
-/** Sends a file or folder of the task as a tar archive. */
+/** Sends a file or directory of the task as a tar archive. */
 async function copyOutChannel(task: ProcessTask, { path }: Purpose<'copy-out'>): Promise<TaskChannel> {
   const absolute = resolve(task.record.cwd, path);
   const kind = await kindOf(task, absolute);
-  if (kind === null) throw new SwarmdError('NOT_FOUND', `${path} is not there in the task`);
+  if (kind === null) throw new SwarmdError('NOT_FOUND', `${path} does not exist in the task`);
   const name = basename(absolute) === '' ? '.' : basename(absolute);
   const argv = ['tar', '--create', '--file=-', `--directory=${dirname(absolute)}`, '--', name];
   const child = await startCommand(await execCommand(task, argv, { dir: '/' }), ['ignore', 'pipe', 'pipe']);
@@ -188,14 +185,14 @@ async function copyOutChannel(task: ProcessTask, { path }: Purpose<'copy-out'>):
   });
 }
 
-/** Unpacks a tar archive into a folder of the task. */
+/** Extracts a tar archive into a directory of the task. */
 async function copyInChannel(task: ProcessTask, { path }: Purpose<'copy-in'>): Promise<TaskChannel> {
   const folder = resolve(task.record.cwd, path);
   if ((await kindOf(task, folder)) !== 'folder')
-    throw new SwarmdError('NOT_FOUND', `${path} is no folder in the task`);
+    throw new SwarmdError('NOT_FOUND', `${path} is not a directory in the task`);
   const argv = ['tar', '--extract', '--file=-', '--no-same-owner', `--directory=${folder}`];
   const child = await startCommand(await execCommand(task, argv, { dir: '/' }), ['pipe', 'ignore', 'pipe']);
-  // It ends when the archive was read.
+  // No frames: the channel closes when tar exits.
   return archiveChannel(child, child.stdin, async function* () {});
 }
 

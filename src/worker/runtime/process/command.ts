@@ -1,4 +1,4 @@
-/** Commands that run beside a process task: in its folder, with its environment, as its user. */
+/** Runs extra commands (exec, health checks) in a process task's directory, with its environment and user. */
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
 import { constants } from 'node:os';
 import type { Readable } from 'node:stream';
@@ -20,39 +20,39 @@ export interface Command {
   readonly env: Readonly<Record<string, string>>;
   readonly uid: number | null;
   readonly gid: number | null;
-  /** Its process only leads into the task's namespaces; the command is a child of it. */
+  /** The spawned process is nsenter; the command is its child. */
   readonly isDoor?: boolean;
 }
 
-/** Sends a signal to a command started by {@link startCommand}, and to what shares its group. */
+/** Signals a command started by {@link startCommand}, and its process group. */
 export async function signalCommand(
   pid: number,
   { isDoor = false }: Command,
   signal: NodeJS.Signals,
 ): Promise<void> {
-  // The door would end by it, and tell its own end.
+  // Spare nsenter: it would die of the signal and report its own exit status.
   const inside = (await sessionOf(pid)).filter((member) => member.group === pid && member.pid !== pid);
   if (!isDoor) sendSignal(-pid, signal);
   else for (const member of inside) sendSignal(member.pid, signal);
 }
 
-/** What a command may have of its own. */
+/** Settings that override the task's. */
 export interface CommandOverrides {
   readonly env?: readonly string[];
   readonly dir?: string;
   readonly user?: string;
 }
 
-/** A process task that commands are run beside. */
+/** The process task in which a command runs. */
 export interface TaskSandbox {
   readonly record: ProcessRecord;
-  /** null: it does not run; commands run on the node itself. */
+  /** Null if the task is not running; commands then run directly on the node. */
   readonly run: ProcessRun | null;
   readonly cgroups: TaskCgroups;
   readonly clock: Clock;
 }
 
-/** `argv` as it runs inside the task: with its files, limits, environment and user. */
+/** Builds the command that runs `argv` inside the task, with its mounts, cgroups, environment and user. */
 export async function execCommand(
   { record, run, cgroups, clock }: TaskSandbox,
   argv: readonly string[],
@@ -83,7 +83,7 @@ export async function execCommand(
   return { file: shell, args: rest, env, cwd: '/', uid: null, gid: null, isDoor: true };
 }
 
-/** Starts a command in a session of its own; rejects with a plain reason when it cannot be started. */
+/** Spawns a command in a new session. Rejects with INVALID_ARGUMENT if that fails. */
 export async function startCommand(command: Command, stdio: StdioOptions): Promise<ChildProcess> {
   const { file, args, cwd, env, uid, gid } = command;
   const child = spawn(file, args, {
@@ -109,23 +109,23 @@ export async function startCommand(command: Command, stdio: StdioOptions): Promi
 }
 
 /**
- * Keeps what a child prints until somebody reads it. Node throws output away that nobody reads when its process ends,
- * and a reader on another machine may take longer to arrive than a short command takes. To be called at once.
+ * Buffers a child's output until it is read. Call it right after spawning: Node discards unread output when the process
+ * exits, and a remote reader may arrive after a short command has finished.
  */
 export function keepOutput(output: Readable): Readable {
   return output.on('readable', keeps);
 }
 
-/** Lets output go that nobody will read, so that its writer is not held up by it. */
+/** Drains output that nobody will read, so that the writer does not block. */
 export function discardOutput(output: Readable): void {
   output.off('readable', keeps);
   output.resume();
 }
 
-/** That there is a listener is all: it stops the flow. */
+/** Does nothing: a `readable` listener by itself pauses the stream. */
 function keeps(): void {}
 
-/** The exit code as a shell tells it: 128 and the signal's number for a command that died by one. */
+/** The exit code as a shell reports it: 128 plus the signal number if the command was killed. */
 export function exitCodeOf(child: ChildProcess): Promise<number> {
   const told = (code: number | null, signal: NodeJS.Signals | null): number =>
     code ?? 128 + (signal === null ? 0 : constants.signals[signal]);

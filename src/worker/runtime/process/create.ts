@@ -1,8 +1,8 @@
 /**
- * Makes the folder of a process task: its environment, its files, and the record of what is to be run.
+ * Creates the directory of a process task: its environment, its files and the record of what to run.
  *
- * Invariant: the folder appears under its own name only when it is complete. What this node cannot give the task is
- * refused with the reason; what no process can have was refused when its service was made.
+ * The directory gets its final name only when it is complete. Settings that this node cannot provide are rejected here;
+ * those that no process task supports were already rejected when the service was created.
  */
 import {
   access,
@@ -35,20 +35,20 @@ import type { TaskSetup } from '../../types.ts';
 
 export interface ProcessCreateOptions {
   readonly nodeId: string;
-  /** PATH of tasks that set none. */
+  /** The default PATH of tasks. */
   readonly path: string;
   readonly ports: readonly PortMapping[];
   readonly fixedPorts: readonly number[];
-  /** Tasks may have namespaces of their own. */
+  /** Whether tasks get their own namespaces. */
   readonly isolate: boolean;
-  /** Folder of all tasks' secrets. */
+  /** The parent directory of all tasks' secrets. */
   readonly secretsRoot: string;
   readonly downloads: string;
   /** The daemon's API socket. */
   readonly socketPath: string;
 }
 
-/** Ports for everything the task's service publishes. */
+/** Allocates host ports for the ports that the task's service publishes. */
 export function portsOf(
   task: Task,
   range: PortRange,
@@ -58,7 +58,7 @@ export function portsOf(
   return mapPorts(task.endpointPorts, range, taken, random);
 }
 
-/** The record with newly picked ports, in its environment too. */
+/** Reallocates the record's dynamic ports, and updates its environment to match. */
 export async function withPorts(
   record: ProcessRecord,
   range: PortRange,
@@ -78,13 +78,13 @@ export async function withPorts(
   const before = portEnvironment(record.ports);
   const env = { ...record.env };
   for (const [name, value] of Object.entries(portEnvironment(ports))) {
-    // A value the user set stays.
+    // Keep a value that the user set.
     if (env[name] === before[name]) env[name] = value;
   }
   return { ...record, ports, env };
 }
 
-/** Makes the complete folder of a task. INVALID_ARGUMENT says what a process cannot have. */
+/** Creates a task's directory. Throws INVALID_ARGUMENT for a setting that this node cannot provide. */
 export async function createTaskDirectory(
   root: string,
   task: Task,
@@ -126,7 +126,7 @@ export async function createTaskDirectory(
     stopSignal: signalName(container.stopSignal || 'SIGTERM'),
     stopGraceMs: container.stopGraceMs,
     ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),
-    // Even an empty one keeps the directory of all secrets in place, and with it the mount that hides that.
+    // Even an empty directory keeps its parent from being removed, and with it the mount that hides all secrets.
     ...(container.secrets.length > 0 || options.isolate ? { secretsFolder: secrets } : {}),
     downloads: downloadsOf(container, task.id),
     ...(container.ulimits === undefined ? {} : { ulimits: container.ulimits }),
@@ -143,7 +143,7 @@ export async function createTaskDirectory(
 }
 
 async function makeFolders(root: string, partial: string, user: ProcessUser | null): Promise<void> {
-  // Another user's task must be able to pass through to its own folders.
+  // A task of another user needs search permission to reach its subdirectories.
   const mode = user === null ? 0o700 : 0o711;
   await mkdir(root, { recursive: true, mode: 0o711 });
   if (user !== null) await letThrough(dirname(root));
@@ -155,13 +155,13 @@ async function makeFolders(root: string, partial: string, user: ProcessUser | nu
   }
 }
 
-/** Lets other users pass through the data folder, not look into it; what they must not read there is closed itself. */
+/** Lets other users traverse the data directory, but not list it. Sensitive entries have their own permissions. */
 async function letThrough(dataDir: string): Promise<void> {
   const { mode } = await stat(dataDir);
   if ((mode & 0o011) !== 0o011) await chmod(dataDir, (mode & 0o7777) | 0o011);
 }
 
-/** A task in a network of its own has no ports of the node. */
+/** A task with its own network namespace cannot publish host-mode ports. */
 function refuseNodePorts(task: Task): void {
   if (task.endpointPorts.every(({ publishMode }) => publishMode === 'ingress')) return;
   throw new SwarmdError(
@@ -196,8 +196,8 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
 }
 
 /**
- * What the task has of its own: what its spec asks for. The node's /tmp stays: programs and their files may lie there;
- * a tmpfs mounted on it gives a task its own.
+ * The sandbox that the task's spec requires. The node's /tmp stays visible, since programs and their files may be
+ * there; a tmpfs mount gives a task a private one.
  */
 async function surroundingsOf(
   task: Task,
@@ -217,7 +217,7 @@ async function surroundingsOf(
   if (container.secrets.length > 0) {
     await mkdir(`/${SECRETS_PATH}`, { recursive: true });
     mounts.push({ ...over(join(secrets, SECRETS_PATH), `/${SECRETS_PATH}`), readOnly: true });
-    // A secret with a path of its own alone leaves this one empty.
+    // The directory does not exist yet if every secret has an absolute path.
     await mkdir(join(secrets, SECRETS_PATH), { recursive: true });
   }
   const names = await namesOf(task, setup);
@@ -235,7 +235,7 @@ async function surroundingsOf(
   };
 }
 
-/** Files of names that differ from the node's. */
+/** The task's own `hosts` and `resolv.conf`, if they differ from the node's. */
 async function namesOf(task: Task, setup: TaskSetup): Promise<readonly (readonly [string, string])[]> {
   const { hosts = [], hostname, dns } = task.spec.container;
   const files: (readonly [string, string])[] = [];
@@ -274,7 +274,7 @@ async function mountOf(mount: Task['spec']['container']['mounts'][number]): Prom
   return source === undefined ? { ...base, options } : { ...base, source };
 }
 
-/** In a network of its own a task listens on the very ports it publishes. */
+/** In its own network namespace, a task listens on its target ports directly. */
 function ownPorts(task: Task): PortMapping[] {
   return task.endpointPorts.map(({ protocol, targetPort }) => ({
     protocol,
@@ -283,7 +283,7 @@ function ownPorts(task: Task): PortMapping[] {
   }));
 }
 
-/** A clean base, then what the managers and the node know, then the user's own settings. */
+/** A task's environment: a minimal base, then swarmd's variables, then the user's. */
 export function environment(
   task: Task,
   setup: Pick<TaskSetup, 'nodeAddress' | 'hostname'>,
@@ -321,7 +321,7 @@ async function isFolder(path: string): Promise<boolean> {
   );
 }
 
-/** The absolute path of a command as a shell in `cwd` would find it; `lookIn` is where `cwd` is for now. */
+/** Resolves a command to an absolute path, as a shell in `cwd` would. `lookIn` is the current location of `cwd`. */
 async function findCommand(command: string, path: string, cwd: string, lookIn: string): Promise<string> {
   if (command.includes('/')) {
     if (await isExecutable(resolve(lookIn, command))) return resolve(cwd, command);

@@ -1,8 +1,10 @@
 /**
- * Files that the cluster gives a process task: secrets in memory, configs in its folder.
+ * Writes a process task's secrets to a tmpfs and its configs to its directory.
  *
- * Invariants: no secret is written to a disk where the node has memory for files; only the task's own user reads it;
- * a name cannot lead out of the folder it belongs to.
+ * Invariants:
+ * - Secrets never reach a disk if the node has a writable tmpfs.
+ * - Only the task's user can read the files.
+ * - A file name cannot escape its base directory.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -25,15 +27,15 @@ import type { ProcessUser } from './sandbox/user.ts';
 import { requireInside } from './safe-paths.ts';
 import type { TaskSetup } from '../../types.ts';
 
-/** Kind of a file system that is in memory, as statfs tells it. */
+/** The statfs type of a tmpfs. */
 const TMPFS = 0x01021994;
 const IN_MEMORY = ['/run', '/dev/shm'];
-/** Where secrets are in a container, and below the working folder of a process. */
+/** Where secrets appear: relative to a container's root, and to a process task's working directory. */
 export const SECRETS_PATH = 'run/secrets';
 
 /**
- * The folder for the secrets of all tasks below `root`; beside them where nothing on this node is in memory. It is there
- * only while a task has a directory in it.
+ * The parent directory for the secrets of all tasks under `root`: on a tmpfs, or else inside `root`. It exists only
+ * while a task has a directory in it.
  */
 export async function secretsRoot(root: string): Promise<string> {
   const name = `swarmd-${createHash('sha256').update(root).digest('hex').slice(0, 12)}`;
@@ -49,7 +51,7 @@ export async function secretsRoot(root: string): Promise<string> {
   return join(root, 'secrets');
 }
 
-/** Removes the secrets of tasks that are gone: a daemon may end between a task's folder and its secrets. */
+/** Removes the secrets of tasks that no longer exist, which a crash can leave behind. */
 export async function removeStraySecrets(root: string, taskIds: readonly string[]): Promise<void> {
   for (const name of await readdir(root).catch(() => [])) {
     if (!taskIds.includes(name)) await rm(join(root, name), { recursive: true, force: true });
@@ -57,13 +59,13 @@ export async function removeStraySecrets(root: string, taskIds: readonly string[
   await rmdir(root).catch(() => {});
 }
 
-/** Removes a task's secrets, and the folder for all with the last. */
+/** Removes a task's secrets, and the parent directory if it is then empty. */
 export async function removeSecrets(folder: string): Promise<void> {
   await rm(folder, { recursive: true, force: true });
   await rmdir(dirname(folder)).catch(() => {});
 }
 
-/** Makes sure that there is a folder of the user at `path` below `base`. */
+/** Creates the directories of `path` under `base`, owned by the user. */
 async function makeFolders(base: string, path: string, user: ProcessUser | null): Promise<void> {
   let folder = base;
   for (const part of path === '.' ? [] : path.split('/')) {
@@ -77,7 +79,7 @@ async function makeFolders(base: string, path: string, user: ProcessUser | null)
   }
 }
 
-/** The path below a folder that a name stands for. `..` cannot lead out. */
+/** Normalizes a name to a relative path that `..` cannot escape. */
 export function pathBelow(name: string): string {
   const relative = normalize(join('/', name)).slice(1).replace(/\/+$/, '');
   if (relative === '') throw new SwarmdError('INVALID_ARGUMENT', `a file of a task cannot be called ${name}`);
@@ -93,14 +95,14 @@ async function writeOne(
 ): Promise<void> {
   await makeFolders(base, dirname(path), user);
   const file = join(base, path);
-  // A link of that name is replaced, not written through.
+  // Remove first, so that a symlink of that name is replaced instead of followed.
   await rm(file, { force: true });
-  // For the owner alone, whatever the spec grants to others: there is no container around the file.
+  // Owner only, whatever the spec grants to others: no container protects the file.
   await writeFile(file, content ?? new Uint8Array(), { mode: 0o600 | (mode & 0o100) });
   if (user !== null) await chown(file, user.uid, user.gid);
 }
 
-/** Configs at their own path below the working folder, as they would be below a container's root. */
+/** Writes configs under the working directory, at the paths they would have under a container's root. */
 export async function writeConfigs(
   work: string,
   container: ContainerSpec,
@@ -112,7 +114,7 @@ export async function writeConfigs(
   }
 }
 
-/** Secrets below `folder`, each with a link in the working folder where it would be below a container's root. */
+/** Writes secrets under `directory`, and symlinks each from its container path under the working directory. */
 export async function writeSecrets(
   folder: string,
   work: string,
@@ -122,7 +124,7 @@ export async function writeSecrets(
 ): Promise<void> {
   await rm(folder, { recursive: true, force: true });
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  // Each task's user finds its own, and sees no others.
+  // Users can reach their own task's directory, but not list the others.
   await chmod(dirname(folder), 0o711);
   await chmod(folder, 0o700);
   if (user !== null) await chown(folder, user.uid, user.gid);

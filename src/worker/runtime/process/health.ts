@@ -1,9 +1,4 @@
-/**
- * Runs the health checks of one process task.
- *
- * Data owned: the state of its checks in this life of the worker.
- * Invariant: after `stop` no check is begun, and the one under way is killed.
- */
+/** Runs the health checks of one process task. Their state is kept in memory only. */
 import type { ChildProcess } from 'node:child_process';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { errorMessage } from '../../../base/errors.ts';
@@ -11,10 +6,10 @@ import { afterCheck, type HealthPlan, type HealthState, initialHealth } from '..
 import { execCommand, exitCodeOf, startCommand, type TaskSandbox } from './command.ts';
 import { sendSignal } from './shim.ts';
 
-/** Kept of what a check prints, bytes. */
+/** How much of a check's output is kept. */
 const OUTPUT_BYTES_MAX = 4_096;
 
-/** The checks of one task. */
+/** Runs checks until `stop`, which also kills the one in progress. */
 export class HealthMonitor {
   readonly #plan: HealthPlan;
   readonly #task: TaskSandbox;

@@ -1,6 +1,6 @@
 /**
- * Tells a process task that finished from one that a shutdown of the machine stopped, which sends SIGTERM to every
- * process. Both may exit with 0, but in a shutdown the task's supervisor gets the signal too, and writes that down.
+ * Distinguishes a process task that finished from one stopped by a system shutdown, which sends SIGTERM to every
+ * process. Both may exit with 0, but in a shutdown the task's supervisor is signalled too, and records that.
  */
 import { type Clock, sleep } from '../../../base/clock.ts';
 import type { ProcessExit, ProcessRun } from './task-directory.ts';
@@ -21,7 +21,7 @@ export async function wasInterrupted(
   signal: AbortSignal,
 ): Promise<boolean> {
   const hasRebooted = run.bootId !== readBootId();
-  // Supervisors of 0.1.0 do not say.
+  // Supervisors of 0.1.0 do not record signals.
   if (exit.wasSignalled === undefined) return hasRebooted;
   if (!exit.wasSignalled) return false;
   if (hasRebooted || exit.atMs < watchedSinceMs) return true;

@@ -1,7 +1,5 @@
 /**
- * Starts the command of a process task under its limits.
- *
- * Invariant: nothing of the task runs before everything it is held to is in place, and its process is on disk.
+ * Starts the command of a process task. The command does not run until its limits are in place and its pid is on disk.
  */
 import { execFile } from 'node:child_process';
 import { constants, readFileSync } from 'node:fs';
@@ -25,13 +23,13 @@ export interface LaunchOptions {
   readonly socketPath: string;
 }
 
-/** A task whose command begins with `release`. */
+/** A task that is ready to run; `shim.release()` starts its command. */
 export interface Launch {
   readonly run: ProcessRun;
   readonly shim: WaitingShim;
 }
 
-/** Makes the process of a task and notes it down. RUNTIME says what this node could not do. */
+/** Spawns a task's supervisor, applies its limits and records its pid. Throws RUNTIME if the node cannot do so. */
 export async function prepareLaunch(
   folder: string,
   record: ProcessRecord,
@@ -57,7 +55,7 @@ export async function prepareLaunch(
     const command = supervised([...prefix, ...record.argv], surroundings, record.cwd);
     const { namespace, taskId } = record;
     if (namespace !== undefined) await createNamespace(taskId, namespace);
-    // Namespaces are made and entered by root, who then becomes the user.
+    // Only root can create and enter namespaces, so privileges are dropped afterwards.
     const isRoot = isolated || namespace !== undefined;
     const late = isolated ? { uid: null, gid: null } : { uid, gid };
     shim = await startShim({
@@ -116,7 +114,7 @@ async function setUlimits(pid: number, ulimits: NonNullable<ProcessRecord['ulimi
   }
 }
 
-/** Why a task that ended before its command began could not have its surroundings; '' when that is not why. */
+/** The error output of a failed sandbox setup; empty if there is none. */
 export function setupFailure(folder: string): string {
   try {
     return readFileSync(join(folder, 'setup'), 'utf8').trim().split('\n').slice(0, 3).join('; ');

@@ -1,9 +1,8 @@
 /**
- * Reads the output of a process task from its files: both streams merged by time, in batches.
+ * Reads a process task's log files in batches, merging stdout and stderr by time.
  *
- * A position is how far each stream was read: `<stdout bytes>:<stderr bytes>`.
- * Invariants: at most a piece of each stream is in memory; a reader that is slower than the output's bound goes on
- * where what is kept begins.
+ * A resume position is the offset in each stream: `<stdout bytes>:<stderr bytes>`. At most one chunk per stream is in
+ * memory. A reader that falls behind the size limit skips to the oldest retained byte.
  */
 import { isUtf8 } from 'node:buffer';
 import { stat } from 'node:fs/promises';
@@ -22,15 +21,15 @@ import {
   timeAt,
 } from './logs.ts';
 
-/** Read of a file at a time, bytes. */
+/** Bytes per read. */
 const PIECE_BYTES = 256 * 1024;
 
-/** One stream being read. */
+/** A read position in one stream. */
 class Cursor {
   readonly stream: LogStream;
-  /** Everything before it was taken. */
+  /** The offset of the first unconsumed byte. */
   position: number;
-  /** Nothing more was there at the last look. */
+  /** The last read found no new line. */
   dry = false;
   readonly #folder: string;
   readonly #facts: LogFacts;
@@ -50,7 +49,7 @@ class Cursor {
     this.position = position;
   }
 
-  /** When the next line came; null when none is at hand. */
+  /** The time of the next line; null if none is buffered. */
   get atMs(): number | null {
     const line = this.#lines[this.#next];
     return line === undefined ? null : timeAt(this.#notes, this.#pieceStart + line.start, this.#nowMs);
@@ -63,23 +62,23 @@ class Cursor {
     const following = this.#lines[this.#next];
     this.position = this.#pieceStart + (following === undefined ? this.#used : following.start);
     const bytes = this.#piece.subarray(line.start, line.end);
-    // A letter may be cut in two where a long line is.
+    // Splitting a long line may split a UTF-8 sequence.
     const isWhole = !line.partial && (line.start === 0 || this.#piece[line.start - 1] === 10);
     return logRecord(this.stream, atMs, bytes, line.partial, (isWhole && this.#isText) || undefined);
   }
 
-  /** Looks for more lines. With `atEnd` what has no newline is a line, too. */
+  /** Reads more lines. With `atEnd`, an unterminated last line counts too. */
   async fill(atEnd: boolean, nowMs: number): Promise<void> {
     const path = logPath(this.#folder, this.stream);
     for (;;) {
       this.position = Math.max(this.position, this.#facts.startOf(this.stream));
-      // Many may follow a task that says nothing: they cost no look at the disk.
+      // Skip the read if nothing was written, so that followers of an idle task cost no I/O.
       if (this.#facts.endOf(this.stream) === this.position) {
         this.dry = true;
         return;
       }
       const piece = await readPiece(path, this.position, PIECE_BYTES);
-      // What was made a hole while it was read is zeros.
+      // A hole was punched during the read, so the chunk may contain zeros.
       if (this.position < this.#facts.startOf(this.stream)) continue;
       if (piece.length === 0) await this.#restartIfCut(path);
       const { lines, used } = cutLines(piece, atEnd && piece.length < PIECE_BYTES);
@@ -97,7 +96,7 @@ class Cursor {
     }
   }
 
-  /** A file that is shorter than what was read of it was emptied. */
+  /** Starts over if the file was truncated below the current position. */
   async #restartIfCut(path: string): Promise<void> {
     const size = await sizeOf(path);
     if (size < this.position) this.position = 0;
@@ -111,7 +110,7 @@ async function sizeOf(path: string): Promise<number> {
   );
 }
 
-/** Reads what there is, a batch at a time. `skip`: lines to pass over first. */
+/** Yields the available lines in batches, after skipping `skip` of them. */
 async function* readOn(
   cursors: readonly Cursor[],
   positionOf: () => string,
@@ -130,7 +129,7 @@ async function* readOn(
     if (next === null) break;
     const record = next.take();
     if (skip > 0) {
-      // Pieces of a long line are one line.
+      // The parts of a long line count as one line.
       if (record.partial !== true) skip -= 1;
       continue;
     }
@@ -139,7 +138,7 @@ async function* readOn(
     if (bytes < LOG_BATCH_BYTES) continue;
     yield { records, position: positionOf() };
     [records, bytes] = [[], 0];
-    // A stream that never runs dry must not hide the other.
+    // Check both streams again, so that a busy one cannot starve the other.
     for (const cursor of cursors) cursor.dry = false;
   }
   if (records.length > 0) yield { records, position: positionOf() };
@@ -157,7 +156,7 @@ function earliest(cursors: readonly Cursor[]): Cursor | null {
   return first;
 }
 
-/** Where a stream's last `count` lines begin, not before `from`, and how many lines that are. */
+/** The offset of a stream's last `count` lines, not before `from`, and how many were found. */
 async function lastLines(
   path: string,
   from: number,
@@ -171,7 +170,7 @@ async function lastLines(
     const begin = Math.max(from, end - PIECE_BYTES);
     const piece = (await readPiece(path, begin, end - begin)).subarray(0, end - begin);
     for (let at = piece.length - 1; at >= 0; at--) {
-      // The newline at the very end closes the last line; any other begins the one after it.
+      // A newline at the end of the file terminates the last line; any other starts a line.
       if (piece[at] !== 10 || begin + at === size - 1) continue;
       lines += 1;
       if (lines === count) return { start: begin + at + 1, lines };
@@ -181,7 +180,7 @@ async function lastLines(
   return { start: from, lines: size > from ? lines + 1 : lines };
 }
 
-/** Where reading begins, and how many lines of both streams together are too many. */
+/** The start offset of each stream, and how many merged lines to skip to honour `tail`. */
 async function beginnings(
   folder: string,
   facts: LogFacts,
@@ -211,15 +210,15 @@ async function beginnings(
   return { positions, skip: request.tail === null ? 0 : Math.max(0, lines - request.tail) };
 }
 
-/** The position behind everything written so far. */
+/** The position after everything written so far. */
 export async function endOfLogs(folder: string): Promise<string> {
   const [stdout, stderr] = await Promise.all(logStreams.map((stream) => sizeOf(logPath(folder, stream))));
   return `${stdout}:${stderr}`;
 }
 
 /**
- * Output of a task from its folder, oldest first. With `follow` it goes on until the recorder has ended (or the signal
- * aborts); without a recorder there is nothing to wait for.
+ * Reads a task's output, oldest first. With `follow`, continues until the recorder ends or the signal aborts. Without a
+ * recorder, only what exists is read.
  */
 export async function* readLogs(
   folder: string,
@@ -239,7 +238,7 @@ export async function* readLogs(
     return `${positions.stdout}:${positions.stderr}`;
   };
   for (let { skip } = begin; ; skip = 0) {
-    // Armed before reading, and the end asked for before, so that nothing is missed.
+    // Subscribe and check `ended` before reading, so that no output is missed.
     const growth = recorder !== null && request.follow ? nextGrowth(recorder, clock, signal) : null;
     const isLast = !request.follow || facts.ended;
     try {
@@ -253,7 +252,7 @@ export async function* readLogs(
   }
 }
 
-/** A growth, a second, or the abort, whichever comes first. */
+/** Resolves when a log grows, after one second, or on abort. */
 function nextGrowth(
   recorder: LogRecorder,
   clock: Clock,

@@ -1,13 +1,16 @@
 /**
- * Output of process tasks: append-only files written by the task itself, and when their bytes came.
+ * Timestamps and size limits for the log files of process tasks.
  *
- * A task writes straight to `stdout.log` and `stderr.log`, so nothing stands between it and the disk, and no daemon is
- * needed. The daemon notes in `<file>.times` how long the file was at which time; a line has the time of the first note
- * that covers its start. What is written while no daemon looks gets the file's last change as its time.
- * A file that is too long loses its beginning to a hole: nothing is copied or lost, and offsets stay what they were.
+ * A task appends directly to `stdout.log` and `stderr.log`, so logging needs no daemon. The daemon records checkpoints
+ * (file length and time) in `<file>.times`; a line's time is that of the first checkpoint past its start. Output
+ * written while no daemon runs gets the file's mtime.
  *
- * Invariants: the first note is where what is kept begins; notes only grow, in offset and in time; one writer (the
- * recorder) a task.
+ * A file that exceeds its limit has a hole punched at its start: nothing is copied, and offsets stay valid.
+ *
+ * Invariants:
+ * - The first checkpoint marks the oldest retained byte.
+ * - Checkpoints increase in both offset and time.
+ * - Only the task's recorder writes them.
  */
 import { execFile } from 'node:child_process';
 import { type FSWatcher, watch } from 'node:fs';
@@ -21,16 +24,16 @@ import { writeFileAtomically } from '../../store.ts';
 
 export const logStreams: readonly LogStream[] = ['stdout', 'stderr'];
 
-/** Kept of each stream at least; up to twice as much is on disk. */
+/** Bytes retained per stream; up to twice as much may be on disk. */
 export const PROCESS_LOG_BYTES_MAX = 10 * 1024 * 1024;
-/** Growth is looked at no more often than this, milliseconds: also how exact the times of lines are. */
+/** Minimum interval between checks for new output, and thus the resolution of timestamps. */
 export const LOG_POLL_INTERVAL_MS = 20;
-/** The newest notes are kept in memory, for those who follow. */
+/** Recent checkpoints cached in memory for followers. */
 const NOTES_IN_MEMORY = 512;
-/** Holes are made of whole blocks. */
+/** Holes are punched in whole blocks. */
 const BLOCK_BYTES = 4096;
 
-/** From `offset` (exclusive) of the last note to this one, bytes came at `atMs`. */
+/** The bytes between the previous checkpoint and `offset` were written by `atMs`. */
 export interface TimeNote {
   readonly offset: number;
   readonly atMs: number;
@@ -50,7 +53,7 @@ export function parseNotes(text: string): TimeNote[] {
   return notes;
 }
 
-/** The index of the first note whose offset is past `position`. */
+/** The index of the first checkpoint whose offset is past `position`. */
 function noteAfter(notes: readonly TimeNote[], position: number): number {
   let low = 0;
   let high = notes.length;
@@ -62,12 +65,12 @@ function noteAfter(notes: readonly TimeNote[], position: number): number {
   return low;
 }
 
-/** When the byte at `position` came; `fallbackMs` for bytes no note covers. */
+/** When the byte at `position` was written; `fallbackMs` if no checkpoint covers it. */
 export function timeAt(notes: readonly TimeNote[], position: number, fallbackMs: number): number {
   return notes[noteAfter(notes, position)]?.atMs ?? fallbackMs;
 }
 
-/** Notes of a stream as they are on disk. */
+/** Reads a stream's checkpoints from disk. */
 export async function readNotes(folder: string, stream: LogStream): Promise<readonly TimeNote[]> {
   try {
     return parseNotes(await readFile(`${logPath(folder, stream)}.times`, 'utf8'));
@@ -77,7 +80,7 @@ export async function readNotes(folder: string, stream: LogStream): Promise<read
   }
 }
 
-/** Makes a hole of the first `bytes` of a file, so that they take no space. Rejects where the disk cannot. */
+/** Deallocates the first `bytes` of a file. Rejects if the file system does not support holes. */
 export type PunchHole = (path: string, bytes: number) => Promise<void>;
 
 const runFile = promisify(execFile);
@@ -93,19 +96,19 @@ export interface LogRecorderOptions {
   readonly punch?: PunchHole;
 }
 
-/** What readers know of a task's output besides the files. */
+/** The metadata that readers need in addition to the log files. */
 export interface LogFacts {
-  /** Nothing more will come. */
+  /** The task has exited, so there will be no more output. */
   readonly ended: boolean;
-  /** Where what is kept of a stream begins. */
+  /** The offset of a stream's oldest retained byte. */
   startOf(stream: LogStream): number;
-  /** How long a stream was at the last look, after which every growth is told; null: nobody looks. */
+  /** A stream's length at the last poll; later growth notifies listeners. Null if it is not being polled. */
   endOf(stream: LogStream): number | null;
-  /** Notes that cover `position` and what follows it. */
+  /** The checkpoints that cover `position` and everything after it. */
   notesFrom(stream: LogStream, position: number): Promise<readonly TimeNote[]>;
 }
 
-/** Facts of a task that nobody watches any more. */
+/** The metadata of a task that has no recorder any more. */
 export async function endedFacts(folder: string): Promise<LogFacts> {
   const notes = { stdout: await readNotes(folder, 'stdout'), stderr: await readNotes(folder, 'stderr') };
   return {
@@ -116,14 +119,14 @@ export async function endedFacts(folder: string): Promise<LogFacts> {
   };
 }
 
-/** Notes when output comes, and keeps the files bounded. */
+/** Records checkpoints as output arrives, and enforces the size limit. */
 export class LogRecorder implements LogFacts {
   readonly #folder: string;
   readonly #clock: Clock;
   readonly #bytesMax: number;
   readonly #punch: PunchHole;
   readonly #notes: Record<LogStream, TimeNote[]> = { stdout: [], stderr: [] };
-  /** Where what is kept begins. */
+  /** The offset of the oldest retained byte. */
   readonly #starts: Record<LogStream, number> = { stdout: 0, stderr: 0 };
   readonly #ends: Record<LogStream, number | null> = { stdout: null, stderr: null };
   readonly #listeners = new Set<() => void>();
@@ -146,7 +149,7 @@ export class LogRecorder implements LogFacts {
       });
       this.#watcher.on('error', () => this.#watcher?.close());
     } catch {
-      // No watches left on this host: the owner's regular looks remain, and times are as coarse as those.
+      // Out of inotify watches: only the runtime's periodic polls remain, so timestamps are coarser.
     }
   }
 
@@ -165,13 +168,13 @@ export class LogRecorder implements LogFacts {
     return await readNotes(this.#folder, stream);
   }
 
-  /** Calls back when there may be more to read. Returns how to stop that. */
+  /** Calls `listener` when there may be more to read. Returns a function that unsubscribes. */
   onGrowth(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Looks at both files now; looks never overlap, and those asked for meanwhile are one. */
+  /** Checks both files now. Polls never overlap, and requests made during one are coalesced. */
   look(): Promise<void> {
     if (this.#queued) return this.#work;
     this.#queued = true;
@@ -183,17 +186,17 @@ export class LogRecorder implements LogFacts {
         for (const stream of logStreams) await this.#lookAt(stream);
         this.#first = false;
       } catch {
-        // The folder went away (the task was removed) or the disk is full: the output itself is the task's own
-        // writing, only the times of its lines get coarser until the next look.
+        // The task was removed, or the disk is full. The task writes its output itself, so this only makes
+        // timestamps coarser until the next poll.
       }
-      // Each new follower looks: those who have read everything must not be woken for it.
+      // Every new follower triggers a poll; do not wake the others unless something was written.
       if (logStreams.every((stream) => before[stream] === this.#ends[stream])) return;
       for (const listener of this.#listeners) listener();
     });
     return this.#work;
   }
 
-  /** The task ended: a last look, then no more. */
+  /** Polls one last time and stops. Call it when the task has exited. */
   async end(): Promise<void> {
     this.close();
     await this.look();
@@ -201,14 +204,14 @@ export class LogRecorder implements LogFacts {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Leaves the files alone from now on, without a last look. */
+  /** Stops watching, without a final poll. */
   close(): void {
     this.#watcher?.close();
     this.#watcher = null;
     this.#timer?.cancel();
   }
 
-  /** A busy task writes thousands of times a second. */
+  /** Throttles polls: a busy task writes thousands of times a second. */
   #lookSoon(): void {
     if (this.#timer !== null || this.#watcher === null) return;
     const wait = this.#lookedAtMs + LOG_POLL_INTERVAL_MS - this.#clock.monotonicMs();
@@ -232,11 +235,11 @@ export class LogRecorder implements LogFacts {
       this.#starts[stream] = known[0]?.offset ?? 0;
       notes.push(...known.slice(-NOTES_IN_MEMORY));
     }
-    // At the first look nobody knows when the bytes came, only when the last of them did.
+    // On the first poll, only the time of the last write is known.
     const atMs = this.#first ? Math.floor(mtimeMs) : this.#clock.nowMs();
     const known = notes.at(-1)?.offset;
     if (known === undefined) await this.#note(stream, { offset: 0, atMs });
-    // Somebody emptied the file.
+    // The file was truncated externally.
     else if (size < known) await this.#restart(stream, 0, atMs);
     if (size > (notes.at(-1)?.offset ?? 0)) await this.#note(stream, { offset: size, atMs });
     if (size - this.#starts[stream] > 2 * this.#bytesMax) await this.#cut(stream, path, size);
@@ -249,7 +252,7 @@ export class LogRecorder implements LogFacts {
     if (notes.length > 2 * NOTES_IN_MEMORY) notes.splice(0, NOTES_IN_MEMORY);
   }
 
-  /** Lets what is kept begin at `start`. */
+  /** Rewrites the checkpoints so that the retained output begins at `start`. */
   async #restart(stream: LogStream, start: number, atMs: number): Promise<void> {
     const rest = (await readNotes(this.#folder, stream)).filter((note) => note.offset > start);
     const kept = [{ offset: start, atMs }, ...(start === 0 ? [] : rest)];
@@ -267,17 +270,17 @@ export class LogRecorder implements LogFacts {
     try {
       await this.#punch(path, Math.floor(start / BLOCK_BYTES) * BLOCK_BYTES);
     } catch {
-      // A file system without holes: the file is emptied. Bounded comes before complete.
+      // The file system does not support holes: truncate instead. The size limit takes priority over the content.
       await truncate(path, 0);
       await this.#restart(stream, 0, this.#clock.nowMs());
     }
   }
 }
 
-/** Bytes looked through for the beginning of a line. */
+/** How far to search for the start of a line. */
 const LINE_SEARCH_BYTES = 64 * 1024;
 
-/** Where the first line begins at or after `position`; `position` itself when none does for long. */
+/** The first line start at or after `position`; `position` itself if there is none nearby. */
 export async function lineStart(path: string, position: number): Promise<number> {
   if (position <= 0) return 0;
   const content = await readPiece(path, position - 1, LINE_SEARCH_BYTES);
@@ -285,12 +288,12 @@ export async function lineStart(path: string, position: number): Promise<number>
   return newline < 0 ? position : position + newline;
 }
 
-/** Up to `length` bytes of a file from `position`; none where it is not there. */
+/** Reads up to `length` bytes from `position`; empty if the file does not exist. */
 export async function readPiece(path: string, position: number, length: number): Promise<Buffer> {
   try {
     const file = await open(path, 'r');
     try {
-      // New for each piece: what is read of it lives on in records.
+      // Allocate a new buffer each time: records keep references into it.
       const buffer = Buffer.allocUnsafeSlow(length);
       const { bytesRead } = await file.read(buffer, 0, length, position);
       return buffer.subarray(0, bytesRead);

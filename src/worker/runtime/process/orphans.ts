@@ -17,7 +17,7 @@ import { isAlive, readBootId, readStat } from './shim.ts';
 /** Time between SIGTERM and SIGKILL for a task whose own settings are lost, milliseconds. */
 export const ORPHAN_GRACE_MS = 10_000;
 
-/** This node. */
+/** The local node. */
 interface Own {
   readonly nodeId: string;
   readonly dataDir: string;
@@ -32,7 +32,7 @@ interface Supervisor {
   readonly isDeleted: boolean;
 }
 
-/** Lists those that this process may inspect. */
+/** Lists the process tasks of other nodes, as far as this process may inspect them. */
 export async function orphanedProcesses(own: Own, clock: Clock): Promise<OrphanedTask[]> {
   const ownDirectory = await realpath(own.dataDir);
   const remnants: OrphanedTask[] = [];

@@ -1,7 +1,6 @@
 /**
- * Which task of the process runtime has which ports of the host.
- *
- * Invariant: a port is given to one task at a time, also when many are made at once and after a restart of the daemon.
+ * Tracks which process task has which host ports. A port belongs to one task at a time, even with concurrent creates
+ * and across daemon restarts.
  */
 import type { Random } from '../../../base/random.ts';
 import type { TaskId } from '../../../model/ids.ts';
@@ -15,7 +14,6 @@ export interface TakenPorts {
   readonly fixed: readonly number[];
 }
 
-/** The ports of all tasks of a node. */
 export class PortRegistry {
   readonly #range: PortRange;
   readonly #random: Random;
@@ -27,7 +25,7 @@ export class PortRegistry {
     this.#random = random;
   }
 
-  /** Notes what a task has already. */
+  /** Registers ports that a task already has. */
   note(taskId: TaskId, ports: readonly PortMapping[]): void {
     this.#ports.set(
       taskId,
@@ -39,7 +37,7 @@ export class PortRegistry {
     this.#ports.delete(taskId);
   }
 
-  /** Ports for a new task. */
+  /** Allocates ports for a new task. */
   take(task: Task): Promise<TakenPorts> {
     return this.#inTurn(async () => {
       const taken = await portsOf(task, this.#range, this.#taken(), this.#random);
@@ -48,7 +46,7 @@ export class PortRegistry {
     });
   }
 
-  /** The record with other ports where somebody else took those that were picked. */
+  /** Reallocates the record's dynamic ports if another program has taken one of them. */
   renew(record: ProcessRecord): Promise<ProcessRecord> {
     return this.#inTurn(async () => {
       const picked = record.ports.filter((port) => !record.fixedPorts.includes(port.hostPort));

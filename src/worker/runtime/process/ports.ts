@@ -1,8 +1,8 @@
 /**
- * Ports for process tasks: each port the service publishes gets a port of the host.
+ * Allocates a host port for each port that a process task's service publishes.
  *
- * Invariant: a port is given to one task at a time; it lies in the given range, which stays clear of the kernel's
- * ephemeral ports and of the ports services publish, unless the user fixed it (host mode).
+ * Unless the user fixed it (host mode), the port comes from a range that overlaps neither the kernel's ephemeral ports
+ * nor the published ports of services.
  */
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
@@ -39,7 +39,7 @@ export function isPortFree(port: number, protocol: PortProtocol): Promise<boolea
   });
 }
 
-/** A free port of the range for all the protocols; throws RESOURCE_EXHAUSTED when there is none. */
+/** Picks a port that is free for all the protocols. Throws RESOURCE_EXHAUSTED if the range has none. */
 export async function pickPort(
   range: PortRange,
   protocols: readonly PortProtocol[],
@@ -60,7 +60,7 @@ export async function pickPort(
   );
 }
 
-/** Ports for everything a service publishes: one number a target port, whatever its protocols. */
+/** Maps each published target port to one host port, shared by all its protocols. */
 export async function mapPorts(
   published: readonly PortConfig[],
   range: PortRange,

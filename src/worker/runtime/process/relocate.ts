@@ -1,4 +1,4 @@
-/** Process task records in a data directory that was moved: they hold absolute paths of where they were created. */
+/** Rewrites the absolute paths in process task records after the data directory was moved. */
 import { dirname } from 'node:path';
 import { type ProcessRecord, readRecord } from './task-directory.ts';
 
@@ -11,7 +11,7 @@ export async function readRelocatedRecord(directory: string): Promise<ProcessRec
 /** `record` with the paths below its original `tasks` directory moved to `root`. */
 function relocatedRecord(record: ProcessRecord, root: string): ProcessRecord {
   const { taskId, argv, env, cwd, surroundings, secretsFolder } = record;
-  // The service may have set any of these, and then that one says nothing about the directory.
+  // The service may override any of these, so find one that still points into the task's directory.
   const own = [cwd, env['TMPDIR'], env['HOME'], surroundings?.writableOnly?.[0]].find((path) =>
     ['work', 'tmp'].some((name) => path?.endsWith(`/tasks/${taskId}/${name}`)),
   );

@@ -1,9 +1,10 @@
 /**
- * Runs tasks as processes of this host, each in a session of its own.
+ * Runs tasks as host processes, each in its own session, with a directory under `<dataDir>/tasks/` (task-directory.ts).
  *
- * Data owned: `<dataDir>/tasks/`, one folder a task (task-directory.ts); a watch on each running task.
- * Invariants: a task's command is started at most once; a task outlives the daemon, and its exit code and output
- * are found by the next one; a pid is signalled only when its start time proves that it is still the task's.
+ * Invariants:
+ * - A task's command is started at most once.
+ * - A task outlives the daemon; the next daemon recovers its exit code and output.
+ * - A pid is signalled only if its start time proves that it still belongs to the task.
  */
 import { join } from 'node:path';
 import { type Clock, sleep, type Timer } from '../../../base/clock.ts';
@@ -49,16 +50,16 @@ import type { Runtime, RuntimeTaskState, TaskAddress, TaskPurpose, TaskSetup } f
 
 export interface ProcessRuntimeOptions {
   readonly dataDir: string;
-  /** The daemon's API socket; absent: swarmd.sock in `dataDir`. */
+  /** The daemon's API socket. Defaults to swarmd.sock in `dataDir`. */
   readonly socketPath?: string;
   readonly nodeId: string;
-  /** PATH of tasks that set none. */
+  /** The default PATH of tasks. */
   readonly path?: string;
   readonly portRange?: PortRange;
-  /** The daemon runs as a systemd service that delegates its cgroup: the cgroups of tasks go below that. */
+  /** The daemon is a systemd service with a delegated cgroup, under which task cgroups are created. */
   readonly hasDelegatedCgroup?: boolean | undefined;
   readonly logBytesMax?: number;
-  /** Whether tasks have namespaces of their own; absent: where this daemon may make them. */
+  /** Whether tasks get their own namespaces. Defaults to true if the daemon can create them. */
   readonly isolate?: boolean;
 }
 
@@ -69,13 +70,13 @@ export interface ProcessRuntimeDependencies {
 }
 
 export const DEFAULT_TASK_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-/** A running task is looked at this often, besides the events of its own. */
+/** How often a running task is polled, in addition to its events. */
 export const PROCESS_POLL_MS = 500;
 
 const NOT_ISOLATED =
   "this daemon cannot create mount namespaces; process tasks that run as the daemon's user can read its data directory and use its API socket";
 
-/** A running task under watch. */
+/** The monitoring state of a running task. */
 interface Watch {
   readonly recorder: LogRecorder;
   readonly health: HealthMonitor | null;
@@ -84,7 +85,6 @@ interface Watch {
   timer: Timer | null;
 }
 
-/** The process runtime of one node. */
 export class ProcessRuntime implements Runtime {
   readonly kind = 'process';
   readonly #options: ProcessRuntimeOptions;
@@ -96,10 +96,10 @@ export class ProcessRuntime implements Runtime {
   readonly #watches = new Map<TaskId, Watch>();
   readonly #ports: PortRegistry;
   readonly #fetches = new SingleFlight<void>();
-  /** Downloads of tasks that were prepared and are not made yet: no other task's end takes them away. */
+  /** Downloads of tasks that are prepared but not yet created, which removing another task must not delete. */
   readonly #awaited = new Map<TaskId, readonly string[]>();
   readonly #listeners: ((taskId: TaskId) => void)[] = [];
-  /** What this node gives tasks, found out with the first. */
+  /** The node's capabilities, detected when the first task is created. */
   #facts: Promise<{ readonly isolate: boolean; readonly secretsRoot: string }> | null = null;
   #closed = false;
 
@@ -114,7 +114,7 @@ export class ProcessRuntime implements Runtime {
     this.#ports = new PortRegistry(range, dependencies.random);
   }
 
-  /** Fetches what the task is made of from other machines. */
+  /** Downloads the task's artifacts. */
   async prepare(
     task: Task,
     signal: AbortSignal,
@@ -152,7 +152,7 @@ export class ProcessRuntime implements Runtime {
     } catch (error) {
       this.#ports.release(task.id);
       await removeSecrets(join(facts.secretsRoot, task.id));
-      // Nobody removes a task that was never made, and its artifacts may be large.
+      // `remove` is never called for a task that was not created, and its artifacts may be large.
       await removeTaskDirectory(this.#root, task.id);
       if (systemErrorCode(error) !== 'ENOSPC') throw error;
       const message = `the disk of ${this.#root} on this node is full; free some space there`;
@@ -193,7 +193,7 @@ export class ProcessRuntime implements Runtime {
     const deadline = clock.monotonicMs() + record.stopGraceMs;
     let isTold = false;
     while (isAlive(run) && clock.monotonicMs() < deadline) {
-      // One that has only just been started may have nobody to be told yet.
+      // A task that has just started may have no process to signal yet.
       isTold ||= await signalTask(run, record.stopSignal as NodeJS.Signals);
       await sleep(clock, STOP_POLL_MS, signal);
     }
@@ -233,7 +233,7 @@ export class ProcessRuntime implements Runtime {
       const container = { containerId: taskId, pid: run.pid };
       return { ...base, ...note, phase: 'running', container, error: '', ...(health ? { health } : {}) };
     }
-    // Read again: it may have ended between the two looks.
+    // Read again: it may have exited between the two checks.
     const exit = await readExit(folder);
     const exitCode = exit?.code ?? 137;
     const isInterrupted =
@@ -295,8 +295,8 @@ export class ProcessRuntime implements Runtime {
   }
 
   /**
-   * In the task's own network, or by the port of the host that stands for the task's; one that is not published is taken
-   * as it is.
+   * The task's own address if it has a network namespace. Otherwise loopback, with the host port mapped to `port`, or
+   * `port` itself if it is not published.
    */
   async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
     signal.throwIfAborted();
@@ -326,7 +326,7 @@ export class ProcessRuntime implements Runtime {
 
   describe(signal: AbortSignal): Promise<Partial<NodeDescription> | null> {
     signal.throwIfAborted();
-    // What the machine is, the node says itself; where an engine answers, its word counts.
+    // Platform and resources come from the daemon, or from the engine if there is one.
     return Promise.resolve({ runtimes: ['process'] });
   }
 
@@ -346,7 +346,7 @@ export class ProcessRuntime implements Runtime {
     return join(this.#options.dataDir, 'downloads');
   }
 
-  /** Looks once at what an earlier life of the daemon left, and at what this node can do. */
+  /** Runs once: cleans up after the previous daemon, restores port allocations and detects capabilities. */
   #begin(): Promise<{ readonly isolate: boolean; readonly secretsRoot: string }> {
     this.#facts ??= (async () => {
       await removePartialDirectories(this.#root);
@@ -365,7 +365,7 @@ export class ProcessRuntime implements Runtime {
   }
 
   async #removeDownloads(): Promise<void> {
-    // Before the records: a task that is made meanwhile is in one or the other.
+    // Read these before the records, so that a task created meanwhile is in one or the other.
     const awaited = [...this.#awaited.values()];
     const records = await Promise.all(
       (await listTaskDirectories(this.#root)).map((id) => readRelocatedRecord(taskDirectory(this.#root, id))),
@@ -422,10 +422,10 @@ export class ProcessRuntime implements Runtime {
 
   #warn(taskId: TaskId, error: unknown): void {
     const { log } = this.#dependencies;
-    log.warn('process task could not be looked at', { task: taskId, error: errorMessage(error) });
+    log.warn('cannot check a process task', { task: taskId, error: errorMessage(error) });
   }
 
-  /** The supervisor is gone: what the command left behind in its session goes too, as in a container. */
+  /** Handles the supervisor's exit. Kills the remaining processes of the session, as a container would. */
   async #noticeEnd(taskId: TaskId): Promise<void> {
     const watch = this.#watches.get(taskId);
     if (watch === undefined || this.#closed) return;

@@ -7,7 +7,7 @@ import { realpath } from 'node:fs/promises';
 import { relative } from 'node:path';
 import { SwarmdError } from '../../../base/errors.ts';
 
-/** Throws INVALID_ARGUMENT where the existing `path` resolves to a place outside `directory`. */
+/** Throws INVALID_ARGUMENT if the existing `path` resolves to a place outside `directory`. */
 export async function requireInside(directory: string, path: string): Promise<void> {
   const [base, resolved] = await Promise.all([realpath(directory), realpath(path)]);
   if (`${resolved}/`.startsWith(`${base}/`)) return;

@@ -1,18 +1,18 @@
-/** The session of a process task: who is in it, and how it ends. */
+/** Lists, signals and kills the processes in a task's session. */
 import { existsSync } from 'node:fs';
 import { type Clock, sleep } from '../../../base/clock.ts';
 import { SwarmdError } from '../../../base/errors.ts';
 import type { ProcessRun } from './task-directory.ts';
 import { isAlive, type ProcessStat, sendSignal, sessionMembers } from './shim.ts';
 
-/** After SIGKILL the members have this long to end before the supervisor goes too, and it as long again. */
+/** After SIGKILL, how long to wait before killing the supervisor too, and again before failing. */
 export const KILL_WAIT_MS = 5_000;
-/** How often the end of a process is looked for while it is waited for. */
+/** Poll interval while waiting for a process to exit. */
 export const STOP_POLL_MS = 20;
 /** How long a command waits for the mounts of a task that has just started. */
 const SETUP_WAIT_MS = 30_000;
 
-/** The first process inside the task's namespaces, which writes its exit code; null where it has none of its own. */
+/** The first process in the task's namespaces, which writes its exit code; null if the task is not isolated. */
 export async function firstInside(run: ProcessRun): Promise<number | null> {
   if (run.isolated !== true) return null;
   return (await sessionMembers(run)).find(({ parent }) => parent === run.pid)?.pid ?? null;
@@ -24,8 +24,8 @@ export function isSetUp(inside: number): boolean {
 }
 
 /**
- * The first process inside the task's namespaces, once their mounts are complete; null where it has none of its own.
- * Throws FAILED_PRECONDITION if the task exits first: a command must never run outside of them instead.
+ * Waits until the task's mounts are complete, and returns the first process in its namespaces; null if it is not
+ * isolated. Throws FAILED_PRECONDITION if the task exits first: a command must never run outside the sandbox instead.
  */
 export async function enterableProcess(run: ProcessRun, clock: Clock): Promise<number | null> {
   if (run.isolated !== true) return null;
@@ -38,20 +38,20 @@ export async function enterableProcess(run: ProcessRun, clock: Clock): Promise<n
   throw new SwarmdError('FAILED_PRECONDITION', 'the task has exited, or has not finished starting');
 }
 
-/** Everything of a task but its supervisors. */
+/** All processes of a task except its supervisors. */
 export async function taskMembers(run: ProcessRun): Promise<readonly ProcessStat[]> {
   const members = await sessionMembers(run);
   return run.isolated === true ? members.filter(({ parent }) => parent !== run.pid) : members;
 }
 
-/** Sends a signal to the command and what shares its group, as a terminal would. False: nobody was there. */
+/** Signals the command's process group, as a terminal would. False if the group is empty. */
 export async function signalTask(run: ProcessRun, signal: NodeJS.Signals): Promise<boolean> {
   const group = (await taskMembers(run)).filter((member) => member.group === run.pid);
   for (const { pid } of group) sendSignal(pid, signal);
   return group.length > 0;
 }
 
-/** Ends the whole session by SIGKILL, the supervisor last so that it can note the exit code. */
+/** Kills the whole session with SIGKILL, the supervisor last so that it can record the exit code. */
 export async function killSession(run: ProcessRun, clock: Clock, signal: AbortSignal): Promise<void> {
   const deadline = clock.monotonicMs() + KILL_WAIT_MS;
   for (;;) {
@@ -67,7 +67,7 @@ export async function killSession(run: ProcessRun, clock: Clock, signal: AbortSi
   }
 }
 
-/** Sends SIGKILL to everything in the session but its supervisors; answers with how many there were. */
+/** Sends SIGKILL to every process of the session except its supervisors, and returns their number. */
 export async function killMembers(run: ProcessRun): Promise<number> {
   const members = await taskMembers(run);
   for (const { pid } of members) sendSignal(pid, 'SIGKILL');

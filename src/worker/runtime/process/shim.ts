@@ -1,29 +1,28 @@
 /**
- * The tiny supervisor of one process task, and what /proc says of it.
+ * The minimal supervisor of a process task, and helpers that read /proc.
  *
- * A task is a session of its own with a /bin/sh that runs the command and writes its exit code to a file it was given
- * as descriptor 3. The shell costs under 1 MB, needs no daemon, and outlives ours. Output goes straight to append-only
- * files, so nothing breaks when the daemon is gone. Where the task has namespaces of its own, the session is led by the
- * program that made them, and the shell is the first process inside.
+ * A task is its own session, with a /bin/sh that runs the command and writes its exit code to descriptor 3. The shell
+ * costs under 1 MB and outlives the daemon. Output goes directly to append-only files, so a daemon restart breaks
+ * nothing. In an isolated task, unshare leads the session and the shell is the first process in the namespaces.
  *
- * Invariants: the command does not begin before its pid is on disk (the shell waits for a line on its input, and
- * ends when there is none); a pid is believed only together with its start time and the boot it belongs to.
+ * Invariants:
+ * - The command does not start before its pid is on disk: the shell waits for a line on stdin, and exits on EOF.
+ * - A pid is trusted only together with its start time and boot id.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { systemErrorCode } from '../../../base/errors.ts';
 import { quoted, setupScript, type Sandbox, unshareCommand } from './sandbox/namespaces.ts';
 
-/** Waits for a line, so that the task's limits are set before anything of it runs. */
+/** Waits for a line on stdin, so that the task's limits can be set before it runs. */
 const GATE = 'read -r go || exit 125; unset go; exec "$@"';
 
 /**
  * Runs the command and writes its exit code.
  *
- * Handled signals are reset to their default in the command, which ignored ones would not be; the shell itself
- * survives them and stays to write the exit code. What the shell itself would say of a command that died by a
- * signal does not belong into the command's output: it goes nowhere, and the command is in a subshell of its own,
- * because a shell may apply a plain command's redirections to itself.
+ * The shell traps signals instead of ignoring them: it survives to write the exit code, while the command gets the
+ * default dispositions. The shell's own stderr is discarded, to keep its "Killed" messages out of the task's log. The
+ * command runs in a subshell, because some shells apply a simple command's redirections to themselves.
  */
 const SUPERVISE = `
 exec 4>&2 2>/dev/null
@@ -32,20 +31,20 @@ code=$?
 printf '%s\\n%s\\n' "$code" "$swarmd_end" >&3
 exit "$code"
 `;
-/** swarmd never sends SIGTERM to a supervisor; a shutdown of the machine does. */
+/** swarmd never sends SIGTERM to a supervisor; a system shutdown does. */
 const TRAPS =
   'trap : HUP INT QUIT USR1 USR2 ALRM VTALRM PROF; swarmd_end=exited; trap swarmd_end=signalled TERM\n';
 
-/** What a supervisor runs: `argv[0]` is an absolute path, so that the shell takes it for no builtin. */
+/** The supervisor's command line. `argv[0]` must be an absolute path, so that the shell does not run a builtin. */
 export function supervised(argv: readonly string[], surroundings: Sandbox | null, folder: string): string[] {
   if (surroundings === null) return ['/bin/sh', '-c', TRAPS + SUPERVISE, 'swarmd-task', ...argv];
-  // What goes wrong is read by the daemon; the exit code 125 leads it there.
-  // The working folder is entered anew: what was mounted since may be in its place.
+  // Setup errors go to descriptor 5, which the daemon reads when it sees exit code 125. The `cd` is needed because a
+  // new mount may cover the working directory.
   const setup = `(\n${setupScript(surroundings)}) 2>&5 && cd ${quoted(folder)} 2>&5 || { echo 125 >&3; exit 125; }\n`;
   return [...unshareCommand(surroundings, TRAPS + setup + SUPERVISE), ...argv];
 }
 
-/** Which process, of which boot of the machine. */
+/** Identifies a process across pid reuse and reboots. */
 export interface ProcessIdentity {
   readonly pid: number;
   /** Field 22 of /proc/PID/stat: clock ticks since boot. */
@@ -54,7 +53,7 @@ export interface ProcessIdentity {
 }
 
 export interface ShimOptions {
-  /** As {@link supervised} makes it. */
+  /** The result of {@link supervised}. */
   readonly command: readonly string[];
   readonly cwd: string;
   readonly env: Readonly<Record<string, string>>;
@@ -63,7 +62,7 @@ export interface ShimOptions {
   readonly stdoutFd: number;
   readonly stderrFd: number;
   readonly exitFd: number;
-  /** Takes what goes wrong before the command runs. */
+  /** Receives the errors of the sandbox setup. */
   readonly setupFd: number;
 }
 
@@ -73,11 +72,11 @@ export interface WaitingShim {
   readonly identity: ProcessIdentity;
   /** Lets the command run. */
   release(): Promise<void>;
-  /** Ends it without the command. */
+  /** Makes the shell exit without running the command. */
   abandon(): void;
 }
 
-/** Starts the supervisor; rejects with the system's error when it cannot be started. */
+/** Spawns the supervisor; rejects with the system error if that fails. */
 export async function startShim(options: ShimOptions): Promise<WaitingShim> {
   const child = spawn('/bin/sh', ['-c', GATE, 'swarmd-task', ...options.command], {
     cwd: options.cwd,
@@ -110,7 +109,7 @@ export async function startShim(options: ShimOptions): Promise<WaitingShim> {
   };
 }
 
-/** What /proc/PID/stat says; null when there is no such process. */
+/** Fields of /proc/PID/stat. */
 export interface ProcessStat {
   readonly pid: number;
   readonly parent: number;
@@ -120,7 +119,7 @@ export interface ProcessStat {
   readonly startTicks: number;
 }
 
-/** Reads the line of /proc/PID/stat. The command name in it may hold blanks and parentheses. */
+/** Parses /proc/PID/stat. The command name may contain spaces and parentheses. */
 export function parseStat(text: string): ProcessStat | null {
   const close = text.lastIndexOf(')');
   const fields = text
@@ -136,8 +135,8 @@ export function parseStat(text: string): ProcessStat | null {
 }
 
 /**
- * Asks the kernel about a process. It answers from memory in microseconds, so there is nothing to wait for; by way of
- * the thread pool a look at all processes of a busy machine took seconds.
+ * Reads /proc/PID/stat; null if there is no such process. The read is synchronous because procfs responds in
+ * microseconds: through the thread pool, scanning all processes of a busy machine took seconds.
  */
 export function readStat(pid: number): ProcessStat | null {
   try {
@@ -151,23 +150,23 @@ export function readStat(pid: number): ProcessStat | null {
 
 let bootId: string | null = null;
 
-/** Identity of this boot of the machine. */
+/** The kernel's boot id, cached. */
 export function readBootId(): string {
   bootId ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
   return bootId;
 }
 
-/** Whether that very process still runs (a zombie does not). */
+/** Whether that exact process is still running. A zombie is not. */
 export function isAlive(identity: ProcessIdentity): boolean {
   if (identity.bootId !== readBootId()) return false;
   const stat = readStat(identity.pid);
   return stat !== null && stat.startTicks === identity.startTicks && stat.state !== 'Z' && stat.state !== 'X';
 }
 
-/** Every living process by session. */
+/** All live processes, by session id. */
 type SessionTable = ReadonlyMap<number, readonly ProcessStat[]>;
 
-/** Processes looked at without a pause. */
+/** Processes to scan before yielding to the event loop. */
 const LOOK_AT_ONCE = 500;
 
 async function readSessions(): Promise<SessionTable> {
@@ -188,7 +187,7 @@ async function readSessions(): Promise<SessionTable> {
 let reading: Promise<SessionTable> | null = null;
 let waiting: Promise<SessionTable> | null = null;
 
-/** One look at all processes serves everybody who asked before it began: many tasks often stop at once. */
+/** Scans all processes. Callers that arrive during a scan share the next one, since many tasks often stop at once. */
 function sessionTable(): Promise<SessionTable> {
   if (waiting !== null) return waiting;
   const begin = (): Promise<SessionTable> => {
@@ -204,25 +203,25 @@ function sessionTable(): Promise<SessionTable> {
   return waiting;
 }
 
-/** Living members of a session that a process of ours leads now. */
+/** The live members of a session whose leader is a running child of this daemon. */
 export async function sessionOf(leader: number): Promise<readonly ProcessStat[]> {
   return (await sessionTable()).get(leader) ?? [];
 }
 
-/** Living members of the session of a task, its leader left out. */
+/** The live members of a task's session, excluding its leader. */
 export async function sessionMembers(identity: ProcessIdentity): Promise<readonly ProcessStat[]> {
   if (identity.bootId !== readBootId()) return [];
   const members = (await sessionTable()).get(identity.pid) ?? [];
-  // A session outlives its leader; a later one with the same number begins later than this task did.
+  // A session outlives its leader, so match by session id. Processes older than the task cannot be its members.
   return members.filter((stat) => stat.pid !== identity.pid && stat.startTicks >= identity.startTicks);
 }
 
-/** Sends a signal; a process that is gone is no error. */
+/** Sends a signal, ignoring a process that no longer exists. */
 export function sendSignal(pid: number, signal: NodeJS.Signals | number): void {
   try {
     process.kill(pid, signal);
   } catch (error) {
-    // Gone, or turned into another user's program: neither can be helped here.
+    // The process has exited or changed its user; nothing can be done about either.
     const code = systemErrorCode(error);
     if (code !== 'ESRCH' && code !== 'EPERM') throw error;
   }

@@ -1,7 +1,7 @@
-/** What the processes of a task use, by /proc. */
+/** Reads the resource usage of a task's processes from /proc. */
 import { readFile } from 'node:fs/promises';
 
-/** Clock ticks a second in /proc/PID/stat: fixed for programs by Linux, whatever the kernel counts in. */
+/** USER_HZ, the unit of times in /proc/PID/stat. Linux fixes it, whatever the kernel's own tick rate. */
 const TICKS_PER_SECOND = 100;
 
 export interface ProcessUsage {
@@ -9,7 +9,7 @@ export interface ProcessUsage {
   readonly memoryBytes: number;
 }
 
-/** Processor time of a process and its ended children, by the line of /proc/PID/stat. */
+/** CPU time of a process and its reaped children, from /proc/PID/stat. */
 export function cpuNanosOf(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   // utime, stime, cutime, cstime
@@ -17,14 +17,14 @@ export function cpuNanosOf(stat: string): number {
   return (ticks / TICKS_PER_SECOND) * 1e9;
 }
 
-/** Memory of its own (code and mapped files are shared with others), by the text of /proc/PID/status. */
+/** Anonymous and shared-memory RSS from /proc/PID/status. Code and mapped files are shared, and not counted. */
 export function ownMemoryOf(status: string): number {
   let kib = 0;
   for (const [, amount] of status.matchAll(/^Rss(?:Anon|Shmem):\s+(\d+) kB$/gm)) kib += Number(amount);
   return kib * 1024;
 }
 
-/** The sum over processes; those that end meanwhile count nothing. */
+/** The total usage of the processes. Those that exit meanwhile count as zero. */
 export async function usageOf(pids: readonly number[]): Promise<ProcessUsage> {
   const uses = await Promise.all(
     pids.map(async (pid) => {

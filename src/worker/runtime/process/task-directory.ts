@@ -1,10 +1,13 @@
 /**
- * The folder of one process task: what was to be run, what runs, how it ended.
+ * The on-disk state of one process task, in `<dataDir>/tasks/<task id>/`:
+ * - task.json: what to run; written last at creation.
+ * - run.json: the process; written before the command starts.
+ * - exit: the exit code, written by the supervisor.
+ * - setup: errors of the sandbox setup.
+ * - stdout.log, stderr.log and their `.times` files.
+ * - work/ (the working directory), tmp/ and, with API access, api.sock.
  *
- * Layout of `<dataDir>/tasks/<task id>/`: task.json (the record, written last at create), run.json (the process,
- * written before the command begins), exit (its code, by the supervisor), setup (what went wrong before the command),
- * stdout.log, stderr.log with their `.times`, work/ (working folder), tmp/ and, with API access, api.sock.
- * Invariant: a folder under its own name is complete; one in the making is called `<task id>.partial`.
+ * The directory is named `<task id>.partial` until it is complete.
  */
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +20,7 @@ import type { Sandbox } from './sandbox/namespaces.ts';
 import type { TaskNamespace } from '../../types.ts';
 import { decodeWorkerFile, encodeWorkerFile, writeFileAtomically } from '../../store.ts';
 
-/** Everything needed to run the task again in every respect but the process itself. */
+/** The content of task.json: everything needed to start the task. */
 export interface ProcessRecord {
   readonly taskId: TaskId;
   readonly argv: readonly string[];
@@ -28,48 +31,47 @@ export interface ProcessRecord {
   readonly gid: number | null;
   readonly stopSignal: string;
   readonly stopGraceMs: number;
-  /** Additional groups, by number. */
+  /** Supplementary gids. */
   readonly groups?: readonly number[];
   readonly noNewPrivileges?: boolean;
   readonly ulimits?: ContainerSpec['ulimits'];
   readonly oomScoreAdj?: number;
-  /** null or absent: it shares everything with the node. */
+  /** The task's sandbox; null or absent if it is not isolated. */
   readonly surroundings?: Sandbox | null;
-  /** Its service asked for the API socket. */
+  /** Its service requested access to the API socket. */
   readonly apiAccess?: boolean;
-  /** Where its secrets are, in memory. */
+  /** The directory of its secrets, normally on a tmpfs. */
   readonly secretsFolder?: string;
-  /** Downloads it was made of. */
+  /** Cache keys of the downloads that it uses. */
   readonly downloads?: readonly string[];
-  /** Bytes of output kept of each stream; 0: none, absent: the default. */
+  /** Bytes of output to keep per stream: 0 for none, absent for the default. */
   readonly logBytesMax?: number;
   readonly healthCheck?: HealthCheck;
   readonly limits?: ResourceAmount;
   readonly ports: readonly PortMapping[];
-  /** Ports the user fixed: never picked anew. */
+  /** Host ports that the user fixed, which are never reallocated. */
   readonly fixedPorts: readonly number[];
   /** Absent: the task uses the node's network. */
   readonly namespace?: TaskNamespace;
 }
 
 export interface ProcessRun extends ProcessIdentity {
-  /** It has namespaces of its own: its first child is the one that supervises. */
+  /** It has its own namespaces, and its first child is the supervisor. */
   readonly isolated?: boolean;
   /** The daemon's files are hidden from it; absent for tasks that 0.1.0 started. */
   readonly hidesDaemon?: boolean;
   readonly startedAtMs: number;
-  /** What this host could not do for the task; empty when nothing. */
+  /** Limits that this host could not enforce; empty if there are none. */
   readonly note: string;
 }
 
 export interface ProcessExit {
   readonly code: number;
   readonly atMs: number;
-  /** The supervisor itself received SIGTERM; absent: it does not say. */
+  /** The supervisor itself received SIGTERM. Absent if it does not record that. */
   readonly wasSignalled?: boolean;
 }
 
-/** Where a task's folder is, and the one while it is made. */
 export function taskDirectory(root: string, taskId: string): string {
   return join(root, taskId);
 }
@@ -78,7 +80,7 @@ export function partialDirectory(root: string, taskId: string): string {
   return join(root, `${taskId}.partial`);
 }
 
-/** Ids of all tasks with a complete folder. */
+/** Ids of all tasks with a complete directory. */
 export async function listTaskDirectories(root: string): Promise<TaskId[]> {
   try {
     return (await readdir(root)).filter(isId) as TaskId[];
@@ -110,7 +112,7 @@ export function writeRun(folder: string, run: ProcessRun): Promise<void> {
   return writeFileAtomically(join(folder, 'run.json'), encodeWorkerFile(run));
 }
 
-/** The exit code the supervisor wrote; null while it has not (completely). */
+/** The exit code that the supervisor wrote; null until it is completely written. */
 export async function readExit(folder: string): Promise<ProcessExit | null> {
   const path = join(folder, 'exit');
   const text = await readText(path);
@@ -125,7 +127,7 @@ export async function removeTaskDirectory(root: string, taskId: string): Promise
   await rm(taskDirectory(root, taskId), { recursive: true, force: true });
 }
 
-/** Removes what an earlier life of the daemon began to make and did not finish. */
+/** Removes the incomplete directories of a previous daemon. */
 export async function removePartialDirectories(root: string): Promise<void> {
   const names = await readdir(root).catch(() => []);
   for (const name of names) {
@@ -144,6 +146,6 @@ async function readText(path: string): Promise<string | null> {
 
 async function readJson<T>(path: string): Promise<T | null> {
   const text = await readText(path);
-  // Written by this program, as a whole or not at all.
+  // No validation: swarmd wrote the file, atomically.
   return text === null ? null : (decodeWorkerFile(path, text) as T);
 }

@@ -1,4 +1,4 @@
-/** Terminals for commands that are run beside process tasks. The only user of the terminal library. */
+/** Pseudo-terminals for commands exec'd in process tasks. The adapter for node-pty. */
 import { createRequire } from 'node:module';
 import type * as Library from '@lydell/node-pty';
 import { errorMessage, SwarmdError } from '../../../base/errors.ts';
@@ -6,27 +6,30 @@ import { FanIn } from '../../../base/fan-in.ts';
 import type { TerminalSize } from '../../../model/task-io.ts';
 import type { Command } from './command.ts';
 
-/** A command on a terminal of its own. */
+/** A command with its own pseudo-terminal. */
 export interface TerminalProcess {
   readonly pid: number;
   readonly output: AsyncIterable<Buffer>;
-  /** Its exit code, once all output was seen by the terminal. */
+  /** Its exit code, once all output has been read from the terminal. */
   readonly exit: Promise<number>;
   write(bytes: Uint8Array): void;
   resize(size: TerminalSize): void;
 }
 
-/** Unread output at which the command is held up. Less would lose its end: the library waits 200 ms for it. */
+/**
+ * Unread bytes at which the terminal is paused. A lower limit could lose the final output, for which the library waits
+ * only 200 ms.
+ */
 const UNREAD_BYTES_MAX = 1024 * 1024;
 const DEFAULT_SIZE: TerminalSize = { columns: 80, rows: 24 };
 
-/** Starts a command on a new terminal. Throws where this machine has no library for it. */
+/** Starts a command on a new terminal. Throws if the native library is unavailable on this machine. */
 export function startOnTerminal(command: Command, size: TerminalSize = DEFAULT_SIZE): TerminalProcess {
   const terminal = spawn(command, size);
   const chunks = new FanIn<Buffer>();
   let unread = 0;
   terminal.onData((data) => {
-    // Bytes, because no encoding is set.
+    // It is a Buffer, because no encoding is set.
     const bytes = data as unknown as Buffer;
     unread += bytes.length;
     if (unread >= UNREAD_BYTES_MAX) terminal.pause();

@@ -1,9 +1,9 @@
 /**
- * Keeps one running process task's view of the API socket as its service asks, across restarts of the daemon.
+ * Maintains a running process task's access, or lack of access, to the API socket across daemon restarts.
  *
- * A task with API access gets a socket of its own in its directory, owned by its user and relayed to the daemon's: a bind
- * mount of the daemon's socket would go stale at the next restart. For other tasks, a socket outside the data directory is
- * covered again whenever it was replaced.
+ * A task with API access gets its own socket in its directory, owned by its user and relayed to the daemon's: a bind
+ * mount of the daemon's socket would go stale at the next restart. For other tasks, a socket outside the data directory
+ * is masked again whenever it is replaced.
  */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,7 +21,7 @@ const runFile = promisify(execFile);
 /** The size of `sun_path` on Linux, without its terminator. */
 const SUN_PATH_LENGTH = 107;
 
-/** `SWARMD_HOST` of a task with API access. Where its own socket's path is too long, a link at `socketPath` leads there. */
+/** `SWARMD_HOST` of a task with API access. If its own socket's path is too long, a symlink at `socketPath` is used. */
 export function apiHostOf(directory: string, socketPath: string): string {
   const own = join(directory, TASK_SOCKET);
   return `unix://${Buffer.byteLength(own) <= SUN_PATH_LENGTH ? own : socketPath}`;
@@ -39,7 +39,7 @@ export class TaskApiSocket {
   readonly #options: TaskApiSocketOptions;
   readonly #connections = new Set<Socket>();
   #listener: { readonly server: Server; readonly directory: FileHandle } | null = null;
-  /** Inode and change time of the socket that was covered last. */
+  /** Inode and ctime of the socket that was last masked. */
   #covered = '';
   #refreshing: Promise<void> | null = null;
   #isClosed = false;
@@ -48,7 +48,7 @@ export class TaskApiSocket {
     this.#options = options;
   }
 
-  /** Does what is still to be done; cheap when nothing is. */
+  /** Starts the relay or masks the socket, as needed. Cheap if nothing has changed. */
   refresh(): Promise<void> {
     this.#refreshing ??= this.#refresh().finally(() => {
       this.#refreshing = null;
@@ -77,7 +77,7 @@ export class TaskApiSocket {
   async #listen(): Promise<void> {
     const { uid, gid } = this.#options.record;
     const directory = await open(this.#options.directory, 'r');
-    // Short, however deep the data directory lies.
+    // This path fits `sun_path`, however long the data directory's is.
     const path = `/proc/self/fd/${directory.fd}/${TASK_SOCKET}`;
     const server = createServer({ allowHalfOpen: true }, (client) => this.#relay(client));
     try {
@@ -90,7 +90,7 @@ export class TaskApiSocket {
       await directory.close();
       throw error;
     }
-    // A failed accept, as for lack of descriptors, concerns that client alone.
+    // A failed accept (EMFILE, for example) affects only that client.
     server.on('error', () => {});
     this.#listener = { server, directory };
   }

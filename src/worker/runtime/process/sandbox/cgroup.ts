@@ -16,7 +16,7 @@ import type { ResourceAmount } from '../../../../model/spec.ts';
 const CONTROLLERS = ['memory', 'cpu', 'pids'] as const;
 type Controller = (typeof CONTROLLERS)[number];
 
-/** A file below the task's group, its content, and the controller it belongs to. */
+/** A value to write to a control file of the task's cgroup. */
 export interface LimitWrite {
   readonly controller: Controller;
   readonly file: string;
@@ -25,7 +25,7 @@ export interface LimitWrite {
 
 const CPU_PERIOD_US = 100_000;
 
-/** The writes that make the limits, for a version of control groups. Empty when there is no limit. */
+/** The writes that apply `limits` under a cgroup version. Empty if there are no limits. */
 export function limitWrites(limits: ResourceAmount | undefined, version: 1 | 2): LimitWrite[] {
   const writes: LimitWrite[] = [];
   if (limits?.memoryBytes !== undefined && limits.memoryBytes > 0) {

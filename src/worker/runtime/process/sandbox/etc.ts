@@ -47,7 +47,7 @@ export async function createTaskEtc(taskId: string, resolvConf: string): Promise
   ]);
 }
 
-/** A missing directory is no error. */
+/** Succeeds if the directory does not exist. */
 export async function removeTaskEtc(taskId: string): Promise<void> {
   const mountPoint = join(ROOT, taskId, 'node', 'etc');
   // Fails, before anything is deleted, should the node's /etc ever be mounted there in this namespace.
@@ -55,7 +55,9 @@ export async function removeTaskEtc(taskId: string): Promise<void> {
   await rm(join(ROOT, taskId), { recursive: true, force: true });
 }
 
-/** `argv`, run with the task's /etc. For root, in a mount namespace of its own. Tasks of version 0.1.0 have none. */
+/**
+ * Wraps `argv` to run with the task's /etc. Needs root and a private mount namespace. Tasks of 0.1.0 have no such /etc.
+ */
 export function withTaskEtc(taskId: string, mountCommand: string, argv: readonly string[]): string[] {
   const directory = join(ROOT, taskId);
   return existsSync(directory)

@@ -1,8 +1,8 @@
 /**
  * Hides the daemon's files from a process task, inside the task's mount namespace.
  *
- * An empty read-only tmpfs covers the data directory and the directory of all tasks' secrets, and the task's own part of
- * each is bound back at its usual path. This is no barrier for root, who can unmount it (docs/PROCESS_TASKS.md).
+ * An empty read-only tmpfs masks the data directory and the parent directory of all secrets, and the task's own part of
+ * each is bind-mounted back at its usual path. This does not stop root, who can unmount it.
  */
 import { dirname, join, relative } from 'node:path';
 import type { ProcessRecord } from '../task-directory.ts';
@@ -17,13 +17,15 @@ export function isWithin(directory: string, path: string): boolean {
   return rest !== '..' && !rest.startsWith('../');
 }
 
-/** Whether the API socket needs a cover of its own: it lies outside the data directory, and the task did not ask for it. */
+/**
+ * Whether the API socket must be masked separately: it is outside the data directory, and the task has no access to it.
+ */
 export function needsSocketCover(record: ProcessRecord, directory: string, socketPath: string): boolean {
   const isMounted = record.surroundings?.mounts.some(({ source }) => source === socketPath) === true;
   return record.apiAccess !== true && !isMounted && !isWithin(dataDirOf(directory), socketPath);
 }
 
-/** The shell command that makes the socket unreachable. The kernel drops the cover when a new daemon replaces the socket. */
+/** The shell command that masks the socket. The kernel drops the mount when a new daemon replaces the socket. */
 export function coverSocket(socketPath: string): string {
   return `[ ! -S ${quoted(socketPath)} ] || mount --bind /dev/null ${quoted(socketPath)}`;
 }
@@ -32,14 +34,16 @@ function dataDirOf(taskDirectory: string): string {
   return dirname(dirname(taskDirectory));
 }
 
-/** A directory that is hidden but for `own`, and the descriptor through which the setup still reaches its content. */
+/**
+ * A directory that is masked except for `own`, and the descriptor through which the setup still reaches its content.
+ */
 interface Cover {
   readonly path: string;
   readonly own: string;
   readonly fd: number;
 }
 
-/** `surroundings` with the daemon's files hidden. `directory` is the task's own. */
+/** Adds the commands that hide the daemon's files to a sandbox. `directory` is the task's own. */
 export function withHiddenFiles(
   surroundings: Sandbox,
   record: ProcessRecord,
@@ -57,7 +61,7 @@ export function withHiddenFiles(
     'umask 022',
     ...covers.map(({ path, fd }) => `exec ${fd}<${quoted(path)}`),
     ...covers.flatMap(({ path, own, fd }) => [
-      // On a node without a tmpfs the secrets lie in the data directory, which is covered by now.
+      // Without a tmpfs, the secrets are in the data directory, which is already masked.
       ...(path !== dataDir && isWithin(dataDir, path)
         ? []
         : [`mount -t tmpfs -o mode=755 tmpfs ${quoted(path)}`]),
@@ -76,12 +80,12 @@ export function withHiddenFiles(
   return { ...surroundings, prelude, mounts: surroundings.mounts.map((mount) => beneath(covers, mount)) };
 }
 
-/** A service that binds a hidden path by name has asked for it: the source is taken from beneath the cover. */
+/** An explicit bind mount of a hidden path is allowed: its source is read from underneath the mask. */
 function beneath(covers: readonly Cover[], mount: TaskMount): TaskMount {
   const { source } = mount;
   const cover = covers.find(({ path }) => source !== undefined && isWithin(path, source));
   if (source === undefined || cover === undefined) return mount;
   const rest = relative(cover.path, source);
-  // A recursive bind of the directory itself would bring its cover along.
+  // A recursive bind of the directory itself would include the mask.
   return { ...mount, source: `/proc/self/fd/${cover.fd}/${rest}`, recursive: mount.recursive && rest !== '' };
 }

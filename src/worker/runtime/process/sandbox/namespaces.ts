@@ -1,43 +1,46 @@
 /**
- * Namespaces of a process task where the daemon is root: its own processes, mounts and files over the node's.
+ * Builds the shell scripts that give a process task its own PID, mount, IPC and UTS namespaces. They need root, and are
+ * run by ../shim.ts.
  *
- * Only the shell scripts are made here; process/shim.ts runs them. Invariants: nothing done in here is seen outside the
- * task; every text of a user is quoted; a step that fails keeps the command from running, and says which it was.
+ * Invariants:
+ * - No mount is visible outside the task.
+ * - Every user-supplied string is quoted.
+ * - A failed step prevents the command from running, and its error is recorded.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
-/** Something mounted over a path of the node. */
+/** A mount over an existing path of the node. */
 export interface TaskMount {
   readonly target: string;
-  /** Path on the node; absent: memory (tmpfs). */
+  /** A path on the node; absent for a tmpfs. */
   readonly source?: string;
   readonly readOnly: boolean;
-  /** Mounts below the source come along. */
+  /** Include submounts of the source (rbind). */
   readonly recursive: boolean;
   /** Options of a tmpfs, such as `size=65536`. */
   readonly options?: string;
 }
 
-/** What a task has of its own. */
+/** The isolation settings of a task. */
 export interface Sandbox {
   readonly mounts: readonly TaskMount[];
-  /** Everything of the node is read-only, but for these folders and what is mounted writable. */
+  /** If set, the root is read-only, except for these directories and writable mounts. */
   readonly writableOnly?: readonly string[];
   readonly hostname?: string;
   readonly ownProcesses: boolean;
   readonly ownIpc: boolean;
-  /** Shell commands that run before the mounts. Added at the launch, never stored. */
+  /** Shell commands that run before the mounts. Added at launch, never stored. */
   readonly prelude?: readonly string[];
 }
 
 const run = promisify(execFile);
 
-/** By their whole names: a task's own PATH may lead elsewhere. */
+/** Absolute paths, since the task controls PATH. */
 const [UNSHARE, NSENTER, SETPRIV] = ['/usr/bin/unshare', '/usr/bin/nsenter', '/usr/bin/setpriv'];
 const TOOLS_PATH = 'PATH=/usr/sbin:/usr/bin:/sbin:/bin\n';
 
-/** Whether this daemon may make namespaces, and has the programs for it. */
+/** Whether this daemon has the privileges and the programs to create namespaces. */
 export async function canIsolate(): Promise<boolean> {
   if (process.getuid?.() !== 0) return false;
   const test = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc', '--'];
@@ -47,18 +50,18 @@ export async function canIsolate(): Promise<boolean> {
   );
 }
 
-/** A text as one word of a shell. */
+/** Quotes a string as one shell word. */
 export function quoted(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
-/** The command that opens the namespaces for `inner`, a shell script that is given the arguments after it. */
+/** The command that runs the shell script `inner` in new namespaces. Append the script's arguments to it. */
 export function unshareCommand(surroundings: Sandbox, inner: string): string[] {
   return [
     UNSHARE,
     '--mount',
     '--fork',
-    // The task ends with its supervisor, however that ends.
+    // Kill the task if its supervisor dies, for whatever reason.
     '--kill-child',
     ...(surroundings.ownProcesses ? ['--pid', '--mount-proc'] : []),
     ...(surroundings.ownIpc ? ['--ipc'] : []),
@@ -71,7 +74,7 @@ export function unshareCommand(surroundings: Sandbox, inner: string): string[] {
   ];
 }
 
-/** What makes the surroundings, run inside before the command. Ends the shell with 125 when a step fails. */
+/** The script that sets up the sandbox inside the namespaces. Exits with 125 if a step fails. */
 export function setupScript({ mounts, hostname, writableOnly, prelude = [] }: Sandbox): string {
   const isReadOnly = writableOnly !== undefined;
   const kept = (writableOnly ?? []).map((path) => ({
@@ -81,7 +84,7 @@ export function setupScript({ mounts, hostname, writableOnly, prelude = [] }: Sa
     recursive: false,
   }));
   const steps = [
-    // First, while every mount that is there can still be reached.
+    // This comes first, while no existing mount is hidden by a new one.
     ...(isReadOnly ? [READ_ONLY] : []),
     ...prelude,
     ...[...kept, ...mounts].flatMap((mount) => mountSteps(mount, isReadOnly)),
@@ -99,17 +102,17 @@ function mountSteps(
     const settings = [options ?? '', readOnly ? 'ro' : ''].filter((option) => option !== '').join(',');
     return [`mount -t tmpfs ${settings === '' ? '' : `-o ${quoted(settings)} `}tmpfs ${at}`];
   }
-  // A descriptor's path must reach the kernel as it is: resolved, it would name the cover over the directory.
+  // Pass a descriptor's path verbatim: resolved, it would name the mask over the directory.
   const verbatim = source.startsWith('/proc/self/fd/') ? '--no-canonicalize ' : '';
   const bind = `mount ${verbatim}${recursive ? '--rbind' : '--bind'} ${quoted(source)} ${at}`;
-  // It begins as what it was taken from.
+  // A bind mount inherits the read-only flag of its source.
   const mode = readOnly ? 'ro' : isRootReadOnly ? 'rw' : null;
   return mode === null ? [bind] : [bind, `mount -o remount,bind,${mode} ${at}`];
 }
 
 /**
- * Makes everything of the node read-only, each file system by itself: the kernel has no word for all of them that older
- * ones know. What the kernel itself shows as files stays as it is. Blanks in paths are written as octal numbers.
+ * Remounts each file system read-only, one by one, because older kernels cannot do so recursively. /proc, /sys and /dev
+ * are skipped. /proc/self/mounts escapes spaces in octal.
  */
 const READ_ONLY = `
 while read -r _ path _; do
@@ -120,7 +123,7 @@ while read -r _ path _; do
   esac
 done </proc/self/mounts`;
 
-/** Who a command runs as, given to `setpriv`. Empty: as the daemon. */
+/** The `setpriv` prefix that runs a command as `user`; empty if nothing changes. */
 export function asUser(user: {
   readonly uid: number | null;
   readonly gid: number | null;
@@ -142,14 +145,14 @@ export function mountCommand(pid: number, script: string): string[] {
   return [NSENTER, '--target', String(pid), '--all', '--', '/bin/sh', '-c', TOOLS_PATH + script];
 }
 
-/** Runs a command inside the namespaces of the process `pid`, in `folder`, under the control groups given. */
+/** The command that joins the given cgroups, enters the namespaces of process `pid` and runs `argv` in `directory`. */
 export function enterCommand(
   pid: number,
   folder: string,
   groupFiles: readonly string[],
   argv: readonly string[],
 ): string[] {
-  // A group that is gone belongs to a task that is, too: entering it fails next.
+  // Ignore errors: if a cgroup is gone, so is the task, and nsenter fails next.
   const joins = groupFiles.map((file) => `echo 0 >${quoted(file)} 2>/dev/null; `).join('');
   const enter = `exec ${NSENTER} --target ${pid} --all -- /bin/sh -c 'cd "$0" && exec "$@"' ${quoted(folder)} "$@"`;
   return ['/bin/sh', '-c', joins + enter, 'swarmd-exec', ...argv];

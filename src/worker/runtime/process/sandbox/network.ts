@@ -1,10 +1,8 @@
 /**
- * A network of its own for a process task: a network namespace with one veth device for each network it joins.
+ * The network namespace of a process task, `swt-<task id>` in `ip netns`, with one veth pair per network.
  *
- * Owns the namespaces `swt-<task id>` (`ip netns`). What runs in one sees the /etc of etc.ts, and so uses the
- * cluster's DNS.
- * Invariants: a namespace is made anew for each start; removing what is not there is no error; the devices go with the
- * namespace.
+ * Processes in it see the /etc of etc.ts, and so use the cluster's DNS. The namespace is recreated for each start, and
+ * its devices are deleted with it.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -20,7 +18,7 @@ const run = promisify(execFile);
 /** Where version 0.1.0 put the resolv.conf of its tasks. */
 const LEGACY_RESOLVERS = '/etc/netns';
 
-/** An absolute path: tasks bring a PATH of their own. */
+/** The absolute path of a system tool, since the task controls PATH. */
 function tool(name: string): string {
   const folders = ['/usr/sbin', '/sbin', '/usr/bin', '/bin'];
   return folders.map((folder) => join(folder, name)).find((path) => existsSync(path)) ?? name;
@@ -30,7 +28,9 @@ function nameOf(taskId: string): string {
   return `swt-${taskId}`;
 }
 
-/** The host's end of a device: fifteen characters at most, the last of an id being as good as any. */
+/**
+ * The name of the host end of a veth pair. Interface names have at most 15 characters, so only the id's end is used.
+ */
 function deviceOf(taskId: string, index: number): string {
   return `swt${taskId.slice(-10)}${index}`;
 }
@@ -53,7 +53,7 @@ export function namespaceCommands(taskId: string, { links }: TaskNamespace): str
   return [`${inside} link set lo up`, ...devices];
 }
 
-/** Makes the task's namespace, in the place of one that is left. */
+/** Creates the task's namespace, replacing a leftover one. */
 export async function createNamespace(taskId: string, namespace: TaskNamespace): Promise<void> {
   const ip = tool('ip');
   const name = nameOf(taskId);
@@ -69,7 +69,7 @@ export async function createNamespace(taskId: string, namespace: TaskNamespace):
   }
 }
 
-/** Removes the namespace and what it had; nothing there is success. */
+/** Removes the namespace and its files. Idempotent. */
 export async function removeNamespace(taskId: string): Promise<void> {
   const name = nameOf(taskId);
   if (existsSync(join('/run/netns', name))) await run(tool('ip'), ['netns', 'del', name]);
@@ -77,7 +77,7 @@ export async function removeNamespace(taskId: string): Promise<void> {
   await rm(join(LEGACY_RESOLVERS, name), { recursive: true, force: true });
 }
 
-/** A command line to be run in the task's namespace by root, as the user given. */
+/** Wraps `argv` to run in the task's network namespace as `user`. The result must be started by root. */
 export function insideNamespace(
   taskId: string,
   argv: readonly string[],

@@ -1,4 +1,4 @@
-/** Users and groups of the host, for the `user` of a process task. */
+/** Resolves the `user` and groups of a process task on the host. */
 import { readFile } from 'node:fs/promises';
 import { SwarmdError } from '../../../../base/errors.ts';
 import { ok, type Result, refuse } from '../../../../base/result.ts';
@@ -6,13 +6,13 @@ import { ok, type Result, refuse } from '../../../../base/result.ts';
 export interface ProcessUser {
   readonly uid: number;
   readonly gid: number;
-  /** Home folder; '' where the user has no entry. */
+  /** The home directory; empty if the user has no passwd entry. */
   readonly home: string;
 }
 
 /**
- * Resolves `user`, `uid`, `user:group`, `uid:gid` by the texts of /etc/passwd and /etc/group. A number without an
- * entry is accepted, as by container engines; its group is 0 unless given.
+ * Resolves `user`, `uid`, `user:group` or `uid:gid` against the contents of /etc/passwd and /etc/group. As in container
+ * engines, a numeric id needs no entry, and its group then defaults to 0.
  */
 export function resolveUser(spec: string, passwd: string, group: string): Result<ProcessUser> {
   const [userPart = '', groupPart] = spec.split(':');
@@ -32,7 +32,7 @@ export function resolveUser(spec: string, passwd: string, group: string): Result
   return ok({ uid, gid: Number(groupEntry[2]), home });
 }
 
-/** The user a task asks for, by the files of this node; null: the daemon's own. */
+/** Resolves a task's user on this node; null if it has none, and runs as the daemon's. */
 export async function userOf(spec: string | undefined): Promise<ProcessUser | null> {
   if (spec === undefined || spec === '') return null;
   const [passwd, group] = await Promise.all([textOf('/etc/passwd'), textOf('/etc/group')]);
@@ -48,7 +48,7 @@ export async function userOf(spec: string | undefined): Promise<ProcessUser | nu
   return user.value;
 }
 
-/** Numbers of groups given by name or number. */
+/** Resolves group names or numbers to gids. */
 export async function groupIds(names: readonly string[]): Promise<readonly number[]> {
   const entries = (names.length === 0 ? '' : await textOf('/etc/group'))
     .split('\n')
