@@ -214,7 +214,7 @@ export class IncomingCalls {
       return;
     }
     const encoded = encodeWithin(
-      { kind: 'answer', id, value },
+      { kind: 'response', id, value },
       `the response to "${method}"`,
       link.sendMessageBytesMax,
     );

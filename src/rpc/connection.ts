@@ -251,7 +251,7 @@ export class PeerConnection implements RpcConnection {
         return;
       case 'cancel':
         return this.#incoming.onCancel(record.id);
-      case 'answer':
+      case 'response':
         if (!this.#outgoing.onAnswer(record.id, record.value)) this.#onViolation('a response to an unknown call');
         return;
       case 'call-error':

@@ -19,7 +19,7 @@ export interface WireError {
 /** One record on the wire. */
 export type RpcRecord =
   | { readonly kind: 'call'; readonly id: number; readonly method: string; readonly params: unknown }
-  | { readonly kind: 'answer'; readonly id: number; readonly value: unknown }
+  | { readonly kind: 'response'; readonly id: number; readonly value: unknown }
   | { readonly kind: 'call-error'; readonly id: number; readonly error: WireError }
   | { readonly kind: 'cancel'; readonly id: number }
   | { readonly kind: 'open'; readonly id: number; readonly method: string; readonly params: unknown }
@@ -38,7 +38,7 @@ export const recordHeadBytes = 5;
 
 const kindCodes: Readonly<Record<RpcRecord['kind'], number>> = {
   call: 1,
-  answer: 2,
+  response: 2,
   'call-error': 3,
   cancel: 4,
   open: 5,
@@ -71,7 +71,7 @@ function bodyOf(record: RpcRecord): Uint8Array[] {
     case 'call':
     case 'open':
       return [encodeValue([record.id, record.method, record.params])];
-    case 'answer':
+    case 'response':
       return [encodeValue([record.id, record.value])];
     case 'call-error':
     case 'destroy':
@@ -182,7 +182,7 @@ function decodeFields(
     case 'open':
       if (!isMethodName(fields[1])) return refuse(`a ${kind} record without a method`);
       return ok({ kind, id, method: fields[1], params: fields[2] });
-    case 'answer':
+    case 'response':
       return ok({ kind, id, value: fields[1] });
     case 'call-error':
     case 'destroy':

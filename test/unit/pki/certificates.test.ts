@@ -143,7 +143,7 @@ describe('certificates', () => {
     const old = await createCertificateAuthority({ clusterId: 'cluster1', nowMs: nowMs - 20 * 365 * dayMs });
     const leaf = { ...next, certificatePem: await issue(next) };
     const bad: [CertificateAuthority, RegExp][] = [
-      [{ ...next, privateKeyPem: foreign.privateKeyPem }, /not the one it was made with/],
+      [{ ...next, privateKeyPem: foreign.privateKeyPem }, /the private key does not match it/],
       [{ ...next, certificatePem: 'nonsense' }, /cannot be read/],
       [leaf, /private key|not a certificate authority/],
       [elsewhere, /O=cluster1/],

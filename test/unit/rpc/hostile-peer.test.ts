@@ -66,7 +66,7 @@ describe('a hostile or dead peer', () => {
     ['a notification with a cut name', raw(11, Buffer.from([9, 65]))],
     ['a stream message without stream', raw(10, Buffer.alloc(3))],
     ['a stream message for a NaN', raw(10, Buffer.from([0x7f, 0xf8, 0, 0, 0, 0, 0, 0, 1]))],
-    ['an answer to no call', frameOf({ kind: 'answer', id: 5, value: 1 })],
+    ['an answer to no call', frameOf({ kind: 'response', id: 5, value: 1 })],
     [
       'an error to no call',
       frameOf({ kind: 'call-error', id: 5, error: { code: 'X', message: '', details: {} } }),
