@@ -171,7 +171,7 @@ async function startWorker(
       {
         connect: (address) =>
           open({ kind: 'node', rootPem, certificatePem, keyPem }, Number(address.split(':')[1])),
-        openWatch: (address, secret, signal) => openKeepalive(address, secret, clock, signal),
+        openKeepalive: (address, secret, signal) => openKeepalive(address, secret, clock, signal),
         handlers: { calls: {}, streams: {}, notifications: {} },
         clock,
         random: systemRandom(),
@@ -205,7 +205,7 @@ async function startWorker(
           for (const { taskId, status } of updates)
             if (reports.get(taskId) === status) reports.delete(taskId);
         },
-        onCutOff: () => {},
+        onPartitioned: () => {},
       },
       [`${host}:${port}`],
     );

@@ -20,15 +20,15 @@ export interface Channel<In, Out> extends AsyncIterable<In> {
  * Pipes messages both ways until the server ends, and rejects with the server's error. If the caller disconnects, the
  * server's channel is destroyed.
  */
-export async function joinChannels<Request, Answer>(
-  caller: Channel<Request, Answer>,
-  server: Channel<Answer, Request>,
+export async function joinChannels<Request, Reply>(
+  caller: Channel<Request, Reply>,
+  server: Channel<Reply, Request>,
 ): Promise<void> {
   // Not awaited: what the caller writes after the server has ended is discarded.
   forward(caller, server).catch((error: unknown) => server.destroy(toSwarmdError(error)));
   void caller.closed.then(() => server.destroy());
   try {
-    for await (const answer of server) await caller.write(answer);
+    for await (const reply of server) await caller.write(reply);
   } catch (error) {
     server.destroy(toSwarmdError(error));
     throw error;

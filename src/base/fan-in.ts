@@ -54,25 +54,25 @@ export class FanIn<T> {
 
 /** Yields the values of all sources as they arrive. Finishes with the last source, or throws the first failure. */
 export async function* merge<T>(sources: readonly AsyncIterable<T>[]): AsyncGenerator<T, undefined> {
-  const handover = new FanIn<T>();
+  const fanIn = new FanIn<T>();
   let open = sources.length;
-  let left = false;
+  let isAbandoned = false;
   for (const source of sources) {
-    const carry = async (): Promise<void> => {
+    const pump = async (): Promise<void> => {
       for await (const value of source) {
-        await handover.offer(value);
-        if (left) return;
+        await fanIn.offer(value);
+        if (isAbandoned) return;
       }
       open -= 1;
-      if (open === 0) handover.close();
+      if (open === 0) fanIn.close();
     };
-    carry().catch((error: unknown) => handover.close(error));
+    pump().catch((error: unknown) => fanIn.close(error));
   }
   try {
     if (open === 0) return;
-    for (let value = await handover.take(); value !== undefined; value = await handover.take()) yield value;
+    for (let value = await fanIn.take(); value !== undefined; value = await fanIn.take()) yield value;
   } finally {
-    left = true;
-    handover.abandon();
+    isAbandoned = true;
+    fanIn.abandon();
   }
 }

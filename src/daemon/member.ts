@@ -198,7 +198,7 @@ export class Member {
             signal,
           ),
         taskApi: this.#dependencies.taskApi,
-        openWatch: (address, token, signal) => openKeepalive(address, token, clock, signal),
+        openKeepalive: (address, token, signal) => openKeepalive(address, token, clock, signal),
         onManagers: (peers) => {
           this.#managers = peers;
         },

@@ -57,7 +57,7 @@ export interface WorkerAssemblyDependencies {
   readonly log: Logger;
   readonly taskApi?: TaskApi;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
-  openWatch(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
+  openKeepalive(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   onManagers(peers: readonly ManagerPeer[]): void;
   onRole(role: 'manager' | 'worker', raftId: number): void;
   onTrust(rootsPem: string, signingRootPem: string): void;
@@ -251,7 +251,7 @@ export class WorkerAssembly {
         }),
         sockets: new TaskSockets(readListeners, clock),
         connect: (address, handlers, signal) => dependencies.connect(address, handlers, signal),
-        openWatch: (address, token, signal) => dependencies.openWatch(address, token, signal),
+        openKeepalive: (address, token, signal) => dependencies.openKeepalive(address, token, signal),
         clock,
         random,
         log,

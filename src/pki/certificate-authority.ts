@@ -122,15 +122,15 @@ export async function crossSign(
   clusterId: string,
 ): Promise<string> {
   const x509 = await loadX509();
-  const above = readRoot(x509, authority.certificatePem);
+  const issuer = readRoot(x509, authority.certificatePem);
   const root = await readNextRoot(x509, next, nowMs, clusterId);
   const signingKeys = await importKeyPair(authority.privateKeyPem);
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: createSerialNumber(),
     subject: root.subjectName,
-    issuer: above.subjectName,
+    issuer: issuer.subjectName,
     notBefore: new Date(nowMs - backdateMs),
-    notAfter: above.notAfter < root.notAfter ? above.notAfter : root.notAfter,
+    notAfter: issuer.notAfter < root.notAfter ? issuer.notAfter : root.notAfter,
     signingAlgorithm: signatureAlgorithm,
     publicKey: root.publicKey,
     signingKey: signingKeys.privateKey as CryptoKey,
@@ -138,7 +138,7 @@ export async function crossSign(
       new x509.BasicConstraintsExtension(true, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
       await x509.SubjectKeyIdentifierExtension.create(root.publicKey),
-      await x509.AuthorityKeyIdentifierExtension.create(above.publicKey),
+      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });
   return pemOf(certificate);

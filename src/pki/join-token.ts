@@ -91,10 +91,10 @@ function checkPart(part: 'digest' | 'secret', text: string, expected: number): J
 
 /** The error message for an invalid token, with advice on how to get a valid one. */
 export function describeJoinTokenRefusal(refusal: JoinTokenRefusal): string {
-  return `${whatIsWrong(refusal)}; print the right one with "swarmd join-token worker" (or manager) on a manager`;
+  return `${describeProblem(refusal)}; print the right one with "swarmd join-token worker" (or manager) on a manager`;
 }
 
-function whatIsWrong(refusal: JoinTokenRefusal): string {
+function describeProblem(refusal: JoinTokenRefusal): string {
   switch (refusal.kind) {
     case 'empty':
       return 'the join token is empty';

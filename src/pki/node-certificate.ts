@@ -70,14 +70,14 @@ export function verifyNodeCertificate(
   certificate: string | Uint8Array,
   roots: string | Uint8Array,
   nowMs: number,
-  shown: readonly X509Certificate[] = [],
+  presented: readonly X509Certificate[] = [],
 ): Result<PeerIdentity, CertificateRefusal> {
   const chain = parseCertificates(certificate);
   if (!chain.ok) return chain;
   const trusted = parseCertificates(roots);
   if (!trusted.ok) return trusted;
-  const [leaf, ...between] = chain.value;
-  const issuers = issuersOf(leaf, [...between, ...shown], trusted.value);
+  const [leaf, ...intermediates] = chain.value;
+  const issuers = issuersOf(leaf, [...intermediates, ...presented], trusted.value);
   const [authority] = issuers;
   if (authority === undefined) return refuse({ kind: 'foreign-root' });
   for (const one of [...issuers, leaf]) {
@@ -136,14 +136,16 @@ function parseCertificates(
 /** The leaf's issuer chain, trusted root first; empty if it does not chain to a trusted root. */
 function issuersOf(
   leaf: X509Certificate,
-  between: readonly X509Certificate[],
+  intermediates: readonly X509Certificate[],
   trusted: readonly X509Certificate[],
 ): X509Certificate[] {
   const root = trusted.find((one) => isSignedBy(leaf, one));
   if (root !== undefined) return [root];
-  for (const middle of between.filter((one) => isSignedBy(leaf, one))) {
-    const above = trusted.find((one) => one.ca && middle.checkIssued(one) && middle.verify(one.publicKey));
-    if (above !== undefined) return [above, middle];
+  for (const intermediate of intermediates.filter((one) => isSignedBy(leaf, one))) {
+    const issuer = trusted.find(
+      (one) => one.ca && intermediate.checkIssued(one) && intermediate.verify(one.publicKey),
+    );
+    if (issuer !== undefined) return [issuer, intermediate];
   }
   return [];
 }
@@ -220,10 +222,10 @@ export function describeCertificateRefusal(refusal: CertificateRefusal): string 
 
 /** When to renew: uniformly random between 50 and 80 % of the lifetime, to spread renewals across nodes. */
 export function renewalTimeMs(
-  life: { readonly notBeforeMs: number; readonly notAfterMs: number },
+  validity: { readonly notBeforeMs: number; readonly notAfterMs: number },
   random: Random,
 ): number {
   const steps = 1_000_000;
   const share = 0.5 + 0.3 * (randomBelow(random, steps + 1) / steps);
-  return Math.round(life.notBeforeMs + (life.notAfterMs - life.notBeforeMs) * share);
+  return Math.round(validity.notBeforeMs + (validity.notAfterMs - validity.notBeforeMs) * share);
 }

@@ -72,7 +72,8 @@ export class OutgoingCalls {
     const link = this.#link;
     const what = `call "${method}" to ${link.peerName}`;
     if (signal.aborted) throw cancelled(signal, what);
-    if (!isMethodName(method)) throw new SwarmdError('INVALID_ARGUMENT', `${what} has an invalid method name`);
+    if (!isMethodName(method))
+      throw new SwarmdError('INVALID_ARGUMENT', `${what} has an invalid method name`);
     if (this.#pending.size >= link.callsInFlightMax) {
       throw limitReached(
         `${what} was not sent, too many calls are in flight`,
@@ -105,16 +106,16 @@ export class OutgoingCalls {
         if (outcome.ok) resolve(outcome.value);
         else reject(outcome.reason);
       };
-      const giveUp = (error: SwarmdError): void => {
+      const cancel = (error: SwarmdError): void => {
         link.post(encodeRecord({ kind: 'cancel', id }));
         settle(refuse(error));
       };
-      const onAbort = (): void => giveUp(cancelled(signal, what));
+      const onAbort = (): void => cancel(cancelled(signal, what));
       const timer =
         timeoutMs === undefined
           ? null
           : link.clock.setTimer(timeoutMs, () => {
-              giveUp(new SwarmdError('TIMEOUT', `${what} timed out after ${timeoutMs} ms`));
+              cancel(new SwarmdError('TIMEOUT', `${what} timed out after ${timeoutMs} ms`));
             });
       signal.addEventListener('abort', onAbort, { once: true });
       this.#pending.set(id, { settle });
@@ -122,7 +123,7 @@ export class OutgoingCalls {
   }
 
   /** Handles a response; false if no call with this id was ever sent. */
-  onAnswer(id: number, value: unknown): boolean {
+  onResponse(id: number, value: unknown): boolean {
     this.#pending.get(id)?.settle(ok(value));
     return id <= this.#lastId;
   }
@@ -159,12 +160,15 @@ export class IncomingCalls {
     this.#lastId = id;
     const { callsInFlightMax } = this.#link;
     if (this.#running.size >= callsInFlightMax) {
-      this.#refuse(id, limitReached(`call "${method}" was not served`, 'callsInFlightMax', callsInFlightMax));
+      this.#respondWithError(
+        id,
+        limitReached(`call "${method}" was not served`, 'callsInFlightMax', callsInFlightMax),
+      );
       return true;
     }
     const handler = Object.hasOwn(this.#handlers, method) ? this.#handlers[method] : undefined;
     if (handler === undefined) {
-      this.#refuse(
+      this.#respondWithError(
         id,
         new SwarmdError(
           'INVALID_ARGUMENT',
@@ -188,10 +192,10 @@ export class IncomingCalls {
   ): Promise<void> {
     try {
       const value = await handler(params, { connection: this.#connection, signal });
-      if (!signal.aborted) this.#answer(id, method, value);
+      if (!signal.aborted) this.#respond(id, method, value);
     } catch (error) {
       escalateAssertion(error);
-      if (!signal.aborted) this.#refuse(id, error);
+      if (!signal.aborted) this.#respondWithError(id, error);
       if (!(error instanceof SwarmdError) && !signal.aborted) {
         this.#link.log.error('a call handler failed', { method, error });
       }
@@ -200,10 +204,10 @@ export class IncomingCalls {
     }
   }
 
-  #answer(id: number, method: string, value: unknown): void {
+  #respond(id: number, method: string, value: unknown): void {
     const link = this.#link;
     if (link.isFull()) {
-      this.#refuse(
+      this.#respondWithError(
         id,
         limitReached(
           `the response to "${method}" was not sent, too many bytes are unsent`,
@@ -219,10 +223,10 @@ export class IncomingCalls {
       link.sendMessageBytesMax,
     );
     if (encoded.ok) link.post(encoded.value);
-    else this.#refuse(id, encoded.reason);
+    else this.#respondWithError(id, encoded.reason);
   }
 
-  #refuse(id: number, error: unknown): void {
+  #respondWithError(id: number, error: unknown): void {
     this.#link.post(encodeRecord({ kind: 'call-error', id, error: toWireError(error) }));
   }
 

@@ -135,7 +135,7 @@ function upgrade(
     });
     socket.once('open', () => {
       socket.off('error', reject);
-      if (limits.unansweredMs > 0) enableTcpKeepalive(transport, limits.unansweredMs);
+      if (limits.tcpTimeoutMs > 0) enableTcpKeepalive(transport, limits.tcpTimeoutMs);
       resolve(
         new PeerConnection({
           socket,

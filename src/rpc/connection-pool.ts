@@ -74,17 +74,17 @@ export class ConnectionPool {
     if (peer instanceof SwarmdError) throw peer;
     if (peer.connection !== null) return peer.connection;
     return new Promise((resolve, reject) => {
-      const leave = (): void => {
+      const unregister = (): void => {
         peer.waiters.delete(waiter);
         signal?.removeEventListener('abort', onAbort);
       };
       const waiter: Waiter = {
         resolve: (connection) => {
-          leave();
+          unregister();
           resolve(connection);
         },
         reject: (error) => {
-          leave();
+          unregister();
           reject(error);
         },
       };
@@ -176,12 +176,12 @@ export class ConnectionPool {
       done: Promise.resolve(),
     };
     this.#peers.set(address, peer);
-    peer.done = this.#keep(peer);
+    peer.done = this.#reconnectLoop(peer);
     return peer;
   }
 
   /** The reconnect loop of one peer. Runs until the peer is dropped. */
-  async #keep(peer: PooledPeer): Promise<void> {
+  async #reconnectLoop(peer: PooledPeer): Promise<void> {
     const { clock, log } = this.#options;
     const { backoff } = peer;
     const { signal } = peer.stop;

@@ -14,7 +14,7 @@ import type { Logger } from '../base/log.ts';
 import { type CallLink, IncomingCalls, OutgoingCalls } from './calls.ts';
 import type { RpcCounters } from './counters.ts';
 import {
-  cutRecord,
+  sliceRecord,
   decodeRecord,
   type EncodedRecord,
   encodeRecord,
@@ -78,16 +78,16 @@ export class PeerConnection implements RpcConnection {
   readonly #peerName: string;
   readonly #receiveBytesMax: number;
   readonly #sendMessageBytesMax: number;
-  readonly #outbox: SendQueue;
+  readonly #sendQueue: SendQueue;
   readonly #outgoing: OutgoingCalls;
   readonly #incoming: IncomingCalls;
   readonly #streams: StreamTable;
   readonly #notifyContext: RpcContext;
-  readonly #gone = new AbortController();
+  readonly #closedAbort = new AbortController();
   #resolveClosed: (reason: string) => void = () => {};
   #closing: { readonly reason: string; readonly error: SwarmdError } | null = null;
   #stopKeepalive: () => void;
-  #cutTimer: Timer | null = null;
+  #closeTimer: Timer | null = null;
   #silentTicks = 0;
   #bytesRead = 0;
 
@@ -108,7 +108,7 @@ export class PeerConnection implements RpcConnection {
     const restricted = Math.min(anonymousLimits.messageBytesMax, limits.messageBytesMax);
     this.#receiveBytesMax = anonymousClient && side === 'server' ? restricted : limits.messageBytesMax;
     this.#sendMessageBytesMax = anonymousClient && side === 'client' ? restricted : limits.messageBytesMax;
-    this.#outbox = new SendQueue(
+    this.#sendQueue = new SendQueue(
       (frame, done) => options.socket.send(frame, { binary: true }, done),
       () => this.#streams.pump(),
     );
@@ -118,9 +118,9 @@ export class PeerConnection implements RpcConnection {
     this.#incoming = new IncomingCalls(callLink, options.handlers.calls, this);
     const streamLink = this.#streamLink(isServingAnonymous);
     this.#streams = new StreamTable(streamLink, options.handlers.streams, this, side === 'client');
-    this.#notifyContext = { connection: this, signal: this.#gone.signal };
+    this.#notifyContext = { connection: this, signal: this.#closedAbort.signal };
     this.#listen();
-    this.#stopKeepalive = options.ticks.follow(() => this.#onKeepalive());
+    this.#stopKeepalive = options.ticks.subscribe(() => this.#onKeepalive());
   }
 
   #callLink(restricted: boolean): CallLink {
@@ -132,7 +132,7 @@ export class PeerConnection implements RpcConnection {
       callsInFlightMax: restricted ? anonymousLimits.callsInFlightMax : limits.callsInFlightMax,
       sendMessageBytesMax: this.#sendMessageBytesMax,
       sendBytesMax: limits.sendBytesMax,
-      isFull: () => this.#outbox.unsentBytes >= limits.sendBytesMax,
+      isFull: () => this.#sendQueue.unsentBytes >= limits.sendBytesMax,
       post: (record) => this.#post(record),
     };
   }
@@ -145,7 +145,7 @@ export class PeerConnection implements RpcConnection {
       limits,
       acceptMax: restricted ? anonymousLimits.streamsOpenMax : limits.streamsOpenMax,
       sendMessageBytesMax: this.#sendMessageBytesMax,
-      isBusy: () => this.#outbox.unsentBytes >= limits.streamSendBytes,
+      isBusy: () => this.#sendQueue.unsentBytes >= limits.streamSendBytes,
       post: (record) => this.#post(record),
       onViolation: (what) => this.#onViolation(what),
     };
@@ -162,7 +162,7 @@ export class PeerConnection implements RpcConnection {
 
   notify(method: string, data: Uint8Array): boolean {
     const { limits, counters } = this.#options;
-    const isFull = this.#outbox.unsentBytes + data.byteLength > limits.sendBytesMax;
+    const isFull = this.#sendQueue.unsentBytes + data.byteLength > limits.sendBytesMax;
     if (this.#closing === null && !isFull && isMethodName(method)) {
       const record = encodeRecord({ kind: 'notify', method, data });
       if (record.bytes <= this.#sendMessageBytesMax) {
@@ -176,19 +176,19 @@ export class PeerConnection implements RpcConnection {
 
   notifyNow(method: string, messages: readonly Uint8Array[]): void {
     for (const data of messages) this.notify(method, data);
-    this.#outbox.flush();
+    this.#sendQueue.flush();
   }
 
   allowSilence(silenceMs: number): void {
     if (this.#closing !== null) return;
     const { limits, clock, ticks, transport } = this.#options;
-    if (silenceMs > limits.restUnansweredMs) enableTcpKeepalive(transport, limits.restUnansweredMs);
+    if (silenceMs > limits.idleTcpTimeoutMs) enableTcpKeepalive(transport, limits.idleTcpTimeoutMs);
     // Certificate expiry is checked on ticks, so never skip ticks beyond it.
     const validMs = (this.peer?.certificateExpiresAtMs ?? Infinity) - clock.nowMs();
-    const restTicks = Math.floor(Math.max(0, Math.min(silenceMs, validMs)) / limits.pingIntervalMs);
+    const skipTicks = Math.floor(Math.max(0, Math.min(silenceMs, validMs)) / limits.pingIntervalMs);
     // Subscribe before unsubscribing, or the timer would restart when this is its only subscriber.
     const stop = this.#stopKeepalive;
-    this.#stopKeepalive = ticks.follow(() => this.#onKeepalive(), restTicks);
+    this.#stopKeepalive = ticks.subscribe(() => this.#onKeepalive(), skipTicks);
     stop();
     this.#silentTicks = 0;
   }
@@ -199,10 +199,10 @@ export class PeerConnection implements RpcConnection {
 
   #post(record: EncodedRecord): void {
     if (this.#closing !== null) return;
-    this.#outbox.post(record);
+    this.#sendQueue.post(record);
     const { sendBytesCut } = this.#options.limits;
-    if (this.#outbox.unsentBytes >= sendBytesCut) {
-      this.#cut(`the peer does not read: ${sendBytesCut} bytes (sendBytesCut) are unsent`);
+    if (this.#sendQueue.unsentBytes >= sendBytesCut) {
+      this.#terminate(`the peer does not read: ${sendBytesCut} bytes (sendBytesCut) are unsent`);
     }
   }
 
@@ -225,14 +225,14 @@ export class PeerConnection implements RpcConnection {
         '',
         text === '' ? `the peer went away (code ${code})` : `the peer closed it: ${text}`,
       );
-      this.#onGone();
+      this.#onSocketClosed();
     });
   }
 
   #onFrame(frame: Buffer): void {
     let at = 0;
     while (at < frame.byteLength && this.#closing === null) {
-      const raw = cutRecord(frame, at, this.#receiveBytesMax);
+      const raw = sliceRecord(frame, at, this.#receiveBytesMax);
       if (!raw.ok) return this.#onViolation(raw.reason);
       at = raw.value.next;
       const record = decodeRecord(raw.value);
@@ -252,10 +252,12 @@ export class PeerConnection implements RpcConnection {
       case 'cancel':
         return this.#incoming.onCancel(record.id);
       case 'response':
-        if (!this.#outgoing.onAnswer(record.id, record.value)) this.#onViolation('a response to an unknown call');
+        if (!this.#outgoing.onResponse(record.id, record.value))
+          this.#onViolation('a response to an unknown call');
         return;
       case 'call-error':
-        if (!this.#outgoing.onError(record.id, record.error)) this.#onViolation('a response to an unknown call');
+        if (!this.#outgoing.onError(record.id, record.error))
+          this.#onViolation('a response to an unknown call');
         return;
       default:
         return this.#streams.onRecord(record);
@@ -288,33 +290,33 @@ export class PeerConnection implements RpcConnection {
   }
 
   /** Fails everything pending and sends a close frame. Destroys the socket if the peer does not respond in time. */
-  #shutDown(code: number, farewell: string, reason: string): void {
+  #shutDown(code: number, closeReason: string, reason: string): void {
     if (this.#closing !== null) return;
     const { socket, limits, clock } = this.#options;
     const message = `the connection to ${this.#peerName} is closed: ${reason}`;
     const error = new SwarmdError('UNAVAILABLE', message, { details: { remoteAddress: this.remoteAddress } });
     this.#closing = { reason, error };
     this.#log.debug('closing the connection', { reason });
-    this.#outbox.flush();
-    this.#outbox.stop();
+    this.#sendQueue.flush();
+    this.#sendQueue.stop();
     this.#outgoing.failAll(error);
     this.#incoming.abortAll(error);
     this.#streams.failAll(error);
-    this.#gone.abort(error);
-    this.#cutTimer = clock.setTimer(limits.closeTimeoutMs, () => socket.terminate());
-    socket.close(code, clip(farewell));
+    this.#closedAbort.abort(error);
+    this.#closeTimer = clock.setTimer(limits.closeTimeoutMs, () => socket.terminate());
+    socket.close(code, clip(closeReason));
   }
 
   /** Destroys the socket without waiting for the close handshake, for a peer that is dead or not reading. */
-  #cut(reason: string): void {
+  #terminate(reason: string): void {
     if (this.#closing === null) this.#options.counters.deadPeers++;
     this.#shutDown(closeNormal, '', reason);
     this.#options.socket.terminate();
   }
 
-  #onGone(): void {
+  #onSocketClosed(): void {
     this.#stopKeepalive();
-    this.#cutTimer?.cancel();
+    this.#closeTimer?.cancel();
     this.#resolveClosed(this.#closing?.reason ?? 'the socket is gone');
   }
 
@@ -326,16 +328,16 @@ export class PeerConnection implements RpcConnection {
   #onKeepalive(): void {
     if (this.#closing !== null) return;
     const { socket, transport, limits, clock } = this.#options;
-    const isHeard = transport.bytesRead !== this.#bytesRead;
-    if (isHeard) this.#silentTicks = 0;
+    const hasReceived = transport.bytesRead !== this.#bytesRead;
+    if (hasReceived) this.#silentTicks = 0;
     this.#bytesRead = transport.bytesRead;
     const silentMs = this.#silentTicks * limits.pingIntervalMs;
     if (silentMs >= limits.pingTimeoutMs) {
-      this.#cut(`the peer was silent for ${silentMs} ms (pingTimeoutMs)`);
+      this.#terminate(`the peer was silent for ${silentMs} ms (pingTimeoutMs)`);
       return;
     }
     if (socket.bufferedAmount >= limits.sendBytesCut) {
-      this.#cut(`the peer does not read: ${socket.bufferedAmount} bytes are unsent`);
+      this.#terminate(`the peer does not read: ${socket.bufferedAmount} bytes are unsent`);
       return;
     }
     const expiresAtMs = this.peer?.certificateExpiresAtMs;
@@ -344,7 +346,7 @@ export class PeerConnection implements RpcConnection {
       return;
     }
     this.#silentTicks++;
-    if (!isHeard) socket.ping();
+    if (!hasReceived) socket.ping();
   }
 }
 

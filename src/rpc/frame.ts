@@ -144,7 +144,7 @@ export interface RawRecord {
 }
 
 /** Slices the record at offset `at` out of a frame. `next` is the offset of the following record. */
-export function cutRecord(
+export function sliceRecord(
   frame: Buffer,
   at: number,
   messageBytesMax: number,

@@ -23,9 +23,9 @@ import type { KeepaliveConnection } from './types.ts';
 import { cancelled } from './wire-error.ts';
 
 const IDLE_MS = 1_000;
-const ANSWER_MS = 1_000;
+const PROBE_TIMEOUT_MS = 1_000;
 /** Time from the peer host's last acknowledgement until the connection counts as lost. */
-export const KEEPALIVE_SILENCE_MS = IDLE_MS + ANSWER_MS;
+export const KEEPALIVE_SILENCE_MS = IDLE_MS + PROBE_TIMEOUT_MS;
 
 const GREETING = 'swarmd-watch/1 ';
 const greetingPattern = /^swarmd-watch\/1 ([\w.-]{1,200})\n$/;
@@ -37,7 +37,7 @@ export function keepaliveTokenOf(head: Buffer): string | null {
 }
 
 /** Enables TCP keepalive on the socket and reports when it closes. */
-function leave(socket: Socket): KeepaliveConnection {
+function monitor(socket: Socket): KeepaliveConnection {
   const lost = new Promise<number>((resolve) => {
     let silentMs = 0;
     socket.on('error', (error) => {
@@ -46,48 +46,48 @@ function leave(socket: Socket): KeepaliveConnection {
     });
     socket.once('close', () => resolve(silentMs));
   });
-  socket.setKeepAlive(true, IDLE_MS, ANSWER_MS, 1);
+  socket.setKeepAlive(true, IDLE_MS, PROBE_TIMEOUT_MS, 1);
   return { lost, close: () => void socket.destroy() };
 }
 
 /** Sets up the accepting side of a keepalive connection. */
 export function acceptKeepalive(socket: Socket, library = loadLibc()): KeepaliveConnection {
-  const watch = leave(socket);
+  const keepalive = monitor(socket);
   // Data arrives here only if the peer exceeded the low-water mark, which pings never do.
   socket.on('data', () => socket.destroy());
-  const answer = library === null ? null : answerTo(socket, library);
-  return answer === null ? watch : { ...watch, answer };
+  const echo = library === null ? null : pingEchoer(socket, library);
+  return echo === null ? keepalive : { ...keepalive, answer: echo };
 }
 
 /** The SO_RCVLOWAT value: fewer unread bytes do not wake the process. */
-const QUESTIONS_BYTES = 64;
-const questions = Buffer.alloc(QUESTIONS_BYTES);
+const LOW_WATER_BYTES = 64;
+const pings = Buffer.alloc(LOW_WATER_BYTES);
 
-function answerTo(socket: Socket, { functions, addressOf }: Libc): (() => boolean) | null {
+function pingEchoer(socket: Socket, { functions, addressOf }: Libc): (() => boolean) | null {
   const { fd = -1 } = (socket as unknown as { readonly _handle?: { readonly fd?: number } })._handle ?? {};
-  const least = new Int32Array([QUESTIONS_BYTES]);
-  if (fd < 0 || functions.setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, addressOf(least), 4) !== 0) return null;
-  const at = addressOf(questions);
+  const lowWater = new Int32Array([LOW_WATER_BYTES]);
+  if (fd < 0 || functions.setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, addressOf(lowWater), 4) !== 0) return null;
+  const at = addressOf(pings);
   return () => {
-    const bytes = socket.destroyed ? 0 : functions.read(fd, at, BigInt(QUESTIONS_BYTES));
+    const bytes = socket.destroyed ? 0 : functions.read(fd, at, BigInt(LOW_WATER_BYTES));
     if (bytes > 0) functions.write(fd, at, BigInt(bytes));
     return bytes > 0;
   };
 }
 
 /** Sets up the connecting side, which can send pings. */
-function askingWatch(socket: Socket): KeepaliveConnection {
-  let number = 0;
-  let onAnswer = (): void => {};
-  socket.on('data', (answers: Buffer) => {
-    if (answers.at(-1) === number) onAnswer();
+function pingingKeepalive(socket: Socket): KeepaliveConnection {
+  let sequence = 0;
+  let onEcho = (): void => {};
+  socket.on('data', (echoes: Buffer) => {
+    if (echoes.at(-1) === sequence) onEcho();
   });
-  const ask = (): Promise<void> => {
-    number = (number + 1) % 256;
-    socket.write(Buffer.from([number]));
-    return new Promise((resolve) => (onAnswer = resolve));
+  const ping = (): Promise<void> => {
+    sequence = (sequence + 1) % 256;
+    socket.write(Buffer.from([sequence]));
+    return new Promise((resolve) => (onEcho = resolve));
   };
-  return { ...leave(socket), ask };
+  return { ...monitor(socket), ping };
 }
 
 /**
@@ -123,7 +123,7 @@ export function openKeepalive(
     socket.once('connect', () => {
       settle();
       socket.write(`${GREETING}${token}\n`);
-      resolve(askingWatch(socket));
+      resolve(pingingKeepalive(socket));
     });
   });
 }

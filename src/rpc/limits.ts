@@ -35,9 +35,9 @@ export interface RpcLimits {
   /** Milliseconds without a byte from the peer after which the connection is dropped. */
   readonly pingTimeoutMs: number;
   /** TCP_USER_TIMEOUT: milliseconds without an acknowledgement until the kernel drops the connection; 0 disables it. */
-  readonly unansweredMs: number;
+  readonly tcpTimeoutMs: number;
   /** TCP_USER_TIMEOUT of a connection whose pings are suspended for longer than this (see `allowSilence`). */
-  readonly restUnansweredMs: number;
+  readonly idleTcpTimeoutMs: number;
   /** Milliseconds to wait for the peer's close frame before destroying the socket. */
   readonly closeTimeoutMs: number;
 }
@@ -57,8 +57,8 @@ export const defaultLimits: RpcLimits = {
   sendBytesCut: 32 * mib,
   pingIntervalMs: 1000,
   pingTimeoutMs: 3000,
-  unansweredMs: 0,
-  restUnansweredMs: 30_000,
+  tcpTimeoutMs: 0,
+  idleTcpTimeoutMs: 30_000,
   closeTimeoutMs: 1000,
 };
 

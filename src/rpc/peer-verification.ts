@@ -30,7 +30,12 @@ function verifyMember(
   credentials: Extract<ClientCredentials, { kind: 'node' }>,
   nowMs: number,
 ): Result<PeerIdentity> {
-  const verified = verifyNodeCertificate(certificate.raw, credentials.rootPem, nowMs, shownWith(certificate));
+  const verified = verifyNodeCertificate(
+    certificate.raw,
+    credentials.rootPem,
+    nowMs,
+    presentedChain(certificate),
+  );
   if (!verified.ok) return refuse(describeCertificateRefusal(verified.reason));
   const { role, nodeId } = verified.value;
   const { expectRole, expectNodeId } = credentials;
@@ -44,34 +49,34 @@ function verifyMember(
 }
 
 function verifyPinned(certificate: X509Certificate, digest: string, nowMs: number): Result<PeerIdentity> {
-  const shown = shownWith(certificate);
-  const root = shown.find((one) => rootDigest(one.raw) === digest);
+  const presented = presentedChain(certificate);
+  const root = presented.find((one) => rootDigest(one.raw) === digest);
   if (root === undefined) {
     return refuse(
       "its root certificate does not have the digest in the join token; the token or the address is of another cluster, or the cluster's root was rotated since: print the token again",
     );
   }
-  const verified = verifyNodeCertificate(certificate.raw, root.raw, nowMs, shown);
+  const verified = verifyNodeCertificate(certificate.raw, root.raw, nowMs, presented);
   if (!verified.ok) return refuse(describeCertificateRefusal(verified.reason));
   if (verified.value.role !== 'manager') return refuse('it is a worker; join at the address of a manager');
   return verified;
 }
 
 /** The certificates that the peer sent after its own. */
-function shownWith(certificate: X509Certificate): X509Certificate[] {
-  const shown: X509Certificate[] = [];
+function presentedChain(certificate: X509Certificate): X509Certificate[] {
+  const presented: X509Certificate[] = [];
   let at: X509Certificate | undefined = certificate.issuerCertificate;
-  while (at !== undefined && shown.length < chainLengthMax - 1) {
-    shown.push(at);
+  while (at !== undefined && presented.length < chainLengthMax - 1) {
+    presented.push(at);
     at = at.issuerCertificate;
   }
-  return shown;
+  return presented;
 }
 
 /** Verifies the client and returns its identity, or null if it presented no certificate. */
 export function verifyClient(socket: TLSSocket, rootPem: string, nowMs: number): Result<PeerIdentity | null> {
   const certificate = socket.getPeerX509Certificate();
   if (certificate === undefined) return ok(null);
-  const verified = verifyNodeCertificate(certificate.raw, rootPem, nowMs, shownWith(certificate));
+  const verified = verifyNodeCertificate(certificate.raw, rootPem, nowMs, presentedChain(certificate));
   return verified.ok ? verified : refuse(describeCertificateRefusal(verified.reason));
 }

@@ -5,9 +5,9 @@ import { systemErrorCode } from '../base/errors.ts';
 import { parseAddress } from './address.ts';
 
 /** Probes repeat because the kernel may close a dying process's connections before its listening socket. */
-const LOOKS = 5;
-const APART_MS = 20;
-const ANSWER_MS = 500;
+const PROBES = 5;
+const PROBE_INTERVAL_MS = 20;
+const PROBE_TIMEOUT_MS = 500;
 /** Long enough for the kernel to retransmit a lost SYN once. */
 export const ACCEPT_TIMEOUT_MS = 1_500;
 
@@ -16,10 +16,10 @@ export const ACCEPT_TIMEOUT_MS = 1_500;
  * timeout, since the host or the network may be down.
  */
 export async function isPortClosed(address: string, clock: Clock, signal: AbortSignal): Promise<boolean> {
-  for (let look = 0; look < LOOKS; look++) {
-    const outcome = await tryOut(address, ANSWER_MS, clock, signal);
+  for (let probe = 0; probe < PROBES; probe++) {
+    const outcome = await tryConnect(address, PROBE_TIMEOUT_MS, clock, signal);
     if (outcome !== 'connected') return outcome === 'refused';
-    await sleep(clock, APART_MS, signal).catch(() => {});
+    await sleep(clock, PROBE_INTERVAL_MS, signal).catch(() => {});
     if (signal.aborted) return false;
   }
   return false;
@@ -27,10 +27,10 @@ export async function isPortClosed(address: string, clock: Clock, signal: AbortS
 
 /** Whether `HOST:PORT` accepts a connection. Never rejects. */
 export async function isListening(address: string, clock: Clock, signal: AbortSignal): Promise<boolean> {
-  return (await tryOut(address, ACCEPT_TIMEOUT_MS, clock, signal)) === 'connected';
+  return (await tryConnect(address, ACCEPT_TIMEOUT_MS, clock, signal)) === 'connected';
 }
 
-function tryOut(
+function tryConnect(
   address: string,
   timeoutMs: number,
   clock: Clock,

@@ -53,7 +53,7 @@ export interface ListenOptions {
   /** Authorizes an authenticated node. A rejected one (a removed node) gets PERMISSION_DENIED with the reason. */
   readonly admit?: (peer: PeerIdentity) => Result<PeerIdentity>;
   /** Receives a keepalive connection and its token. Returns false if the token is unknown. */
-  readonly onWatch?: (token: string, watch: KeepaliveConnection) => boolean;
+  readonly onWatch?: (token: string, keepalive: KeepaliveConnection) => boolean;
   /** Called for each new connection before any of its messages is handled. */
   readonly onConnection?: (connection: RpcConnection) => void;
   readonly limits?: Partial<RpcLimits>;
@@ -62,7 +62,7 @@ export interface ListenOptions {
 }
 
 /** A socket that is still in its handshake, or whose client has no certificate. */
-interface Arrival {
+interface PendingSocket {
   readonly timer: Timer;
   isOpen: boolean;
 }
@@ -79,7 +79,7 @@ export class RpcServer {
   readonly #members: WebSocketServer;
   readonly #joiners: WebSocketServer;
   /** Unauthenticated sockets, by remote address. */
-  readonly #arrivals = new Map<string, Arrival>();
+  readonly #unauthenticated = new Map<string, PendingSocket>();
   readonly #sockets = new Set<Socket>();
   readonly #connections = new Set<PeerConnection>();
   #rootPem: string;
@@ -161,7 +161,7 @@ export class RpcServer {
     if (
       this.#closing !== null ||
       this.#sockets.size >= connectionsMax ||
-      this.#arrivals.size >= unauthenticatedMax
+      this.#unauthenticated.size >= unauthenticatedMax
     ) {
       this.#counters.clientsRefused++;
       socket.destroy();
@@ -173,15 +173,15 @@ export class RpcServer {
       socket.destroy();
     });
     let hasSent = false;
-    const arrival: Arrival = { timer, isOpen: false };
-    this.#arrivals.set(key, arrival);
+    const pending: PendingSocket = { timer, isOpen: false };
+    this.#unauthenticated.set(key, pending);
     this.#sockets.add(socket);
     socket.once('close', () => {
       this.#sockets.delete(socket);
-      this.#arrivals.delete(key);
+      this.#unauthenticated.delete(key);
       timer.cancel();
       // A peer that connects and leaves without a byte has only probed the port.
-      if (!arrival.isOpen && (hasSent || isLate) && this.#closing === null) this.#counters.clientsRefused++;
+      if (!pending.isOpen && (hasSent || isLate) && this.#closing === null) this.#counters.clientsRefused++;
     });
     socket.on('error', () => {});
     socket.once('readable', () => {
@@ -199,18 +199,18 @@ export class RpcServer {
       this.#https.emit('connection', socket);
       return;
     }
-    const watch = acceptKeepalive(socket);
-    if (this.#options.onWatch?.(token, watch) !== true) return watch.close();
-    this.#arrived(key, true);
+    const keepalive = acceptKeepalive(socket);
+    if (this.#options.onWatch?.(token, keepalive) !== true) return keepalive.close();
+    this.#onHandshakeDone(key, true);
   }
 
   /** Marks a socket's handshake as complete. */
-  #arrived(key: string, isMember: boolean): void {
-    const arrival = this.#arrivals.get(key);
-    arrival?.timer.cancel();
-    if (arrival !== undefined) arrival.isOpen = true;
+  #onHandshakeDone(key: string, isMember: boolean): void {
+    const pending = this.#unauthenticated.get(key);
+    pending?.timer.cancel();
+    if (pending !== undefined) pending.isOpen = true;
     // A joining node still counts as unauthenticated, so that such nodes cannot use up the members' connections.
-    if (isMember) this.#arrivals.delete(key);
+    if (isMember) this.#unauthenticated.delete(key);
   }
 
   #onUpgrade(request: IncomingMessage, socket: TLSSocket, head: Buffer): void {
@@ -230,7 +230,7 @@ export class RpcServer {
 
   #onOpen(webSocket: WebSocket, transport: TLSSocket, peer: PeerIdentity | null): void {
     const key = keyOf(transport);
-    this.#arrived(key, peer !== null);
+    this.#onHandshakeDone(key, peer !== null);
     const connection = new PeerConnection({
       socket: webSocket,
       transport,

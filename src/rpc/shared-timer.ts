@@ -19,9 +19,9 @@ export function sharedTimerOf(clock: Clock, intervalMs: number): SharedTimer {
 export class SharedTimer {
   readonly #clock: Clock;
   readonly #intervalMs: number;
-  readonly #followers = new Set<() => void>();
+  readonly #subscribers = new Set<() => void>();
   /** Paused subscribers, by the number of the last tick that they skip. Until then they cost nothing. */
-  readonly #resting = new Map<number, Set<() => void>>();
+  readonly #paused = new Map<number, Set<() => void>>();
   #count = 0;
   #timer: Timer | null = null;
 
@@ -31,17 +31,17 @@ export class SharedTimer {
   }
 
   /** Skips the next `skipTicks` ticks, then calls `onTick` on each. Returns a function that unsubscribes. */
-  follow(onTick: () => void, restTicks = 0): () => void {
-    const until = this.#count + restTicks;
-    const resting = this.#resting;
-    if (restTicks === 0) this.#followers.add(onTick);
-    else resting.set(until, (resting.get(until) ?? new Set<() => void>()).add(onTick));
+  subscribe(onTick: () => void, skipTicks = 0): () => void {
+    const until = this.#count + skipTicks;
+    const paused = this.#paused;
+    if (skipTicks === 0) this.#subscribers.add(onTick);
+    else paused.set(until, (paused.get(until) ?? new Set<() => void>()).add(onTick));
     if (this.#timer === null) this.#schedule();
     return () => {
-      this.#followers.delete(onTick);
-      resting.get(until)?.delete(onTick);
-      if (resting.get(until)?.size === 0) resting.delete(until);
-      if (this.#followers.size + resting.size > 0) return;
+      this.#subscribers.delete(onTick);
+      paused.get(until)?.delete(onTick);
+      if (paused.get(until)?.size === 0) paused.delete(until);
+      if (this.#subscribers.size + paused.size > 0) return;
       this.#timer?.cancel();
       this.#timer = null;
     };
@@ -50,9 +50,9 @@ export class SharedTimer {
   #schedule(): void {
     this.#timer = this.#clock.setTimer(this.#intervalMs, () => {
       this.#schedule();
-      for (const onTick of this.#resting.get(this.#count) ?? []) this.#followers.add(onTick);
-      this.#resting.delete(this.#count++);
-      for (const onTick of this.#followers) onTick();
+      for (const onTick of this.#paused.get(this.#count) ?? []) this.#subscribers.add(onTick);
+      this.#paused.delete(this.#count++);
+      for (const onTick of this.#subscribers) onTick();
     });
   }
 }

@@ -27,7 +27,7 @@ export interface StreamLink {
   isBusy(): boolean;
   post(record: EncodedRecord): void;
   /** Called once the stream is closed in both directions. */
-  onOver(): void;
+  onClosed(): void;
   /** Called when the peer violates the protocol. */
   onViolation(what: string): void;
 }
@@ -55,8 +55,8 @@ export class PeerStream implements RpcStream {
 
   #credit: number;
   #writes: WaitingWrite[] = [];
-  #farewell: 'none' | 'end' | 'finish' = 'none';
-  #farewellSent = false;
+  #closeRecord: 'none' | 'end' | 'finish' = 'none';
+  #isCloseRecordSent = false;
 
   #unread: Uint8Array[] = [];
   #unreturnedBytes = 0;
@@ -64,7 +64,7 @@ export class PeerStream implements RpcStream {
   #reader: WaitingRead | null = null;
   #remoteEnded = false;
 
-  #over = false;
+  #isClosed = false;
   #failure: SwarmdError | null = null;
 
   constructor(id: number, link: StreamLink) {
@@ -79,7 +79,7 @@ export class PeerStream implements RpcStream {
   async write(message: unknown, signal?: AbortSignal): Promise<void> {
     const { name, writesWaitingMax } = this.#link;
     if (signal?.aborted === true) throw cancelled(signal, `a write to ${name}`);
-    if (this.#farewell !== 'none' || this.#over) throw this.#notWritable();
+    if (this.#closeRecord !== 'none' || this.#isClosed) throw this.#notWritable();
     const encoded = this.#encode(message);
     if (!encoded.ok) throw encoded.reason;
     if (this.#writes.length >= writesWaitingMax) {
@@ -126,41 +126,42 @@ export class PeerStream implements RpcStream {
 
   #notWritable(): SwarmdError {
     if (this.#failure !== null) return this.#failure;
-    const who = this.#farewell === 'none' ? 'the peer finished it' : 'this side ended it';
+    const who = this.#closeRecord === 'none' ? 'the peer finished it' : 'this side ended it';
     return new SwarmdError('FAILED_PRECONDITION', `${this.#link.name} takes no more messages: ${who}`);
   }
 
   /** Sends waiting writes as far as credit and the send queue allow. Also called when the queue drains. */
   pump(): void {
-    while (!this.#over && this.#writes.length > 0 && this.#credit > 0 && !this.#link.isBusy()) {
+    while (!this.#isClosed && this.#writes.length > 0 && this.#credit > 0 && !this.#link.isBusy()) {
       const write = this.#writes.shift() as WaitingWrite;
       this.#credit -= write.cost;
       this.#link.post(write.record);
       write.done(null);
     }
-    if (this.#over || this.#writes.length > 0 || this.#farewell === 'none' || this.#farewellSent) return;
-    this.#farewellSent = true;
-    this.#link.post(encodeRecord({ kind: this.#farewell, id: this.id }));
-    if (this.#farewell === 'finish' || this.#remoteEnded) this.#leave();
+    if (this.#isClosed || this.#writes.length > 0 || this.#closeRecord === 'none' || this.#isCloseRecordSent)
+      return;
+    this.#isCloseRecordSent = true;
+    this.#link.post(encodeRecord({ kind: this.#closeRecord, id: this.id }));
+    if (this.#closeRecord === 'finish' || this.#remoteEnded) this.#close();
   }
 
   end(): void {
-    if (this.#over || this.#farewell !== 'none') return;
-    this.#farewell = 'end';
+    if (this.#isClosed || this.#closeRecord !== 'none') return;
+    this.#closeRecord = 'end';
     this.pump();
   }
 
   /** Called when the handler returns: flushes its writes, then closes both directions. */
   finish(): void {
-    if (this.#over) return;
-    this.#farewell = 'finish';
-    this.#farewellSent = false;
+    if (this.#isClosed) return;
+    this.#closeRecord = 'finish';
+    this.#isCloseRecordSent = false;
     this.pump();
   }
 
   destroy(error?: SwarmdError): void {
     this.#unread = [];
-    if (this.#over) return;
+    if (this.#isClosed) return;
     const failure = error ?? new SwarmdError('CANCELLED', `${this.#link.name} was ended early`);
     this.#link.post(encodeRecord({ kind: 'destroy', id: this.id, error: toWireError(failure) }));
     this.fail(failure);
@@ -173,22 +174,22 @@ export class PeerStream implements RpcStream {
 
   /** Fails the stream locally, without notifying the peer. */
   fail(error: SwarmdError): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#failure = error;
-    this.#leave();
+    this.#close();
   }
 
-  #leave(): void {
-    this.#over = true;
+  #close(): void {
+    this.#isClosed = true;
     this.#remoteEnded = true;
     for (const write of this.#writes.splice(0)) write.done(this.#notWritable());
     this.#wakeReader();
-    this.#link.onOver();
+    this.#link.onClosed();
     this.#resolveClosed();
   }
 
   onMessage(value: Uint8Array): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     if (this.#remoteEnded) return this.#link.onViolation('a stream message after its end');
     if (this.#unreturnedBytes >= this.#link.windowBytes) {
       return this.#link.onViolation('a stream message without credit');
@@ -201,15 +202,15 @@ export class PeerStream implements RpcStream {
 
   /** The peer half-closed the stream. */
   onEnd(): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#remoteEnded = true;
-    if (this.#farewellSent) this.#leave();
+    if (this.#isCloseRecordSent) this.#close();
     else this.#wakeReader();
   }
 
   /** The peer's handler returned. */
   onFinish(): void {
-    if (!this.#over) this.#leave();
+    if (!this.#isClosed) this.#close();
   }
 
   onDestroy(error: WireError): void {
@@ -218,7 +219,7 @@ export class PeerStream implements RpcStream {
 
   /** The peer consumed `bytes` more. */
   onCredit(bytes: number): void {
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#credit += bytes;
     if (this.#credit > this.#link.windowBytes)
       return this.#link.onViolation('more stream credit than was used');

@@ -91,23 +91,23 @@ export class StreamTable {
     return stream;
   }
 
-  #add(id: number, name: string, onOver: () => void): PeerStream {
+  #add(id: number, name: string, onClosed: () => void): PeerStream {
     const stream = new PeerStream(
       id,
       this.#streamLink(name, () => {
         this.#streams.delete(id);
-        onOver();
+        onClosed();
       }),
     );
     this.#streams.set(id, stream);
     return stream;
   }
 
-  #streamLink(name: string, onOver: () => void): StreamLink {
+  #streamLink(name: string, onClosed: () => void): StreamLink {
     const link = this.#link;
     return {
       name,
-      onOver,
+      onClosed,
       windowBytes: link.limits.streamWindowBytes,
       writesWaitingMax: link.limits.streamWritesWaitingMax,
       sendMessageBytesMax: link.sendMessageBytesMax,
@@ -178,15 +178,15 @@ export class StreamTable {
     this.#openedByPeer++;
     let open = 2;
     // The stream counts against the limit until it has closed and its handler has returned.
-    const leave = (): void => {
+    const release = (): void => {
       open--;
       if (open === 0) this.#openedByPeer--;
     };
     const stream = this.#add(id, name, () => {
       controller.abort(new SwarmdError('CANCELLED', `${name} is closed`));
-      leave();
+      release();
     });
-    void this.#run(method, params, handler, stream, controller.signal).finally(leave);
+    void this.#run(method, params, handler, stream, controller.signal).finally(release);
   }
 
   async #run(

@@ -8,30 +8,30 @@ import type { Socket } from 'node:net';
 import { IPPROTO_TCP, type Libc, loadLibc, TCP_USER_TIMEOUT } from '../system/libc.ts';
 import { defaultLimits, type RpcLimits } from './limits.ts';
 
-const { pingIntervalMs: ASK_MS, pingTimeoutMs: SILENCE_MS } = defaultLimits;
+const { pingIntervalMs: PROBE_INTERVAL_MS, pingTimeoutMs: SILENCE_MS } = defaultLimits;
 /** Pings remain as a fallback, less frequent by this factor. */
-const RARER = 10;
+const PING_SLOWDOWN = 10;
 
 /** Limits for connections that rely on TCP keepalive. Empty if libc is unavailable, so that the defaults apply. */
 export function tcpKeepaliveLimits(library: Libc | null = loadLibc()): Partial<RpcLimits> {
   if (library === null) return {};
   return {
-    unansweredMs: SILENCE_MS,
-    pingIntervalMs: RARER * ASK_MS,
-    pingTimeoutMs: RARER * SILENCE_MS,
+    tcpTimeoutMs: SILENCE_MS,
+    pingIntervalMs: PING_SLOWDOWN * PROBE_INTERVAL_MS,
+    pingTimeoutMs: PING_SLOWDOWN * SILENCE_MS,
   };
 }
 
 /**
- * Makes the kernel close the connection after `unansweredMs` without an acknowledgement. Probes start after a third of
+ * Makes the kernel close the connection after `timeoutMs` without an acknowledgement. Probes start after a third of
  * that, which also keeps an idle connection alive in stateful firewalls.
  */
-export function enableTcpKeepalive(socket: Socket, unansweredMs: number): void {
+export function enableTcpKeepalive(socket: Socket, timeoutMs: number): void {
   const library = loadLibc();
   const { fd = -1 } = (socket as unknown as { readonly _handle?: { readonly fd?: number } })._handle ?? {};
   if (library === null || fd < 0) return;
   const { functions, addressOf } = library;
-  const timeout = new Uint32Array([unansweredMs]);
+  const timeout = new Uint32Array([timeoutMs]);
   functions.setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, addressOf(timeout), 4);
-  socket.setKeepAlive(true, Math.max(ASK_MS, unansweredMs / 3), ASK_MS, 1);
+  socket.setKeepAlive(true, Math.max(PROBE_INTERVAL_MS, timeoutMs / 3), PROBE_INTERVAL_MS, 1);
 }

@@ -54,7 +54,7 @@ export interface KeepaliveConnection {
   /** Idempotent. */
   close(): void;
   /** Pings the peer's daemon and resolves on the echo. Only on the side that opened the connection. */
-  ask?(): Promise<void>;
+  ping?(): Promise<void>;
   /**
    * Echoes the pings received since the last call; false if there were none. Only on the accepting side, and only if
    * libc is available.

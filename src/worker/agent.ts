@@ -46,7 +46,7 @@ export interface AgentDependencies {
   readonly networks: TaskNetworkProvider;
   connect(address: string, handlers: RpcHandlers, signal: AbortSignal): Promise<RpcConnection>;
   /** Opens a keepalive connection to a manager. If omitted, only RPC heartbeats are used. */
-  openWatch?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
+  openKeepalive?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
@@ -94,13 +94,13 @@ export class Agent {
   readonly #store: WorkerStore;
   readonly #operations: OperationRunner;
   readonly #probes: TaskProbes;
-  readonly #visits: ReverseDialer;
+  readonly #reverseDialer: ReverseDialer;
   readonly #abort = new AbortController();
   readonly #loops: Promise<void>[] = [];
   #link: ManagerLink | null = null;
   #state = initialWorkerState();
   #assignments: Assignments = noAssignments();
-  #outbox: StatusQueue = new Map();
+  #statusQueue: StatusQueue = new Map();
   #description: NodeDescription | null = null;
   #wakeTimer: Timer | null = null;
   #routingTimer: Timer | null = null;
@@ -122,10 +122,10 @@ export class Agent {
       hostname: options.hostname,
       platform: () => this.#description?.platform ?? { os: '', architecture: '' },
       assignments: () => this.#assignments.tables,
-      judge: (runtime, taskId, seen) => this.#probes.judge(runtime, taskId, seen),
+      applyProbes: (runtime, taskId, seen) => this.#probes.apply(runtime, taskId, seen),
       dispatch: (event) => this.#dispatch(event),
     });
-    this.#visits = new ReverseDialer({
+    this.#reverseDialer = new ReverseDialer({
       connect: dependencies.connect,
       handlers: () => this.#handlers(),
       hostname: options.hostname,
@@ -143,7 +143,7 @@ export class Agent {
     return taskStreamHandlers({
       clock,
       runtimeOf: (taskId, signal) => this.#runtimeOf(taskId, signal),
-      visit: (request) => this.#visits.visit(request),
+      connectBack: (request) => this.#reverseDialer.connectBack(request),
     });
   }
 
@@ -154,7 +154,7 @@ export class Agent {
 
   /** Whether the leader has responded recently. If not, the assignments may be stale. */
   get hearsManagers(): boolean {
-    return this.#link?.isHeard ?? false;
+    return this.#link?.isResponsive ?? false;
   }
 
   /** Whether a session with the leader is open. */
@@ -176,7 +176,7 @@ export class Agent {
     for (const runtime of runtimes) {
       runtime.onEvent((taskId) => this.#dispatch({ kind: 'changed', taskId }));
     }
-    this.#link = this.#makeLink(this.#addressesWith(stored.managers));
+    this.#link = this.#createLink(this.#addressesWith(stored.managers));
     if (stored.managers.length > 0) onManagers(stored.managers);
     if (stored.routing.networks.length + stored.routing.services.length > 0) this.#publishRouting();
     this.#dispatch({ kind: 'restored', tasks: stored.tasks });
@@ -200,7 +200,7 @@ export class Agent {
     this.#abort.abort(new SwarmdError('CANCELLED', 'the worker is stopping'));
     this.#wakeTimer?.cancel();
     this.#probes.stop();
-    await this.#visits.stop();
+    await this.#reverseDialer.stop();
     await this.#operations.stop(deadline.signal);
     timer.cancel();
     if (this.#routingTimer !== null) this.#storeRouting();
@@ -229,7 +229,7 @@ export class Agent {
 
   /** Waits, if connected, until the manager has acknowledged the final reports. */
   async #reportLast(): Promise<void> {
-    if (this.#outbox.size === 0 || !this.connected) return;
+    if (this.#statusQueue.size === 0 || !this.connected) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#reported = resolve;
     const timer = this.#dependencies.clock.setTimer(LAST_REPORT_MS, resolve);
@@ -249,12 +249,12 @@ export class Agent {
     throw new SwarmdError('NOT_FOUND', `node ${this.#options.hostname} holds nothing of task ${taskId}`);
   }
 
-  #makeLink(addresses: readonly string[]): ManagerLink {
-    const { connect, openWatch, clock, random, log, Link = ManagerLink } = this.#dependencies;
+  #createLink(addresses: readonly string[]): ManagerLink {
+    const { connect, openKeepalive, clock, random, log, Link = ManagerLink } = this.#dependencies;
     return new Link(
       {
         connect,
-        ...(openWatch === undefined ? {} : { openWatch }),
+        ...(openKeepalive === undefined ? {} : { openKeepalive }),
         clock,
         random,
         log,
@@ -263,12 +263,12 @@ export class Agent {
         nodeAddress: this.#options.nodeAddress,
         description: () => this.#description as NodeDescription,
         onMessage: (message) => this.#receive(message),
-        nextReport: () => nextReport(this.#outbox, REPORT_UPDATES_MAX),
+        nextReport: () => nextReport(this.#statusQueue, REPORT_UPDATES_MAX),
         onAcknowledged: (updates) => {
-          this.#outbox = acknowledge(this.#outbox, updates);
-          if (this.#outbox.size === 0) this.#reported?.();
+          this.#statusQueue = acknowledge(this.#statusQueue, updates);
+          if (this.#statusQueue.size === 0) this.#reported?.();
         },
-        onCutOff: () => this.#dispatch({ kind: 'cut-off' }),
+        onPartitioned: () => this.#dispatch({ kind: 'cut-off' }),
       },
       addresses,
     );
@@ -278,10 +278,10 @@ export class Agent {
     switch (message.kind) {
       case 'welcome':
         this.#assignments = beginSession(this.#assignments);
-        this.#learnManagers(message.managers);
+        this.#updateManagers(message.managers);
         break;
       case 'managers':
-        this.#learnManagers(message.managers);
+        this.#updateManagers(message.managers);
         break;
       case 'role':
         this.#dependencies.onRole?.(message.role, message.raftId);
@@ -313,7 +313,7 @@ export class Agent {
     return [...new Set([...managers.map((peer) => peer.address), ...this.#options.initialManagers])];
   }
 
-  #learnManagers(managers: readonly ManagerPeer[]): void {
+  #updateManagers(managers: readonly ManagerPeer[]): void {
     if (managers.length === 0) return;
     this.#link?.setAddresses(this.#addressesWith(managers));
     this.#store.putManagers(managers);
@@ -347,7 +347,7 @@ export class Agent {
     const { clock } = this.#dependencies;
     const step = reconcile(this.#state, event, clock.nowMs());
     this.#state = step.state;
-    for (const effect of step.effects) this.#carryOut(effect);
+    for (const effect of step.effects) this.#runEffect(effect);
     this.#wakeTimer?.cancel();
     this.#wakeTimer = null;
     if (step.wakeAt !== null) {
@@ -357,7 +357,7 @@ export class Agent {
     if (this.#state.leaving && this.#state.tasks.size === 0) this.#emptied?.();
   }
 
-  #carryOut(effect: WorkerEffect): void {
+  #runEffect(effect: WorkerEffect): void {
     switch (effect.kind) {
       case 'run':
         this.#operations.run(effect);
@@ -371,10 +371,10 @@ export class Agent {
       case 'forget':
         this.#store.removeTask(effect.taskId);
         // A leaving node still reports the final status of its tasks.
-        if (!this.#state.leaving) this.#outbox = forget(this.#outbox, effect.taskId);
+        if (!this.#state.leaving) this.#statusQueue = forget(this.#statusQueue, effect.taskId);
         return;
       case 'report':
-        this.#outbox = post(this.#outbox, effect.taskId, effect.status);
+        this.#statusQueue = post(this.#statusQueue, effect.taskId, effect.status);
         this.#link?.reportSoon();
     }
   }
@@ -388,13 +388,13 @@ export class Agent {
       const since = this.#state.sequence;
       let wait = RESYNC_INTERVAL_MS;
       try {
-        const seen = await bounded(clock, LIST_TIMEOUT_MS, signal, (inner) => runtime.list(inner));
+        const seen = await withTimeout(clock, LIST_TIMEOUT_MS, signal, (inner) => runtime.list(inner));
         // Poll less often with many tasks: listing them is most of an idle node's CPU use.
         wait *= Math.min(4, Math.max(1, Math.ceil(seen.length / 50)));
         const tasks: Observation[] = [];
         for (const one of seen) {
-          const joined = await this.#onNetworks(runtime, one);
-          tasks.push(this.#probes.judge(runtime, one.taskId, joined) ?? joined);
+          const joined = await this.#reattach(runtime, one);
+          tasks.push(this.#probes.apply(runtime, one.taskId, joined) ?? joined);
         }
         this.#dispatch({ kind: 'listed', runtime: runtime.kind, since, tasks });
         if (reachable === false) log.info('runtime is reachable again', { runtime: runtime.kind });
@@ -414,7 +414,7 @@ export class Agent {
   }
 
   /** Reconnects a running task to any network it has lost, and returns its state. */
-  async #onNetworks(runtime: Runtime, seen: RuntimeTaskState): Promise<Observation> {
+  async #reattach(runtime: Runtime, seen: RuntimeTaskState): Promise<Observation> {
     const { task = null, assigned = false, busy = null } = this.#state.tasks.get(seen.taskId) ?? {};
     if (task === null || !assigned || busy !== null || seen.phase !== 'running') return seen;
     const { network } = this.#assignments.tables;
@@ -445,7 +445,7 @@ export class Agent {
       await sleep(clock, DESCRIBE_INTERVAL_MS, signal).catch(() => {});
       if (signal.aborted) return;
       try {
-        const next = await bounded(clock, LIST_TIMEOUT_MS, signal, describe);
+        const next = await withTimeout(clock, LIST_TIMEOUT_MS, signal, describe);
         if (JSON.stringify(next) === JSON.stringify(this.#description)) continue;
         this.#description = next;
         log.info('node description changed', { runtimes: next.runtimes, warnings: this.warnings });
@@ -458,7 +458,7 @@ export class Agent {
 }
 
 /** Runs `work` for at most `limitMs`, even when it ignores its signal. */
-async function bounded<T>(
+async function withTimeout<T>(
   clock: Clock,
   limitMs: number,
   signal: AbortSignal,

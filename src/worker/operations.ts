@@ -33,7 +33,7 @@ export interface OperationDependencies {
   /** The current assignments. */
   assignments(): AssignmentTables;
   /** Adds the results of the worker's probes to the runtime's observation. */
-  judge(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null;
+  applyProbes(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null;
   /** Receives progress and results. */
   dispatch(event: WorkerEvent): void;
 }
@@ -53,7 +53,7 @@ export const operationTimeoutMs: Readonly<Record<Operation, number>> = {
 };
 
 /** Maximum concurrent operations of each kind per runtime. Engines get no faster with more. */
-export const operationsAtOnceMax: Readonly<Record<Operation, number>> = {
+export const operationConcurrencyMax: Readonly<Record<Operation, number>> = {
   // Effectively unlimited: one large pull must not block tasks whose image is already present.
   prepare: 10_000,
   create: 4,
@@ -69,7 +69,7 @@ export class OperationRunner {
   readonly #dependencies: OperationDependencies;
   readonly #running = new Map<TaskId, { abort: AbortController; operation: Operation }>();
   readonly #networking = new Map<TaskId, TaskNetworking>();
-  readonly #gates = new Map<string, Gate>();
+  readonly #semaphores = new Map<string, Semaphore>();
   readonly #settled = new Set<Promise<void>>();
 
   constructor(dependencies: OperationDependencies) {
@@ -113,8 +113,8 @@ export class OperationRunner {
   async #perform(effect: RunEffect, abort: AbortController): Promise<WorkerEvent> {
     const { taskId, operation, runtime: kind } = effect;
     try {
-      const observed = await this.#gate(kind, operation).enter(abort.signal, () =>
-        this.#bounded(effect, abort),
+      const observed = await this.#semaphore(kind, operation).run(abort.signal, () =>
+        this.#withTimeout(effect, abort),
       );
       return { kind: 'done', taskId, operation, observed };
     } catch (error) {
@@ -128,7 +128,7 @@ export class OperationRunner {
     }
   }
 
-  #bounded(effect: RunEffect, abort: AbortController): Promise<Observation | null> {
+  #withTimeout(effect: RunEffect, abort: AbortController): Promise<Observation | null> {
     const { clock } = this.#dependencies;
     const { operation, task, taskId } = effect;
     const grace = operation === 'stop' && task !== null ? stopTimeMs(task.spec) : 0;
@@ -151,7 +151,7 @@ export class OperationRunner {
   async #operate(effect: RunEffect, signal: AbortSignal): Promise<Observation | null> {
     const { operation, taskId, task } = effect;
     const runtime = this.#runtime(effect.runtime);
-    const judge = this.#dependencies.judge.bind(this.#dependencies);
+    const applyProbes = this.#dependencies.applyProbes.bind(this.#dependencies);
     switch (operation) {
       case 'prepare':
         for (const { task: one } of splitPod(required(task))) {
@@ -178,10 +178,10 @@ export class OperationRunner {
         this.#networking.delete(taskId);
         return null;
       case 'inspect':
-        return judge(runtime, taskId, await runtime.inspect(taskId, signal));
+        return applyProbes(runtime, taskId, await runtime.inspect(taskId, signal));
     }
     try {
-      return judge(runtime, taskId, await runtime.inspect(taskId, signal));
+      return applyProbes(runtime, taskId, await runtime.inspect(taskId, signal));
     } catch (error) {
       // The operation itself succeeded; only the inspection needs a retry.
       const { message } = toSwarmdError(error, 'RUNTIME');
@@ -243,11 +243,11 @@ export class OperationRunner {
     );
   }
 
-  #gate(kind: RuntimeKind, operation: Operation): Gate {
+  #semaphore(kind: RuntimeKind, operation: Operation): Semaphore {
     const key = `${kind}/${operation}`;
-    const gate = this.#gates.get(key) ?? new Gate(operationsAtOnceMax[operation]);
-    this.#gates.set(key, gate);
-    return gate;
+    const semaphore = this.#semaphores.get(key) ?? new Semaphore(operationConcurrencyMax[operation]);
+    this.#semaphores.set(key, semaphore);
+    return semaphore;
   }
 }
 
@@ -257,17 +257,17 @@ function required(task: Task | null): Task {
 }
 
 /** A FIFO counting semaphore. */
-class Gate {
+class Semaphore {
   readonly #capacity: number;
   readonly #waiting: (() => void)[] = [];
-  #inside = 0;
+  #active = 0;
 
   constructor(capacity: number) {
     this.#capacity = capacity;
   }
 
-  async enter<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    while (this.#inside >= this.#capacity) {
+  async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    while (this.#active >= this.#capacity) {
       signal.throwIfAborted();
       await new Promise<void>((resolve) => {
         const go = (): void => {
@@ -285,11 +285,11 @@ class Gate {
       this.#waiting[0]?.();
       signal.throwIfAborted();
     }
-    this.#inside += 1;
+    this.#active += 1;
     try {
       return await work();
     } finally {
-      this.#inside -= 1;
+      this.#active -= 1;
       this.#waiting[0]?.();
     }
   }

@@ -11,7 +11,7 @@ import { seededRandom } from '../../src/base/random.ts';
 import type { Task } from '../../src/model/objects.ts';
 import { Agent } from '../../src/worker/agent.ts';
 import { type LocalTask, stuckWarning } from '../../src/worker/core/local-task.ts';
-import { operationsAtOnceMax } from '../../src/worker/operations.ts';
+import { operationConcurrencyMax } from '../../src/worker/operations.ts';
 import { DockerRuntime } from '../../src/worker/runtime/docker/runtime.ts';
 import { FakeEngine, type SlowPull } from '../support/fakes/engine.ts';
 import { FakeManager } from '../support/fakes/manager.ts';
@@ -208,7 +208,7 @@ test('500 tasks on one node run and go, a bounded number at a time', async (t) =
   assert.equal(engine.running().length, 500);
   // One image is pulled once, however many wait for it.
   assert.equal(engine.pulls, 1);
-  const { create, start, stop, remove, inspect } = operationsAtOnceMax;
+  const { create, start, stop, remove, inspect } = operationConcurrencyMax;
   const limit = create + start + stop + remove + inspect;
   assert.ok(engine.activeMax <= limit + 8, `${engine.activeMax} requests at once`);
   assign(manager, []);

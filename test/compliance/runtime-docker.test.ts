@@ -295,7 +295,7 @@ function engineTests(): void {
       const [registry, guarded] = [await Registry.start(), await Registry.start()];
       t.after(() => Promise.all([registry.stop(), guarded.stop()]));
       const open = await registry.add('open', '1');
-      const closed = guarded.add('closed', '1', 'me:secret');
+      const closed = await guarded.add('closed', '1', 'me:secret');
       const auth = Buffer.from('{"username":"me","password":"secret"}').toString('base64url');
       const pull = (image: string, registryAuth?: string): Promise<void> =>
         runtime.prepare(

@@ -58,7 +58,7 @@ async function removeTasks(options: NodeOptions, identity: Identity, log: Logger
       random: systemRandom(),
       log,
       connect: () => Promise.reject(alone),
-      openWatch: () => Promise.reject(alone),
+      openKeepalive: () => Promise.reject(alone),
       onManagers: () => {},
       onRole: () => {},
       onTrust: () => {},

@@ -33,7 +33,7 @@ export interface ManagerLinkDependencies extends SessionDependencies {
    */
   onMessage(message: SessionMessage): Promise<void>;
   /** Called once per partition, after {@link PARTITIONED_HEARTBEATS} heartbeat periods without a leader. */
-  onCutOff(): void;
+  onPartitioned(): void;
 }
 
 /** A session that a manager has accepted. */
@@ -57,7 +57,7 @@ export class ManagerLink {
   #session: Session | null = null;
   #previousSession = '';
   #reopen = false;
-  #cutOff: Timer | null = null;
+  #partitionTimer: Timer | null = null;
 
   constructor(dependencies: ManagerLinkDependencies, addresses: readonly string[]) {
     this.#dependencies = dependencies;
@@ -65,20 +65,20 @@ export class ManagerLink {
   }
 
   start(): void {
-    this.#cutOffIn(FIRST_CONTACT_MS);
+    this.#resetPartitionTimer(FIRST_CONTACT_MS);
     this.#running ??= this.#run(this.#abort.signal);
   }
 
-  #cutOffIn(delayMs: number): void {
-    const { clock, onCutOff } = this.#dependencies;
-    this.#cutOff?.cancel();
+  #resetPartitionTimer(delayMs: number): void {
+    const { clock, onPartitioned } = this.#dependencies;
+    this.#partitionTimer?.cancel();
     if (this.#abort.signal.aborted) return;
-    this.#cutOff = clock.setTimer(Math.max(0, delayMs), onCutOff);
+    this.#partitionTimer = clock.setTimer(Math.max(0, delayMs), onPartitioned);
   }
 
   async stop(): Promise<void> {
     this.#abort.abort(new SwarmdError('CANCELLED', 'the worker is stopping'));
-    this.#cutOff?.cancel();
+    this.#partitionTimer?.cancel();
     await this.#running;
   }
 
@@ -97,7 +97,7 @@ export class ManagerLink {
         throw new SwarmdError('NO_LEADER', 'there is no session with a leader');
       await this.#session.announceRestart();
     } catch (error) {
-      log.warn('cannot announce the restart; the leader may reschedule this node's tasks', {
+      log.warn('cannot announce the restart; the leader may reschedule the tasks of this node', {
         error: errorMessage(error),
       });
     }
@@ -105,8 +105,8 @@ export class ManagerLink {
   }
 
   /** Whether the leader has responded within one heartbeat period plus a margin. */
-  get isHeard(): boolean {
-    return this.#session?.isHeard ?? false;
+  get isResponsive(): boolean {
+    return this.#session?.isResponsive ?? false;
   }
 
   get connected(): boolean {
@@ -181,8 +181,8 @@ export class ManagerLink {
       takesPeers: true,
       ...(relayTo === null ? {} : { relayTo }),
     };
-    const onHeard = (contact: Liveness, heartbeatMs: number): void =>
-      this.#cutOffIn(aliveUntil(contact) + PARTITIONED_HEARTBEATS * heartbeatMs - clock.monotonicMs());
+    const onLiveness = (liveness: Liveness, heartbeatMs: number): void =>
+      this.#resetPartitionTimer(aliveUntil(liveness) + PARTITIONED_HEARTBEATS * heartbeatMs - clock.monotonicMs());
     const notices = new LivenessNotices({
       addresses: () => this.#addresses.filter((other) => other !== address),
       dial: (other) => this.#dial(other, signal),
@@ -190,7 +190,7 @@ export class ManagerLink {
       log,
       signal,
     });
-    const session = new Session(connection, request, this.#dependencies, signal, onHeard, notices);
+    const session = new Session(connection, request, this.#dependencies, signal, onLiveness, notices);
     try {
       const first = await session.next();
       if (first === null) throw new SwarmdError('UNAVAILABLE', 'the manager ended the session at once');
@@ -255,10 +255,10 @@ export class ManagerLink {
           // The description may have changed while the request was in flight.
           if (!deepEqual(description, this.#dependencies.description())) this.descriptionChanged();
         }
-        const followed = onMessage(message);
+        const applied = onMessage(message);
         if (message.kind === 'assignments' && message.withdrawal !== undefined) {
           const { withdrawal } = message;
-          void followed.then(() => session.confirm(withdrawal));
+          void applied.then(() => session.confirm(withdrawal));
         }
       }
     } catch (error) {

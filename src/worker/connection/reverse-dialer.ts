@@ -28,7 +28,7 @@ export class ReverseDialer {
   }
 
   /** Resolves once the manager at `address` has a connection from this node. */
-  async visit({ address, isNew }: LinkRequest): Promise<null> {
+  async connectBack({ address, isNew }: LinkRequest): Promise<null> {
     const known = this.#connections.get(address);
     if (known !== undefined && !isNew) {
       await known;

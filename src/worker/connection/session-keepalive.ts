@@ -20,52 +20,52 @@ export interface SessionKeepaliveDependencies {
 /** Delay after a keepalive connection that failed to open, or closed within {@link MIN_LIFETIME_MS}. */
 export const KEEPALIVE_RETRY_MS = 60_000;
 /** A connection that closes sooner was dropped by a middlebox or rejected by the leader. */
-const WATCH_LASTS_MS = 500;
+const MIN_LIFETIME_MS = 500;
 
 export class SessionKeepalive {
   readonly #dependencies: SessionKeepaliveDependencies;
   readonly #abort = new AbortController();
-  #watch: KeepaliveConnection | null = null;
+  #connection: KeepaliveConnection | null = null;
   #isOpening = false;
-  #stopBeat: (() => void) | null = null;
+  #cancelPing: (() => void) | null = null;
   #notBeforeMs = 0;
 
   constructor(dependencies: SessionKeepaliveDependencies) {
     this.#dependencies = dependencies;
   }
 
-  get stands(): boolean {
-    return this.#watch !== null;
+  get isOpen(): boolean {
+    return this.#connection !== null;
   }
 
   /** Opens the connection that the leader requested, unless one exists or failed recently. */
-  ask(token: string): void {
-    const isWanted = this.#watch === null && !this.#isOpening && !this.#abort.signal.aborted;
-    if (isWanted && this.#dependencies.clock.monotonicMs() >= this.#notBeforeMs) void this.#hold(token);
+  request(token: string): void {
+    const canOpen = this.#connection === null && !this.#isOpening && !this.#abort.signal.aborted;
+    if (canOpen && this.#dependencies.clock.monotonicMs() >= this.#notBeforeMs) void this.#hold(token);
   }
 
   /** Pings the leader's daemon. False on a timeout, on {@link cancelPing} and if the connection is lost. */
-  async beat(timeoutMs: number): Promise<boolean> {
-    const answer = this.#watch?.ask?.();
-    if (answer === undefined) return false;
+  async ping(timeoutMs: number): Promise<boolean> {
+    const echo = this.#connection?.ping?.();
+    if (echo === undefined) return false;
     const { promise: end, resolve } = Promise.withResolvers<boolean>();
-    const giveUp = (): void => resolve(false);
-    const timer = this.#dependencies.clock.setTimer(timeoutMs, giveUp);
-    this.#stopBeat = giveUp;
-    void answer.then(() => resolve(true));
+    const cancel = (): void => resolve(false);
+    const timer = this.#dependencies.clock.setTimer(timeoutMs, cancel);
+    this.#cancelPing = cancel;
+    void echo.then(() => resolve(true));
     const isAnswered = await end;
-    this.#stopBeat = null;
+    this.#cancelPing = null;
     timer.cancel();
     return isAnswered;
   }
 
-  stopBeat(): void {
-    this.#stopBeat?.();
+  cancelPing(): void {
+    this.#cancelPing?.();
   }
 
   close(): void {
     this.#abort.abort();
-    this.#watch?.close();
+    this.#connection?.close();
   }
 
   async #hold(token: string): Promise<void> {
@@ -73,21 +73,23 @@ export class SessionKeepalive {
     const { signal } = this.#abort;
     this.#isOpening = true;
     try {
-      this.#watch = await open(token, signal);
+      this.#connection = await open(token, signal);
     } catch (error) {
       this.#notBeforeMs = clock.monotonicMs() + KEEPALIVE_RETRY_MS;
-      log.debug('no keepalive connection to the leader; using RPC heartbeats only', { error: errorMessage(error) });
+      log.debug('no keepalive connection to the leader; using RPC heartbeats only', {
+        error: errorMessage(error),
+      });
       return;
     } finally {
       this.#isOpening = false;
     }
-    if (signal.aborted) this.#watch.close();
+    if (signal.aborted) this.#connection.close();
     const openedMs = clock.monotonicMs();
-    const silentMs = await this.#watch.lost;
-    this.#watch = null;
-    this.stopBeat();
+    const silentMs = await this.#connection.lost;
+    this.#connection = null;
+    this.cancelPing();
     if (signal.aborted) return;
-    if (clock.monotonicMs() - openedMs < WATCH_LASTS_MS) this.#notBeforeMs = openedMs + KEEPALIVE_RETRY_MS;
+    if (clock.monotonicMs() - openedMs < MIN_LIFETIME_MS) this.#notBeforeMs = openedMs + KEEPALIVE_RETRY_MS;
     onLost(silentMs);
   }
 }

@@ -27,7 +27,7 @@ import { SessionKeepalive } from './session-keepalive.ts';
 
 export interface SessionDependencies {
   /** Opens a keepalive connection to the manager at `address`. If omitted, only RPC heartbeats are used. */
-  openWatch?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
+  openKeepalive?(address: string, token: string, signal: AbortSignal): Promise<KeepaliveConnection>;
   readonly clock: Clock;
   readonly log: Logger;
   /** The next batch of statuses to report; may be empty. */
@@ -61,27 +61,27 @@ export class Session {
   readonly #connection: RpcConnection;
   readonly #dependencies: SessionDependencies;
   readonly #signal: AbortSignal;
-  readonly #onHeard: (contact: Liveness, heartbeatMs: number) => void;
-  readonly #watch: SessionKeepalive;
+  readonly #onLiveness: (liveness: Liveness, heartbeatMs: number) => void;
+  readonly #keepalive: SessionKeepalive;
   /** A lower bound on when the leader last heard from this node: the send time of the last answered request. */
-  #contact: Liveness;
-  #beat: Timer | null = null;
+  #liveness: Liveness;
+  #heartbeatTimer: Timer | null = null;
   #report: Timer | null = null;
   #watchdog: Timer | null;
   #reporting = false;
   #closed = false;
   /** When the manager last responded. */
-  #heardMs = 0;
+  #lastResponseMs = 0;
   /** The latest route withdrawal that this node has applied, and the latest confirmed to the manager. */
   #withdrawal = 0;
   #confirmed = 0;
   #heartbeatMs = 0;
   /** Time from the last heartbeat to the next. */
-  #beatMs = 0;
+  #intervalMs = 0;
   /** How many more heartbeats may be keepalive pings before a full RPC heartbeat is due. */
-  #shortBeats = 0;
+  #pingsLeft = 0;
   /** The keepalive connection was lost or a heartbeat was missed, and no heartbeat was answered since. */
-  #isDoubted = false;
+  #isSuspected = false;
   /** Why the session was ended from this side, if it was. */
   #failure: Error | null = null;
   /** When the heartbeat in flight was sent. */
@@ -92,20 +92,20 @@ export class Session {
     request: SessionRequest,
     dependencies: SessionDependencies,
     signal: AbortSignal,
-    onHeard: (contact: Liveness, heartbeatMs: number) => void,
+    onLiveness: (liveness: Liveness, heartbeatMs: number) => void,
     notices: LivenessNotices,
   ) {
-    const { clock, log, openWatch } = dependencies;
-    this.#onHeard = onHeard;
+    const { clock, log, openKeepalive } = dependencies;
+    this.#onLiveness = onLiveness;
     this.#notices = notices;
-    this.#contact = { heardMs: clock.monotonicMs(), restMs: 0 };
-    this.#watch = new SessionKeepalive({
+    this.#liveness = { heardMs: clock.monotonicMs(), restMs: 0 };
+    this.#keepalive = new SessionKeepalive({
       open: (token, abort) =>
-        openWatch?.(connection.remoteAddress, token, abort) ??
+        openKeepalive?.(connection.remoteAddress, token, abort) ??
         Promise.reject(new Error('keepalive connections are disabled')),
       clock,
       log,
-      onLost: (silentMs) => this.#watchLost(silentMs),
+      onLost: (silentMs) => this.#onKeepaliveLost(silentMs),
     });
     this.#connection = connection;
     this.stream = connection.openStream('dispatcher.session', request, { signal });
@@ -135,10 +135,10 @@ export class Session {
     this.#watchdog?.cancel();
     this.#watchdog = null;
     this.id = id;
-    this.#heartbeatMs = this.#beatMs = heartbeatMs;
-    this.#onHeard(this.#contact, heartbeatMs);
-    this.#heardMs = this.#dependencies.clock.monotonicMs();
-    this.#scheduleBeat(heartbeatMs);
+    this.#heartbeatMs = this.#intervalMs = heartbeatMs;
+    this.#onLiveness(this.#liveness, heartbeatMs);
+    this.#lastResponseMs = this.#dependencies.clock.monotonicMs();
+    this.#scheduleHeartbeat(heartbeatMs);
     this.reportIn(0);
   }
 
@@ -147,18 +147,18 @@ export class Session {
     return this.#isMachineSilent || this.#isReachedIndirectly;
   }
 
-  get isHeard(): boolean {
-    const silentMs = this.#dependencies.clock.monotonicMs() - this.#heardMs;
-    return this.id !== undefined && silentMs <= this.#beatMs + SILENCE_MS;
+  get isResponsive(): boolean {
+    const silentMs = this.#dependencies.clock.monotonicMs() - this.#lastResponseMs;
+    return this.id !== undefined && silentMs <= this.#intervalMs + SILENCE_MS;
   }
 
   /** Records that a route withdrawal has been applied, and sends the next heartbeat early to confirm it. */
   confirm(withdrawal: number): void {
     this.#withdrawal = Math.max(this.#withdrawal, withdrawal);
-    if (this.#withdrawal !== this.#confirmed) this.#watch.stopBeat();
-    if (this.#beat === null || this.#withdrawal === this.#confirmed) return;
-    this.#beat.cancel();
-    this.#scheduleBeat(Math.min(CONFIRM_DELAY_MS, this.#heartbeatMs));
+    if (this.#withdrawal !== this.#confirmed) this.#keepalive.cancelPing();
+    if (this.#heartbeatTimer === null || this.#withdrawal === this.#confirmed) return;
+    this.#heartbeatTimer.cancel();
+    this.#scheduleHeartbeat(Math.min(CONFIRM_DELAY_MS, this.#heartbeatMs));
   }
 
   reportIn(delayMs: number): void {
@@ -184,9 +184,9 @@ export class Session {
   #close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (this.#watch.stands) this.#withoutWatch(0);
-    this.#watch.close();
-    this.#beat?.cancel();
+    if (this.#keepalive.isOpen) this.#withoutKeepalive(0);
+    this.#keepalive.close();
+    this.#heartbeatTimer?.cancel();
     this.#notice?.cancel();
     this.#report?.cancel();
     this.#watchdog?.cancel();
@@ -198,22 +198,22 @@ export class Session {
     this.stream.destroy();
   }
 
-  #withoutWatch(silentMs: number): void {
-    this.#contact = withoutKeepalive(this.#contact, this.#dependencies.clock.monotonicMs() - silentMs);
-    this.#beatMs = Math.min(this.#beatMs, this.#heartbeatMs);
-    this.#onHeard(this.#contact, this.#heartbeatMs);
+  #withoutKeepalive(silentMs: number): void {
+    this.#liveness = withoutKeepalive(this.#liveness, this.#dependencies.clock.monotonicMs() - silentMs);
+    this.#intervalMs = Math.min(this.#intervalMs, this.#heartbeatMs);
+    this.#onLiveness(this.#liveness, this.#heartbeatMs);
   }
 
   /** Either side may now suspect that the other is down; an immediate heartbeat settles it. */
-  #watchLost(silentMs: number): void {
-    this.#withoutWatch(silentMs);
+  #onKeepaliveLost(silentMs: number): void {
+    this.#withoutKeepalive(silentMs);
     this.#connection.allowSilence(0);
-    this.#isDoubted = true;
+    this.#isSuspected = true;
     this.#isMachineSilent = silentMs > 0;
     if (this.#sentMs !== null && this.#isMachineSilent) this.#shortenTimeout(this.#sentMs);
-    if (this.#beat === null) return;
-    this.#beat.cancel();
-    this.#scheduleBeat(0);
+    if (this.#heartbeatTimer === null) return;
+    this.#heartbeatTimer.cancel();
+    this.#scheduleHeartbeat(0);
   }
 
   /** Gives the heartbeat in flight the shorter timeout that applies after the keepalive connection is lost. */
@@ -226,44 +226,44 @@ export class Session {
     );
   }
 
-  #scheduleBeat(delayMs: number): void {
+  #scheduleHeartbeat(delayMs: number): void {
     if (this.#closed) return;
-    this.#beat = this.#dependencies.clock.setTimer(delayMs, () => {
-      this.#beat = null;
-      void this.#sendBeat();
+    this.#heartbeatTimer = this.#dependencies.clock.setTimer(delayMs, () => {
+      this.#heartbeatTimer = null;
+      void this.#sendHeartbeat();
     });
   }
 
   /** Sends a keepalive ping, which costs the leader a tenth of an RPC heartbeat. False if a full one is needed. */
-  async #beatShortly(): Promise<boolean> {
-    if (this.#shortBeats === 0) return false;
-    const askedMs = this.#dependencies.clock.monotonicMs();
-    const isAnswered = await this.#watch.beat(keepaliveTimeoutMs(this.#heartbeatMs));
+  async #sendPing(): Promise<boolean> {
+    if (this.#pingsLeft === 0) return false;
+    const sentMs = this.#dependencies.clock.monotonicMs();
+    const isAnswered = await this.#keepalive.ping(keepaliveTimeoutMs(this.#heartbeatMs));
     if (this.#closed) return true;
     if (this.#withdrawal !== this.#confirmed) return false;
-    this.#isDoubted ||= !isAnswered;
-    if (this.#isDoubted) return false;
-    this.#shortBeats--;
-    this.#answered(askedMs, this.#beatMs);
-    this.#scheduleBeat(Math.max(1, askedMs + this.#beatMs - this.#heardMs));
+    this.#isSuspected ||= !isAnswered;
+    if (this.#isSuspected) return false;
+    this.#pingsLeft--;
+    this.#onResponse(sentMs, this.#intervalMs);
+    this.#scheduleHeartbeat(Math.max(1, sentMs + this.#intervalMs - this.#lastResponseMs));
     return true;
   }
 
   /** Records a response to the heartbeat sent at `sentMs`. The next one is due in `delayMs`. */
-  #answered(askedMs: number, delayMs: number): void {
+  #onResponse(sentMs: number, delayMs: number): void {
     this.#notice?.cancel();
     this.#notice = null;
     this.#isReachedIndirectly = false;
-    this.#beatMs = delayMs;
-    this.#contact = { heardMs: askedMs, restMs: Math.max(0, delayMs - this.#heartbeatMs) };
-    this.#onHeard(this.#contact, this.#heartbeatMs);
-    this.#heardMs = this.#dependencies.clock.monotonicMs();
+    this.#intervalMs = delayMs;
+    this.#liveness = { heardMs: sentMs, restMs: Math.max(0, delayMs - this.#heartbeatMs) };
+    this.#onLiveness(this.#liveness, this.#heartbeatMs);
+    this.#lastResponseMs = this.#dependencies.clock.monotonicMs();
   }
 
   /** Schedules a liveness notice for a late response: the leader's deadline comes before this session's timeouts. */
   #scheduleNotice(): void {
     if (this.#notice !== null) return;
-    const delayMs = noticeDelayMs(this.#heartbeatMs, this.#shortBeats > 0 && this.#watch.stands);
+    const delayMs = noticeDelayMs(this.#heartbeatMs, this.#pingsLeft > 0 && this.#keepalive.isOpen);
     const notice = this.#dependencies.clock.setTimer(delayMs, () =>
       this.#notices.send(this.id ?? '', () => {
         if (this.#notice === notice) this.#isReachedIndirectly = true;
@@ -272,17 +272,17 @@ export class Session {
     this.#notice = notice;
   }
 
-  async #sendBeat(): Promise<void> {
+  async #sendHeartbeat(): Promise<void> {
     this.#scheduleNotice();
-    if (await this.#beatShortly()) return;
-    const timeoutMs = heartbeatTimeoutMs(this.#heartbeatMs, this.#isDoubted);
-    const askedMs = this.#dependencies.clock.monotonicMs();
+    if (await this.#sendPing()) return;
+    const timeoutMs = heartbeatTimeoutMs(this.#heartbeatMs, this.#isSuspected);
+    const sentMs = this.#dependencies.clock.monotonicMs();
     try {
       const options = { signal: this.#signal, timeoutMs };
       const withdrawal = this.#withdrawal;
       const request: HeartbeatRequest = { sessionId: this.id ?? '', withdrawal };
-      this.#sentMs = askedMs;
-      const answer = await this.#connection.call('dispatcher.heartbeat', request, options);
+      this.#sentMs = sentMs;
+      const response = await this.#connection.call('dispatcher.heartbeat', request, options);
       // A late response must not move the partition deadline that the next session has set.
       if (this.#closed) return;
       this.#sentMs = null;
@@ -292,23 +292,23 @@ export class Session {
         nextMs = heartbeatMs,
         watch,
         shortBeats = 0,
-      } = readAnswer(answer);
+      } = parseHeartbeatResponse(response);
       this.#heartbeatMs = heartbeatMs;
-      this.#isDoubted = this.#isMachineSilent = false;
-      const delayMs = this.#watch.stands ? nextMs : Math.min(nextMs, heartbeatMs);
-      this.#shortBeats = this.#watch.stands ? shortBeats : 0;
-      this.#connection.allowSilence(Math.max(0, silenceOf(delayMs, this.#shortBeats, heartbeatMs)));
-      this.#answered(askedMs, delayMs);
+      this.#isSuspected = this.#isMachineSilent = false;
+      const delayMs = this.#keepalive.isOpen ? nextMs : Math.min(nextMs, heartbeatMs);
+      this.#pingsLeft = this.#keepalive.isOpen ? shortBeats : 0;
+      this.#connection.allowSilence(Math.max(0, silenceOf(delayMs, this.#pingsLeft, heartbeatMs)));
+      this.#onResponse(sentMs, delayMs);
       this.#confirmed = withdrawal;
-      this.#scheduleBeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);
-      if (watch !== undefined) this.#watch.ask(watch);
+      this.#scheduleHeartbeat(this.#withdrawal === withdrawal ? delayMs : CONFIRM_DELAY_MS);
+      if (watch !== undefined) this.#keepalive.request(watch);
     } catch (error) {
       // After a stall of this process, timers fire before responses are read: the timeout says nothing about the leader.
-      const wasStalled = this.#dependencies.clock.monotonicMs() - askedMs > timeoutMs + SILENCE_MS;
+      const wasStalled = this.#dependencies.clock.monotonicMs() - sentMs > timeoutMs + SILENCE_MS;
       const isTimeout = error instanceof SwarmdError && error.code === 'TIMEOUT';
-      if (wasStalled && isTimeout && !this.#isDoubted) {
-        this.#isDoubted = true;
-        this.#scheduleBeat(0);
+      if (wasStalled && isTimeout && !this.#isSuspected) {
+        this.#isSuspected = true;
+        this.#scheduleHeartbeat(0);
       } else this.#fail(error);
     }
   }
@@ -336,8 +336,8 @@ export class Session {
 }
 
 /** The valid fields of a heartbeat response. */
-function readAnswer(answer: unknown): Partial<HeartbeatResponse> {
-  const { heartbeatMs, nextMs, watch, shortBeats } = (answer ?? {}) as Readonly<Record<string, unknown>>;
+function parseHeartbeatResponse(response: unknown): Partial<HeartbeatResponse> {
+  const { heartbeatMs, nextMs, watch, shortBeats } = (response ?? {}) as Readonly<Record<string, unknown>>;
   const isPositive = (value: unknown): value is number => typeof value === 'number' && value > 0;
   return {
     ...(isPositive(heartbeatMs) ? { heartbeatMs } : {}),

@@ -19,15 +19,13 @@ export interface Evidence {
 }
 
 /** The nodes that will not return. Excludes those whose daemon is merely stopped. */
-export function formerNodes(remnants: readonly Orphan[], { clusterId, live, fates }: Evidence): Set<string> {
-  const isFormer = (remnant: Orphan): boolean => {
-    const fate = fates.get(remnant.nodeId);
+export function formerNodes(orphans: readonly Orphan[], { clusterId, live, fates }: Evidence): Set<string> {
+  const isFormer = (orphan: Orphan): boolean => {
+    const fate = fates.get(orphan.nodeId);
     // A node of this cluster that the state does not know joined after the snapshot that was restored.
     return (
-      remnant.isFromOwnDirectory || fate === 'gone' || (fate === 'unknown' && remnant.clusterId === clusterId)
+      orphan.isFromOwnDirectory || fate === 'gone' || (fate === 'unknown' && orphan.clusterId === clusterId)
     );
   };
-  return new Set(
-    remnants.filter((one) => !live.has(one.nodeId) && isFormer(one)).map(({ nodeId }) => nodeId),
-  );
+  return new Set(orphans.filter((one) => !live.has(one.nodeId) && isFormer(one)).map(({ nodeId }) => nodeId));
 }

@@ -167,7 +167,7 @@ export function podState(shape: PodShape, states: MemberStates): RuntimeTaskStat
       main: 'created',
       ...(failure === null ? nextBeforeMain(shape, states) : { needs: 'stop' }),
     };
-  return failure ?? (isWhole(shape, states) ? main : { ...main, needs: 'create' });
+  return failure ?? (isComplete(shape, states) ? main : { ...main, needs: 'create' });
 }
 
 /** The main container's state, with the holder's ports and networks. */
@@ -193,7 +193,7 @@ function mainOf(shape: PodShape, states: MemberStates): RuntimeTaskState {
   };
 }
 
-function isWhole(shape: PodShape, states: MemberStates): boolean {
+function isComplete(shape: PodShape, states: MemberStates): boolean {
   return memberNames(shape).every((name) => states.has(name));
 }
 
@@ -210,14 +210,14 @@ function failureBeforeMain(shape: PodShape, states: MemberStates): RuntimeTaskSt
 
 /** The next step of a pod whose main container has not started, while another one runs and none has failed. */
 function nextBeforeMain(shape: PodShape, states: MemberStates): Partial<RuntimeTaskState> {
-  const sick = sidecarsOf(shape).find((name) => states.get(name)?.health === 'unhealthy');
-  if (sick !== undefined) return { health: 'unhealthy', reason: `sidecar ${sick} is unhealthy` };
+  const unhealthy = sidecarsOf(shape).find((name) => states.get(name)?.health === 'unhealthy');
+  if (unhealthy !== undefined) return { health: 'unhealthy', reason: `sidecar ${unhealthy} is unhealthy` };
   const awaited = memberNames(shape).find(
     (name) =>
       states.get(name)?.phase === 'running' && !(shape.init.includes(name) && isPassed(shape, states, name)),
   );
   if (awaited !== undefined) return { waitsFor: memberTitle(shape, awaited) };
-  return { needs: isWhole(shape, states) ? 'start' : 'create' };
+  return { needs: isComplete(shape, states) ? 'start' : 'create' };
 }
 
 /**

@@ -88,7 +88,7 @@ export function afterProbe(
   const [probe, before] = [state.probes[kind], state.states[kind]];
   if (probe === undefined || before === undefined) return state;
   const nextAtMs = Math.max(times.nowMs, times.startedAtMs + (probe.intervalMs ?? PROBE_INTERVAL_MS));
-  const next = { ...judged(probe, before, result), nextAtMs };
+  const next = { ...withResult(probe, before, result), nextAtMs };
   if (kind === 'startup' && next.verdict === true) {
     // The startup probe never runs again.
     return { ...state, states: begin(state.probes, ['readiness', 'liveness'], times.nowMs) };
@@ -96,7 +96,7 @@ export function afterProbe(
   return { ...state, states: { ...state.states, [kind]: next } };
 }
 
-function judged(probe: Probe, before: ProbeState, { passed, output }: ProbeResult): ProbeState {
+function withResult(probe: Probe, before: ProbeState, { passed, output }: ProbeResult): ProbeState {
   const streak = passed === before.last ? before.streak + 1 : 1;
   const threshold = passed ? (probe.successThreshold ?? 1) : (probe.failureThreshold ?? PROBE_FAILURES);
   const next = { ...before, last: passed, streak };

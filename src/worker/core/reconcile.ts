@@ -53,7 +53,7 @@ export function reconcile(state: WorkerState, event: WorkerEvent, nowMs: number)
     effects: [],
     nowMs,
   };
-  for (const id of absorb(draft, event)) settleTask(draft, id);
+  for (const id of applyEvent(draft, event)) settleTask(draft, id);
   const { tasks, complete, leaving, sequence, effects } = draft;
   return { state: { tasks, complete, leaving, sequence }, effects, wakeAt: earliestRetry(tasks, nowMs) };
 }
@@ -69,7 +69,7 @@ interface Draft {
 }
 
 /** Applies the event to the records, and returns the tasks that may be able to advance. */
-function absorb(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
+function applyEvent(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
   switch (event.kind) {
     case 'restored':
       for (const { task, status } of event.tasks) {
@@ -77,24 +77,24 @@ function absorb(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
       }
       return [...draft.tasks.keys()];
     case 'assignments':
-      return absorbAssignments(draft, event);
+      return applyAssignments(draft, event);
     case 'listed':
-      return absorbList(draft, event);
+      return applyList(draft, event);
     case 'changed':
-      return absorbChange(draft, event.taskId);
+      return applyChange(draft, event.taskId);
     case 'exited':
-      return absorbExit(draft, event.taskId);
+      return applyExit(draft, event.taskId);
     case 'done':
-      return absorbDone(draft, event);
+      return applyDone(draft, event);
     case 'failed':
-      return absorbFailure(draft, event);
+      return applyFailure(draft, event);
     case 'progress':
-      absorbProgress(draft, event);
+      applyProgress(draft, event);
       return [];
     case 'wake':
       return [...draft.tasks.keys()];
     case 'cut-off':
-      return absorbCutOff(draft);
+      return applyPartition(draft);
     case 'leave':
       draft.leaving = true;
       for (const [id, local] of draft.tasks) draft.tasks.set(id, { ...local, retryAt: null, stopAt: null });
@@ -105,7 +105,7 @@ function absorb(draft: Draft, event: WorkerEvent): Iterable<TaskId> {
 }
 
 /** Initial values of a new record. */
-const UNTOUCHED = {
+const RECORD_DEFAULTS = {
   busy: null,
   aborting: false,
   stale: false,
@@ -122,7 +122,7 @@ const UNTOUCHED = {
 
 function newRecord(task: Task, status: TaskStatus, nowMs: number): LocalTask {
   return {
-    ...UNTOUCHED,
+    ...RECORD_DEFAULTS,
     id: task.id,
     runtime: task.spec.runtime,
     task,
@@ -131,12 +131,12 @@ function newRecord(task: Task, status: TaskStatus, nowMs: number): LocalTask {
     // A task that no worker has accepted cannot exist in a runtime.
     observed: compareTaskStates(status.state, 'assigned') <= 0 ? null : 'unknown',
     neverRan: compareTaskStates(status.state, 'starting') < 0,
-    stopAt: isReached(status, task) ? nowMs + UNROUTED_WAIT_MS : null,
+    stopAt: needsDraining(status, task) ? nowMs + UNROUTED_WAIT_MS : null,
     touched: 0,
   };
 }
 
-function absorbAssignments(
+function applyAssignments(
   draft: Draft,
   event: Extract<WorkerEvent, { kind: 'assignments' }>,
 ): Iterable<TaskId> {
@@ -147,7 +147,7 @@ function absorbAssignments(
     const next =
       local === undefined ? newRecord(task, task.status, draft.nowMs) : reassigned(local, task, draft.nowMs);
     draft.tasks.set(task.id, next);
-    if (isNews(local, task)) draft.effects.push({ kind: 'persist', task, status: next.status });
+    if (needsPersisting(local, task)) draft.effects.push({ kind: 'persist', task, status: next.status });
     // Resend a status that the managers missed while the worker was disconnected.
     if (local !== undefined && event.complete && differs(next.status, task.status)) {
       draft.effects.push({ kind: 'report', taskId: task.id, status: next.status });
@@ -173,24 +173,24 @@ function absorbAssignments(
 }
 
 /** Whether an assignment is new or changes the desired state or spec, rather than just echoing our own status. */
-function isNews(local: LocalTask | undefined, task: Task): boolean {
+function needsPersisting(local: LocalTask | undefined, task: Task): boolean {
   const known = local?.task ?? null;
   return known === null || known.desiredState !== task.desiredState || known.specVersion !== task.specVersion;
 }
 
 function reassigned(local: LocalTask, task: Task, nowMs: number): LocalTask {
-  const wanted = local.task?.desiredState !== task.desiredState;
+  const isDesiredChanged = local.task?.desiredState !== task.desiredState;
   // A stray that turns out to be assigned adopts the managers' status.
   const status = local.task === null ? task.status : local.status;
   const next = { ...local, task, assigned: true, status };
-  if (!wanted) return next;
+  if (!isDesiredChanged) return next;
   // The change that stops a task also withdraws its routes; the managers report when every node has applied it.
-  const begins = isReached(status, task) && !(local.task !== null && awaitsUnrouting(local.task));
+  const begins = needsDraining(status, task) && !(local.task !== null && awaitsUnrouting(local.task));
   return { ...next, retryAt: null, stopAt: begins ? nowMs + UNROUTED_WAIT_MS : local.stopAt };
 }
 
 /** Whether a stopping task may still receive new connections. */
-function isReached(status: TaskStatus, task: Task): boolean {
+function needsDraining(status: TaskStatus, task: Task): boolean {
   return status.state === 'running' && awaitsUnrouting(task);
 }
 
@@ -201,7 +201,7 @@ function differs(a: TaskStatus, b: TaskStatus): boolean {
   );
 }
 
-function absorbList(draft: Draft, event: Extract<WorkerEvent, { kind: 'listed' }>): Iterable<TaskId> {
+function applyList(draft: Draft, event: Extract<WorkerEvent, { kind: 'listed' }>): Iterable<TaskId> {
   const affected = new Set<TaskId>();
   const found = new Map(event.tasks.map((observation) => [observation.taskId, observation] as const));
   for (const [id, local] of draft.tasks) {
@@ -229,7 +229,7 @@ function stray(
   nowMs: number,
 ): LocalTask {
   return {
-    ...UNTOUCHED,
+    ...RECORD_DEFAULTS,
     id: observation.taskId,
     runtime: event.runtime,
     task: null,
@@ -242,7 +242,7 @@ function stray(
   };
 }
 
-function absorbChange(draft: Draft, id: TaskId): Iterable<TaskId> {
+function applyChange(draft: Draft, id: TaskId): Iterable<TaskId> {
   const local = draft.tasks.get(id);
   if (local === undefined) return [];
   draft.sequence += 1;
@@ -260,14 +260,14 @@ function absorbChange(draft: Draft, id: TaskId): Iterable<TaskId> {
  * Takes the task out of routing by reporting it unhealthy. Its state stays `running`: only the exit code decides
  * between `complete` and `failed`, and a job that succeeded must not run again.
  */
-function absorbExit(draft: Draft, id: TaskId): Iterable<TaskId> {
+function applyExit(draft: Draft, id: TaskId): Iterable<TaskId> {
   const local = draft.tasks.get(id);
   if (local?.status.state === 'running' && local.task?.desiredState === 'running') {
     const status: TaskStatus = { ...local.status, healthy: false, error: EXIT_UNCONFIRMED, at: draft.nowMs };
     draft.tasks.set(id, { ...local, status });
-    tell(draft, { ...local, status });
+    publishStatus(draft, { ...local, status });
   }
-  return absorbChange(draft, id);
+  return applyChange(draft, id);
 }
 
 /** The containers of the running tasks of one runtime, as last reported. */
@@ -280,7 +280,7 @@ export function runningContainers(state: WorkerState, kind: RuntimeKind): Map<Ta
   return containers;
 }
 
-function absorbDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>): Iterable<TaskId> {
+function applyDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>): Iterable<TaskId> {
   const local = draft.tasks.get(event.taskId);
   if (local === undefined || local.busy !== event.operation) return [];
   draft.sequence += 1;
@@ -303,18 +303,18 @@ function absorbDone(draft: Draft, event: Extract<WorkerEvent, { kind: 'done' }>)
   return [local.id];
 }
 
-function absorbFailure(draft: Draft, event: Extract<WorkerEvent, { kind: 'failed' }>): Iterable<TaskId> {
+function applyFailure(draft: Draft, event: Extract<WorkerEvent, { kind: 'failed' }>): Iterable<TaskId> {
   const local = draft.tasks.get(event.taskId);
   if (local === undefined || local.busy !== event.operation) return [];
   draft.sequence += 1;
   const result = afterFailure(local, event.operation, event.failure, draft.nowMs);
   draft.tasks.set(local.id, { ...result.local, touched: draft.sequence });
-  if (result.news) tell(draft, result.local);
+  if (result.mustReport) publishStatus(draft, result.local);
   return [local.id];
 }
 
 /** Reports progress in the status message only. The status keeps its timestamp and is not persisted. */
-function absorbProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { kind: 'progress' }>): void {
+function applyProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { kind: 'progress' }>): void {
   const local = draft.tasks.get(taskId);
   if (local === undefined || local.busy === null || local.aborting) return;
   const status = { ...local.status, message: progressText(local.status.state, note) };
@@ -323,7 +323,7 @@ function absorbProgress(draft: Draft, { taskId, note }: Extract<WorkerEvent, { k
 }
 
 /** On a partition, fails the tasks that must not run alongside their replacement. */
-function absorbCutOff(draft: Draft): Iterable<TaskId> {
+function applyPartition(draft: Draft): Iterable<TaskId> {
   const affected: TaskId[] = [];
   for (const [id, local] of draft.tasks) {
     if (local.task?.spec.whenCutOff !== 'stop' || isTerminalState(local.status.state)) continue;
@@ -333,7 +333,7 @@ function absorbCutOff(draft: Draft): Iterable<TaskId> {
   return affected;
 }
 
-function tell(draft: Draft, local: LocalTask): void {
+function publishStatus(draft: Draft, local: LocalTask): void {
   if (local.task === null) return;
   draft.effects.push({ kind: 'persist', task: local.task, status: local.status });
   if (local.assigned) draft.effects.push({ kind: 'report', taskId: local.id, status: local.status });
@@ -349,7 +349,7 @@ function settleTask(draft: Draft, id: TaskId): void {
     switch (next.kind) {
       case 'status':
         draft.tasks.set(id, next.local);
-        tell(draft, next.local);
+        publishStatus(draft, next.local);
         break;
       case 'record':
         draft.tasks.set(id, next.local);

@@ -12,22 +12,22 @@ export type StatusQueue = ReadonlyMap<TaskId, TaskStatus>;
 export type StatusUpdates = StatusReport['updates'];
 
 /** Adds or replaces the status of a task. */
-export function post(outbox: StatusQueue, taskId: TaskId, status: TaskStatus): StatusQueue {
-  return new Map(outbox).set(taskId, status);
+export function post(queue: StatusQueue, taskId: TaskId, status: TaskStatus): StatusQueue {
+  return new Map(queue).set(taskId, status);
 }
 
 /** Drops the status of a task that no longer exists. */
-export function forget(outbox: StatusQueue, taskId: TaskId): StatusQueue {
-  if (!outbox.has(taskId)) return outbox;
-  const next = new Map(outbox);
+export function forget(queue: StatusQueue, taskId: TaskId): StatusQueue {
+  if (!queue.has(taskId)) return queue;
+  const next = new Map(queue);
   next.delete(taskId);
   return next;
 }
 
 /** The next report: the oldest entries, at most `limit`. */
-export function nextReport(outbox: StatusQueue, limit: number): StatusUpdates {
+export function nextReport(queue: StatusQueue, limit: number): StatusUpdates {
   const updates: { taskId: TaskId; status: TaskStatus }[] = [];
-  for (const [taskId, status] of outbox) {
+  for (const [taskId, status] of queue) {
     if (updates.length >= limit) break;
     updates.push({ taskId, status });
   }
@@ -35,8 +35,8 @@ export function nextReport(outbox: StatusQueue, limit: number): StatusUpdates {
 }
 
 /** Removes acknowledged statuses, unless a newer one has replaced them. */
-export function acknowledge(outbox: StatusQueue, updates: StatusUpdates): StatusQueue {
-  const next = new Map(outbox);
+export function acknowledge(queue: StatusQueue, updates: StatusUpdates): StatusQueue {
+  const next = new Map(queue);
   for (const { taskId, status } of updates) if (next.get(taskId) === status) next.delete(taskId);
   return next;
 }

@@ -44,10 +44,10 @@ export interface StepContext {
 
 /** The next transition of a task, or null when there is nothing to do for now. */
 export function advance(local: LocalTask, context: StepContext): Advance | null {
-  const down = wantsDown(local, context);
+  const down = mustStop(local, context);
   if (local.busy !== null) {
-    const givesUp = down && !local.aborting && ['prepare', 'create', 'listen'].includes(local.busy);
-    return givesUp ? { kind: 'abort', local: { ...local, aborting: true } } : null;
+    const mustAbort = down && !local.aborting && ['prepare', 'create', 'listen'].includes(local.busy);
+    return mustAbort ? { kind: 'abort', local: { ...local, aborting: true } } : null;
   }
   if (isBefore(local.retryAt, context.nowMs)) return null;
   if (local.task === null) return context.complete || context.leaving ? endStray(local) : null;
@@ -57,7 +57,7 @@ export function advance(local: LocalTask, context: StepContext): Advance | null 
 }
 
 /** Whether the task must be stopped. */
-function wantsDown(local: LocalTask, context: StepContext): boolean {
+function mustStop(local: LocalTask, context: StepContext): boolean {
   if (context.leaving || !local.assigned || local.verdict !== null || local.task === null) return true;
   const { desiredState, status } = local.task;
   return desiredState === 'shutdown' || desiredState === 'remove' || isTerminalState(status.state);
@@ -160,16 +160,16 @@ function keepUp(local: LocalTask, observed: Observation | null, context: StepCon
 /** Handles a pod that is still starting, or whose main container has exited before the others. */
 function unsettled(local: LocalTask, { needs, waitsFor }: Observation, context: StepContext): Advance | null {
   const { status } = local;
-  const told = (news: Partial<TaskStatus>): Advance => ({
+  const update = (change: Partial<TaskStatus>): Advance => ({
     kind: 'status',
-    local: { ...local, status: { ...status, ...news, at: context.nowMs } },
+    local: { ...local, status: { ...status, ...change, at: context.nowMs } },
   });
   // Take it out of routing while its sidecars stop.
   if (needs === 'stop' && status.state === 'running' && status.healthy !== false)
-    return told({ healthy: false });
+    return update({ healthy: false });
   if (needs !== undefined) return { kind: 'run', operation: needs };
   const message = `starting: waiting for ${waitsFor}`;
-  return status.state === 'starting' && status.message !== message ? told({ message }) : null;
+  return status.state === 'starting' && status.message !== message ? update({ message }) : null;
 }
 
 function exited(local: LocalTask, observed: Observation, context: StepContext): Advance {
@@ -231,7 +231,7 @@ function withStatus(
   local: LocalTask,
   context: StepContext,
   state: TaskState,
-  words: { readonly message: string; readonly error: string },
+  texts: { readonly message: string; readonly error: string },
 ): Advance {
   const observed = local.observed === 'unknown' ? null : local.observed;
   const facts = observed === null ? {} : withFacts(observed, state);
@@ -242,8 +242,8 @@ function withStatus(
     ...facts,
     state,
     at: context.nowMs,
-    message: words.message + note,
-    error: words.error,
+    message: texts.message + note,
+    error: texts.error,
   };
   return { kind: 'status', local: { ...local, status, attempts: 0, outages: 0, retryAt: null } };
 }
@@ -269,7 +269,7 @@ export function afterFailure(
   operation: Operation,
   failure: OperationFailure,
   nowMs: number,
-): { readonly local: LocalTask; readonly news: boolean } {
+): { readonly local: LocalTask; readonly mustReport: boolean } {
   const idle: LocalTask = {
     ...local,
     busy: null,
@@ -278,28 +278,28 @@ export function afterFailure(
     // Any operation except `prepare` may have been partially applied.
     observed: operation === 'prepare' ? local.observed : 'unknown',
   };
-  if (local.aborting || failure.code === 'CANCELLED') return { local: idle, news: false };
+  if (local.aborting || failure.code === 'CANCELLED') return { local: idle, mustReport: false };
   const attempts = local.attempts + (failure.waits ? 0 : 1);
   const outages = failure.waits ? local.outages + 1 : 0;
   const wait = failure.waits
     ? backoffMs(outages, RETRY_BASE_MS, OUTAGE_CAP_MS)
     : backoffMs(attempts, RETRY_BASE_MS, RETRY_CAP_MS);
   const retrying: LocalTask = { ...idle, attempts, outages, retryAt: nowMs + wait };
-  if (operation === 'inspect' || operation === 'listen') return { local: retrying, news: false };
+  if (operation === 'inspect' || operation === 'listen') return { local: retrying, mustReport: false };
   if (operation === 'stop' || operation === 'remove')
-    return { local: failure.waits ? retrying : { ...retrying, stuck: failure.message }, news: false };
+    return { local: failure.waits ? retrying : { ...retrying, stuck: failure.message }, mustReport: false };
   const rebuilding = needsRebuild(local, operation, failure) ? beginRebuild(idle, nowMs) : null;
-  if (rebuilding !== null) return { local: rebuilding, news: false };
+  if (rebuilding !== null) return { local: rebuilding, mustReport: false };
   const mayRetry =
     operation === 'start'
       ? failure.code === 'TIMEOUT'
       : isRetriable(failure.code) && attempts < PREPARE_ATTEMPTS_MAX;
   if (failure.waits || mayRetry) {
     const message = `${local.status.state}: will try again`;
-    const told = local.status.error === failure.message && local.status.message === message;
+    const isReported = local.status.error === failure.message && local.status.message === message;
     const status = { ...local.status, message, error: failure.message, at: nowMs };
-    return { local: told ? retrying : { ...retrying, status }, news: !told };
+    return { local: isReported ? retrying : { ...retrying, status }, mustReport: !isReported };
   }
   const ended = fail({ ...idle, attempts: 0 }, { nowMs, complete: true, leaving: false }, failure.message);
-  return { local: ended.kind === 'status' ? ended.local : idle, news: true };
+  return { local: ended.kind === 'status' ? ended.local : idle, mustReport: true };
 }

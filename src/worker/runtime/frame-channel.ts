@@ -8,7 +8,7 @@ import { SwarmdError, toSwarmdError } from '../../base/errors.ts';
 import type { ChannelFrame, TaskChannel } from '../../model/task-io.ts';
 
 /** The transport underneath a channel. */
-export interface FrameCarrier {
+export interface FrameTransport {
   /** The frames from the task. The channel closes when they end. */
   frames(): AsyncIterable<ChannelFrame>;
   /** Sends a frame from the client to the task. */
@@ -21,25 +21,26 @@ export interface FrameCarrier {
 
 export class FrameChannel implements TaskChannel {
   readonly closed: Promise<void>;
-  readonly #carrier: FrameCarrier;
+  readonly #transport: FrameTransport;
   #resolveClosed: () => void = () => {};
-  #over = false;
+  #isClosed = false;
   #failure: SwarmdError | null = null;
 
-  constructor(carrier: FrameCarrier) {
-    this.#carrier = carrier;
+  constructor(transport: FrameTransport) {
+    this.#transport = transport;
     this.closed = new Promise((resolve) => {
       this.#resolveClosed = resolve;
     });
   }
 
   async write(frame: ChannelFrame): Promise<void> {
-    if (this.#over) throw this.#failure ?? new SwarmdError('CANCELLED', 'the channel to the task is closed');
-    await this.#carrier.write(frame);
+    if (this.#isClosed)
+      throw this.#failure ?? new SwarmdError('CANCELLED', 'the channel to the task is closed');
+    await this.#transport.write(frame);
   }
 
   end(): void {
-    if (!this.#over) this.#carrier.end();
+    if (!this.#isClosed) this.#transport.end();
   }
 
   destroy(error?: SwarmdError): void {
@@ -48,7 +49,7 @@ export class FrameChannel implements TaskChannel {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<ChannelFrame, undefined> {
     try {
-      for await (const frame of this.#carrier.frames()) yield frame;
+      for await (const frame of this.#transport.frames()) yield frame;
       if (this.#failure === null) this.#finish(null, true);
     } catch (error) {
       this.#finish(toSwarmdError(error, 'RUNTIME'), false);
@@ -61,10 +62,10 @@ export class FrameChannel implements TaskChannel {
   }
 
   #finish(failure: SwarmdError | null, finished: boolean): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#failure = failure;
-    this.#carrier.release(finished);
+    this.#transport.release(finished);
     this.#resolveClosed();
   }
 }

@@ -40,7 +40,7 @@ export interface LineSpan {
 }
 
 /** Splits a chunk into lines. An unterminated last line is left unconsumed, unless `atEnd`. */
-export function cutLines(
+export function splitLines(
   content: Buffer,
   atEnd: boolean,
 ): { readonly lines: readonly LineSpan[]; readonly used: number } {

@@ -34,7 +34,7 @@ import type {
 type Containers = Required<Runtime>;
 
 /** Time for an engine to notice that a container has exited. */
-const END_TOLD_MS = 1_000;
+const EXIT_NOTICE_MS = 1_000;
 
 export class PodRuntime implements Runtime {
   readonly kind = 'docker';
@@ -60,15 +60,15 @@ export class PodRuntime implements Runtime {
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     if (setup.pod === undefined) return await this.#containers.create(task, setup, signal);
     const { shape, name, sharedPaths = [] } = setup.pod;
-    this.#learn(shape);
+    this.#register(shape);
     if (name === holderOf(shape))
       return await onMember(shape, name, () => this.#containers.create(task, setup, signal));
-    const holder = await this.#made(shape, holderOf(shape), signal);
+    const holder = await this.#requireCreated(shape, holderOf(shape), signal);
     const networking = hasOwnNetwork(shape, name) ? setup.networking : namespaceOf(holder);
     const sharedVolumes =
       name === ''
         ? new Map([...holder.pod.volumes].filter(([path]) => sharedPaths.includes(path)))
-        : (await this.#made(shape, '', signal)).pod.volumes;
+        : (await this.#requireCreated(shape, '', signal)).pod.volumes;
     await onMember(shape, name, () =>
       this.#containers.create(task, { ...setup, networking, sharedVolumes }, signal),
     );
@@ -83,7 +83,7 @@ export class PodRuntime implements Runtime {
         await onMember(shape, name, (id) => this.#containers.start(id, signal));
       } catch (error) {
         // A holder that exits at once leaves no namespace to join; its exit decides the task's state.
-        if (!hasOwnNetwork(shape, name) && (await this.#hasEnded(this.#holder(taskId), signal))) return;
+        if (!hasOwnNetwork(shape, name) && (await this.#hasExited(this.#holder(taskId), signal))) return;
         throw error;
       }
     }
@@ -112,7 +112,7 @@ export class PodRuntime implements Runtime {
     if (shape === undefined) {
       const state = await this.#containers.inspect(taskId, signal);
       if (state?.pod === undefined) return state;
-      shape = this.#learn(state.pod.shape);
+      shape = this.#register(state.pod.shape);
     }
     const states = await this.#states(shape, signal);
     const state = podState(shape, states);
@@ -124,7 +124,7 @@ export class PodRuntime implements Runtime {
     const found = await this.#containers.list(signal);
     const states = found.filter(({ pod }) => pod === undefined);
     const pods = new Set(
-      found.flatMap(({ pod }) => (pod === undefined ? [] : [this.#learn(pod.shape).taskId])),
+      found.flatMap(({ pod }) => (pod === undefined ? [] : [this.#register(pod.shape).taskId])),
     );
     for (const taskId of pods) {
       const state = await this.inspect(taskId, signal);
@@ -167,7 +167,7 @@ export class PodRuntime implements Runtime {
       ...(shape === undefined ? [] : sidecarsOf(shape).map((name) => memberId(shape, name))),
     ];
     const [main = null, ...others] = await Promise.all(ids.map((id) => this.#containers.stats(id, signal)));
-    return main && others.filter((stats) => stats !== null).reduce(together, main);
+    return main && others.filter((stats) => stats !== null).reduce(addStats, main);
   }
 
   async collectGarbage(needs: Needs, signal: AbortSignal): Promise<void> {
@@ -175,7 +175,7 @@ export class PodRuntime implements Runtime {
     await this.#containers.collectGarbage({ ...needs, tasks: new Set([...needs.tasks, ...others]) }, signal);
   }
 
-  #learn(shape: PodShape): PodShape {
+  #register(shape: PodShape): PodShape {
     for (const name of memberNames(shape)) this.#shapes.set(memberId(shape, name), shape);
     return shape;
   }
@@ -192,7 +192,7 @@ export class PodRuntime implements Runtime {
   }
 
   /** Inspects an already created container that the next one depends on. */
-  async #made(
+  async #requireCreated(
     shape: PodShape,
     name: string,
     signal: AbortSignal,
@@ -212,9 +212,9 @@ export class PodRuntime implements Runtime {
     throw new SwarmdError('NOT_FOUND', `task ${taskId} has no container ${name} on this node`);
   }
 
-  async #hasEnded(taskId: TaskId, signal: AbortSignal): Promise<boolean> {
+  async #hasExited(taskId: TaskId, signal: AbortSignal): Promise<boolean> {
     // The engine notices an exit shortly after the namespace is gone.
-    await sleep(this.#clock, END_TOLD_MS, signal);
+    await sleep(this.#clock, EXIT_NOTICE_MS, signal);
     return (await this.#containers.inspect(taskId, signal))?.phase === 'exited';
   }
 
@@ -247,7 +247,7 @@ async function onMember(shape: PodShape, name: string, work: (id: TaskId) => Pro
 }
 
 /** Adds up usage. The network is shared, so it is counted once. */
-function together(sum: TaskStats, one: TaskStats): TaskStats {
+function addStats(sum: TaskStats, one: TaskStats): TaskStats {
   const isLimited = sum.memoryLimitBytes > 0 && one.memoryLimitBytes > 0;
   const disk = (key: 'readBytes' | 'writtenBytes'): number => (sum.disk?.[key] ?? 0) + (one.disk?.[key] ?? 0);
   return {

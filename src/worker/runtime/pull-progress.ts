@@ -75,12 +75,12 @@ export const FIRST_PROGRESS_MS = 2_000;
 export const PROGRESS_MS = 10_000;
 
 /** Throttles progress: reports the result of `read` when it has changed, at most every {@link PROGRESS_MS}. */
-export function atIntervals(
+export function throttleProgress(
   setTimer: (delayMs: number, callback: () => void) => { cancel(): void },
   read: () => string,
-  tell: (text: string) => void,
+  report: (text: string) => void,
 ): { changed(): void; stop(): void } {
-  let told = '';
+  let reported = '';
   let timer: { cancel(): void } | null = null;
   const waitFor = (delayMs: number): void => {
     timer = setTimer(delayMs, () => {
@@ -89,10 +89,10 @@ export function atIntervals(
     });
   };
   const changed = (): void => {
-    if (timer !== null || read() === told) return;
-    told = read();
+    if (timer !== null || read() === reported) return;
+    reported = read();
     waitFor(PROGRESS_MS);
-    tell(told);
+    report(reported);
   };
   waitFor(FIRST_PROGRESS_MS);
   return { changed, stop: () => timer?.cancel() };

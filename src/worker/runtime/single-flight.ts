@@ -12,7 +12,7 @@ interface Fetch<T> {
   readonly done: Promise<T>;
   readonly abort: AbortController;
   readonly listeners: Set<OnProgress>;
-  told: string;
+  lastProgress: string;
 }
 
 export class SingleFlight<T> {
@@ -21,7 +21,7 @@ export class SingleFlight<T> {
   /** Joins the fetch in flight for `key`, or starts one. `fetch` must stop when `abort` fires. */
   async join(
     key: string,
-    fetch: (abort: AbortController, tell: OnProgress) => Promise<T>,
+    fetch: (abort: AbortController, report: OnProgress) => Promise<T>,
     signal: AbortSignal,
     onProgress: OnProgress = () => {},
   ): Promise<T> {
@@ -30,7 +30,7 @@ export class SingleFlight<T> {
     // Wrap it, so that callers that pass the same function are counted separately.
     const listener: OnProgress = (text) => onProgress(text);
     shared.listeners.add(listener);
-    if (shared.told !== '') onProgress(shared.told);
+    if (shared.lastProgress !== '') onProgress(shared.lastProgress);
     const { promise, reject } = Promise.withResolvers<never>();
     const onAbort = (): void => reject(signal.reason as Error);
     signal.addEventListener('abort', onAbort, { once: true });
@@ -47,21 +47,21 @@ export class SingleFlight<T> {
     }
   }
 
-  #begin(key: string, fetch: (abort: AbortController, tell: OnProgress) => Promise<T>): Fetch<T> {
+  #begin(key: string, fetch: (abort: AbortController, report: OnProgress) => Promise<T>): Fetch<T> {
     const abort = new AbortController();
     const listeners = new Set<OnProgress>();
-    const tell = (text: string): void => {
-      shared.told = text;
+    const report = (text: string): void => {
+      shared.lastProgress = text;
       for (const listener of listeners) listener(text);
     };
     // Start in a microtask, so that the first waiter is registered before any progress.
     const done = Promise.resolve()
-      .then(() => fetch(abort, tell))
+      .then(() => fetch(abort, report))
       .finally(() => {
         if (this.#fetches.get(key) === shared) this.#fetches.delete(key);
       });
     done.catch(() => {});
-    const shared: Fetch<T> = { done, abort, listeners, told: '' };
+    const shared: Fetch<T> = { done, abort, listeners, lastProgress: '' };
     this.#fetches.set(key, shared);
     return shared;
   }

@@ -34,13 +34,19 @@ export async function reattachNetworks(
       .filter((name) => !on.includes(name));
     if (lost.length === 0) return seen;
     await runtime.join(task.id, networking, lost, signal);
-    log.warn('reconnected a task that was disconnected from its network', { task: task.id, networks: lost.join(', ') });
+    log.warn('reconnected a task that was disconnected from its network', {
+      task: task.id,
+      networks: lost.join(', '),
+    });
     return seen;
   } catch (error) {
     const { code, message, details } = toSwarmdError(error, 'RUNTIME');
-    log.warn('cannot reconnect a task that was disconnected from its network', { task: task.id, error: message });
+    log.warn('cannot reconnect a task that was disconnected from its network', {
+      task: task.id,
+      error: message,
+    });
     // A transient error says nothing about the task.
-    const isOver = details['waits'] === true || code === 'UNAVAILABLE' || code === 'CANCELLED';
-    return isOver ? seen : { ...seen, health: 'unhealthy', reason: `taken off its network: ${message}` };
+    const isTransient = details['waits'] === true || code === 'UNAVAILABLE' || code === 'CANCELLED';
+    return isTransient ? seen : { ...seen, health: 'unhealthy', reason: `taken off its network: ${message}` };
   }
 }

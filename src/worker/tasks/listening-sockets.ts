@@ -16,8 +16,8 @@ export type ReadListeners = (pid: number) => Promise<ReadonlyMap<number, number>
 export const LISTEN_WAIT_MS = 10_000;
 /** How long a stopping task gets to drain its accept queues. */
 export const ACCEPT_WAIT_MS = 5_000;
-const LOOK_FIRST_MS = 10;
-const LOOK_MAX_MS = 250;
+const POLL_MIN_MS = 10;
+const POLL_MAX_MS = 250;
 const LISTEN_STATE = '0A';
 
 /** Parses /proc/PID/net/tcp or tcp6. */
@@ -84,7 +84,7 @@ export class TaskSockets {
       const found = phase === 'running' && pid > 0 ? await this.#read(pid) : null;
       const left = found === null ? [] : missing(found);
       if (left.length === 0 || this.#clock.monotonicMs() >= deadlineMs) return left;
-      await sleep(this.#clock, backoffMs(attempt, LOOK_FIRST_MS, LOOK_MAX_MS), signal);
+      await sleep(this.#clock, backoffMs(attempt, POLL_MIN_MS, POLL_MAX_MS), signal);
     }
   }
 }

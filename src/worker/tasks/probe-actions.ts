@@ -93,10 +93,10 @@ function get(
       // Accept any certificate: the task is reached by IP address.
       rejectUnauthorized: false,
     });
-    call.once('response', (answer) => {
-      const { statusCode = 0 } = answer;
+    call.once('response', (response) => {
+      const { statusCode = 0 } = response;
       // Only the status matters, and the body may be endless.
-      answer.destroy();
+      response.destroy();
       resolve(statusCode >= statusMin && statusCode <= statusMax ? '' : `answered ${statusCode}`);
     });
     call.on('error', (error) => resolve(error.message));

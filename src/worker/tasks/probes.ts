@@ -37,7 +37,7 @@ interface Watched {
 }
 
 /** Caches addresses, which do not change while a task runs, to avoid an engine call per probe. */
-function rememberingAddresses(runtime: Runtime): Probed {
+function cachingAddresses(runtime: Runtime): Probed {
   const known = new Map<number, TaskAddress>();
   return {
     open: (taskId, purpose, signal) => runtime.open(taskId, purpose, signal),
@@ -60,7 +60,7 @@ export class TaskProbes {
   }
 
   /** Adds probe health to an observation. Also starts and stops the task's probes as its phase changes. */
-  judge(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
+  apply(runtime: Runtime, taskId: TaskId, seen: Observation | null): Observation | null {
     if (seen?.phase !== 'running' || !isSettled(seen)) {
       this.#end(taskId);
       return seen;
@@ -83,7 +83,7 @@ export class TaskProbes {
     const probes = this.#stopped ? undefined : this.#dependencies.probesOf(taskId);
     if (probes === undefined || Object.keys(probes).length === 0) return null;
     const watched: Watched = {
-      runtime: rememberingAddresses(runtime),
+      runtime: cachingAddresses(runtime),
       abort: new AbortController(),
       running: new Set(),
       state: initialProbes(probes, this.#dependencies.clock.nowMs()),

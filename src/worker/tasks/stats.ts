@@ -8,7 +8,7 @@ import type { Runtime } from '../types.ts';
 /** Maximum number of tasks per node with metrics. */
 export const MEASURED_TASKS_MAX = 1_000;
 /** Concurrent stats requests, limited to spare the engine. */
-const ASKED_AT_ONCE = 8;
+const STATS_CONCURRENCY = 8;
 
 interface Measured {
   readonly task: Task;
@@ -30,33 +30,33 @@ export async function taskMetrics(
   });
   const left = running.slice(0, MEASURED_TASKS_MAX);
   const measured: Measured[] = [];
-  const ask = async (): Promise<void> => {
+  const collect = async (): Promise<void> => {
     for (let next = left.shift(); next !== undefined && !signal.aborted; next = left.shift()) {
       const { task, runtime } = next;
       const stats = await withinSignal(runtime.stats(task.id, signal), signal);
       if (stats !== null) measured.push({ task, stats });
     }
   };
-  await Promise.all(Array.from({ length: ASKED_AT_ONCE }, ask));
+  await Promise.all(Array.from({ length: STATS_CONCURRENCY }, collect));
   return { ...samplesOf(measured), swarmd_metrics_tasks_left_out: running.length - measured.length };
 }
 
 /** Resolves with null on abort or on any error, since the task may just have exited. */
-function withinSignal<T>(answer: Promise<T | null>, signal: AbortSignal): Promise<T | null> {
+function withinSignal<T>(request: Promise<T | null>, signal: AbortSignal): Promise<T | null> {
   return new Promise((resolve) => {
-    const giveUp = (): void => resolve(null);
-    signal.addEventListener('abort', giveUp, { once: true });
-    void answer
+    const onAbort = (): void => resolve(null);
+    signal.addEventListener('abort', onAbort, { once: true });
+    void request
       .catch(() => null)
       .then((value) => {
-        signal.removeEventListener('abort', giveUp);
+        signal.removeEventListener('abort', onAbort);
         resolve(value);
       });
   });
 }
 
 function samplesOf(measured: readonly Measured[]): MetricValues {
-  const tell = (valueOf: (stats: TaskStats) => number | undefined): Sample[] =>
+  const samples = (valueOf: (stats: TaskStats) => number | undefined): Sample[] =>
     measured.flatMap(({ task, stats }) => {
       const value = valueOf(stats);
       return value === undefined
@@ -64,13 +64,13 @@ function samplesOf(measured: readonly Measured[]): MetricValues {
         : [[value, task.serviceAnnotations.name, String(task.slot), task.id] as const];
     });
   return {
-    swarmd_task_cpu_seconds_total: tell(({ cpuNanos }) => cpuNanos / 1e9),
-    swarmd_task_memory_bytes: tell(({ memoryBytes }) => memoryBytes),
-    swarmd_task_memory_limit_bytes: tell(({ memoryLimitBytes }) => memoryLimitBytes || undefined),
-    swarmd_task_processes: tell(({ pids }) => pids),
-    swarmd_task_network_receive_bytes_total: tell(({ network }) => network?.receivedBytes),
-    swarmd_task_network_transmit_bytes_total: tell(({ network }) => network?.sentBytes),
-    swarmd_task_disk_read_bytes_total: tell(({ disk }) => disk?.readBytes),
-    swarmd_task_disk_written_bytes_total: tell(({ disk }) => disk?.writtenBytes),
+    swarmd_task_cpu_seconds_total: samples(({ cpuNanos }) => cpuNanos / 1e9),
+    swarmd_task_memory_bytes: samples(({ memoryBytes }) => memoryBytes),
+    swarmd_task_memory_limit_bytes: samples(({ memoryLimitBytes }) => memoryLimitBytes || undefined),
+    swarmd_task_processes: samples(({ pids }) => pids),
+    swarmd_task_network_receive_bytes_total: samples(({ network }) => network?.receivedBytes),
+    swarmd_task_network_transmit_bytes_total: samples(({ network }) => network?.sentBytes),
+    swarmd_task_disk_read_bytes_total: samples(({ disk }) => disk?.readBytes),
+    swarmd_task_disk_written_bytes_total: samples(({ disk }) => disk?.writtenBytes),
   };
 }

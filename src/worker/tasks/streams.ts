@@ -38,7 +38,7 @@ export interface TaskStreamDependencies {
   /** The runtime that has the task. Throws NOT_FOUND if none does. */
   runtimeOf(taskId: TaskId, signal: AbortSignal): Promise<Runtime>;
   /** Opens a reverse connection to a manager that needs channels. */
-  visit(request: LinkRequest): Promise<null>;
+  connectBack(request: LinkRequest): Promise<null>;
 }
 
 /** Delay before a task's logs are requested again after an engine outage. */
@@ -56,7 +56,7 @@ export function taskStreamHandlers(dependencies: TaskStreamDependencies): RpcHan
       },
       'worker.link': async (params, context) => {
         requireManager(context);
-        return await dependencies.visit(parsed(readLinkRequest(params)));
+        return await dependencies.connectBack(parsed(readLinkRequest(params)));
       },
     },
     streams: {
@@ -123,8 +123,10 @@ async function serveLogs(
     return last;
   };
   for await (const message of stream) {
-    for (const wish of parsed(readLogWishes(message))) {
-      const read = readTask(dependencies, selection, wish, send, signal).finally(() => reading.delete(read));
+    for (const requested of parsed(readLogWishes(message))) {
+      const read = readTask(dependencies, selection, requested, send, signal).finally(() =>
+        reading.delete(read),
+      );
       // It fails only if the stream does, which the loop or the wait below reports.
       read.catch(() => {});
       reading.add(read);
@@ -151,12 +153,12 @@ async function readTask(
         position = batch.position;
       }
       // An engine that shuts down cleanly ends its log streams as if they were complete.
-      const goesOn = selection.follow && (await runtime.inspect(taskId, signal))?.phase === 'running';
-      if (!goesOn) return await send({ kind: 'end', taskId, error: '' });
+      const isRunning = selection.follow && (await runtime.inspect(taskId, signal))?.phase === 'running';
+      if (!isRunning) return await send({ kind: 'end', taskId, error: '' });
     } catch (error) {
       if (signal.aborted) throw error;
-      const isAway = error instanceof SwarmdError && error.details['waits'] === true;
-      if (!isAway || !selection.follow)
+      const isOutage = error instanceof SwarmdError && error.details['waits'] === true;
+      if (!isOutage || !selection.follow)
         return await send({ kind: 'end', taskId, error: errorMessage(error) });
     }
     await sleep(clock, LOGS_RETRY_MS, signal);

@@ -86,7 +86,7 @@ function work(): void {
           log,
           signal,
         }),
-      openWatch: (address, token, signal) => openKeepalive(address, token, clock, signal),
+      openKeepalive: (address, token, signal) => openKeepalive(address, token, clock, signal),
       handlers: { calls: {}, streams: {}, notifications: {} },
       clock,
       random,
@@ -97,7 +97,7 @@ function work(): void {
       onMessage: () => Promise.resolve(),
       nextReport: () => [],
       onAcknowledged: () => {},
-      onCutOff: () => tell('cut off'),
+      onPartitioned: () => tell('cut off'),
     },
     [`${host}:${PORT}`],
   );

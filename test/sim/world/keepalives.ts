@@ -95,7 +95,7 @@ function askingWatch(end: End, network: Network<Served>): KeepaliveConnection {
       onAnswer();
     }),
   );
-  return { lost: end.lost, close: end.close, ask };
+  return { lost: end.lost, close: end.close, ping: ask };
 }
 
 /** By the end that asks. */
@@ -113,7 +113,7 @@ function answeringWatch(end: End): KeepaliveConnection {
 }
 
 /** Opens a watch from a process to whoever gave out `token` at `address`. Rejects with UNAVAILABLE. */
-export function openWatch(
+export function openKeepalive(
   network: Network<Served>,
   from: { readonly host: string; readonly process: Process },
   address: string,

@@ -22,7 +22,7 @@ import { CLUSTER_ID, type World } from './manager-host.ts';
 import { connect, dropConnections } from './rpc.ts';
 import { Engine } from './runtime.ts';
 import { driftingClock, type Drift, Process } from './virtual-time.ts';
-import { openWatch } from './keepalives.ts';
+import { openKeepalive } from './keepalives.ts';
 
 /** What a worker's disk holds, as text: nothing is shared with the life that wrote it. */
 class Records {
@@ -171,8 +171,8 @@ export class WorkerHost {
             address,
             signal,
           ),
-        openWatch: (address, token, signal) =>
-          openWatch(world.network, { host: this.name, process }, address, token, signal),
+        openKeepalive: (address, token, signal) =>
+          openKeepalive(world.network, { host: this.name, process }, address, token, signal),
         clock: driftingClock(world.time, process, this.drift, (max) => dice.below(max)),
         random: dice.random,
         log: world.logger(this.name),

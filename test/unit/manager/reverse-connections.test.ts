@@ -112,7 +112,7 @@ describe("a worker's connections to managers", () => {
       return Promise.resolve((made.at(-1) as FakeConnection).asRpc);
     };
     const visits = new ReverseDialer({ connect, handlers, hostname: 'h' });
-    const visit = (isNew: boolean) => visits.visit({ address: 'm:1', isNew });
+    const visit = (isNew: boolean) => visits.connectBack({ address: 'm:1', isNew });
     await Promise.all([visit(false), visit(false)]);
     assert.equal(made.length, 1);
     await visit(true);
@@ -133,7 +133,7 @@ describe("a worker's connections to managers", () => {
     };
     const visits = new ReverseDialer({ connect, handlers, hostname: 'h' });
     for (let i = 0; i < 2; i++) {
-      await assert.rejects(visits.visit({ address: 'm:1', isNew: false }), {
+      await assert.rejects(visits.connectBack({ address: 'm:1', isNew: false }), {
         code: 'FAILED_PRECONDITION',
         message: /node h cannot connect to the manager at m:1, .* no route$/,
       });

@@ -66,9 +66,9 @@ describe('a hostile or dead peer', () => {
     ['a notification with a cut name', raw(11, Buffer.from([9, 65]))],
     ['a stream message without stream', raw(10, Buffer.alloc(3))],
     ['a stream message for a NaN', raw(10, Buffer.from([0x7f, 0xf8, 0, 0, 0, 0, 0, 0, 1]))],
-    ['an answer to no call', frameOf({ kind: 'response', id: 5, value: 1 })],
+    ['a response to an unknown call', frameOf({ kind: 'response', id: 5, value: 1 })],
     [
-      'an error to no call',
+      'an error for an unknown call',
       frameOf({ kind: 'call-error', id: 5, error: { code: 'X', message: '', details: {} } }),
     ],
     ['a message on no stream', frameOf({ kind: 'message', id: 7, value: Buffer.from([1]) })],
@@ -77,7 +77,7 @@ describe('a hostile or dead peer', () => {
       frameOf({ kind: 'open', id: 2, method: 'x', params: null }),
     ],
     [
-      'a call number twice',
+      'a duplicate call id',
       frameOf(
         { kind: 'call', id: 1, method: 'echo', params: 1 },
         { kind: 'call', id: 1, method: 'echo', params: 1 },

@@ -75,15 +75,15 @@ describe('watches', () => {
     const { server, taken } = await aServer();
     const near = await open(server, 'n1.secret');
     const { answer } = await taken;
-    assert.ok(near.ask !== undefined && answer !== undefined);
+    assert.ok(near.ping !== undefined && answer !== undefined);
     assert.equal(answer(), false);
     for (let round = 0; round < 300; round++) {
-      const answered = near.ask();
+      const answered = near.ping();
       await waitFor('the question', () => answer());
       await answered;
     }
-    const late = near.ask();
-    const latest = near.ask();
+    const late = near.ping();
+    const latest = near.ping();
     await waitFor('both questions', () => answer());
     await latest;
     assert.equal(await Promise.race([late, new Promise((resolve) => setImmediate(resolve, 'none'))]), 'none');

@@ -8,9 +8,9 @@ describe('ticks', () => {
     const clock = new ManualClock(0);
     const ticks = new SharedTimer(clock, 1_000);
     const seen: string[] = [];
-    const leaveFirst = ticks.follow(() => seen.push('first'));
+    const leaveFirst = ticks.subscribe(() => seen.push('first'));
     clock.advance(500);
-    const leaveSecond = ticks.follow(() => seen.push('second'));
+    const leaveSecond = ticks.subscribe(() => seen.push('second'));
     clock.advance(500);
     assert.deepEqual(seen, ['first', 'second']);
     leaveFirst();
@@ -19,7 +19,7 @@ describe('ticks', () => {
     leaveSecond();
     clock.advance(10_000);
     assert.equal(seen.length, 3);
-    ticks.follow(() => seen.push('third'));
+    ticks.subscribe(() => seen.push('third'));
     clock.advance(1_000);
     assert.equal(seen.at(-1), 'third');
   });
@@ -28,8 +28,8 @@ describe('ticks', () => {
     const clock = new ManualClock(0);
     const ticks = new SharedTimer(clock, 1_000);
     const seen: number[] = [];
-    const leave = ticks.follow(() => assert.fail('it left'), 2);
-    ticks.follow(() => seen.push(clock.monotonicMs()), 2);
+    const leave = ticks.subscribe(() => assert.fail('it left'), 2);
+    ticks.subscribe(() => seen.push(clock.monotonicMs()), 2);
     leave();
     for (let tick = 0; tick < 4; tick++) clock.advance(1_000);
     assert.deepEqual(seen, [3_000, 4_000]);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  cutRecord,
+  sliceRecord,
   decodeRecord,
   type EncodedRecord,
   joinRecords,
@@ -30,7 +30,7 @@ class StreamPair {
       sendMessageBytesMax: 10_000,
       isBusy: () => this.isBusy,
       post: (record) => this.#queues[to].push(recordOf(record)),
-      onOver: () => {},
+      onClosed: () => {},
       onViolation: (what) => this.violations.push(what),
     });
   }
@@ -64,7 +64,7 @@ class StreamPair {
 }
 
 function recordOf(encoded: EncodedRecord): RpcRecord {
-  const raw = cutRecord(joinRecords([encoded]), 0, 1_000_000);
+  const raw = sliceRecord(joinRecords([encoded]), 0, 1_000_000);
   assert.ok(raw.ok);
   const record = decodeRecord(raw.value);
   assert.ok(record.ok);

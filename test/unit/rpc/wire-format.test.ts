@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { formatAddress, parseAddress } from '../../../src/rpc/address.ts';
 import {
-  cutRecord,
+  sliceRecord,
   decodeRecord,
   encodeRecord,
   isMethodName,
@@ -26,7 +26,7 @@ const bytes = fc.uint8Array({ maxLength: 300 }).map((value) => Uint8Array.from(v
 const error = fc.record({ code: fc.string(), message: fc.string(), details: fc.constant({ a: 1 }) });
 const anyRecord: fc.Arbitrary<RpcRecord> = fc.oneof(
   fc.record({ kind: fc.constantFrom('call' as const, 'open' as const), id, method, params: plain }),
-  fc.record({ kind: fc.constant('answer' as const), id, value: plain }),
+  fc.record({ kind: fc.constant('response' as const), id, value: plain }),
   fc.record({ kind: fc.constantFrom('call-error' as const, 'destroy' as const), id, error }),
   fc.record({ kind: fc.constantFrom('cancel' as const, 'end' as const, 'finish' as const), id }),
   fc.record({ kind: fc.constant('credit' as const), id, bytes: id }),
@@ -45,7 +45,7 @@ function comparable(value: unknown): unknown {
 function cutAll(frame: Buffer): RpcRecord[] {
   const records: RpcRecord[] = [];
   for (let at = 0; at < frame.byteLength; ) {
-    const raw = cutRecord(frame, at, 1_000_000);
+    const raw = sliceRecord(frame, at, 1_000_000);
     assert.ok(raw.ok);
     const record = decodeRecord(raw.value);
     assert.ok(record.ok, record.ok ? '' : record.reason);
@@ -69,7 +69,7 @@ describe('the wire format', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(12), (body, kind) => {
         const head = Buffer.from([0, 0, 0, body.byteLength, kind]);
-        const raw = cutRecord(Buffer.concat([head, body]), 0, 1000);
+        const raw = sliceRecord(Buffer.concat([head, body]), 0, 1000);
         if (raw.ok) decodeRecord(raw.value);
         decodeValue(body);
       }),
@@ -78,7 +78,7 @@ describe('the wire format', () => {
     fc.assert(
       fc.property(anyRecord, fc.nat(), (record, cut) => {
         const frame = joinRecords([encodeRecord(record)]);
-        assert.ok(!cutRecord(frame.subarray(0, cut % frame.byteLength), 0, 1_000_000).ok);
+        assert.ok(!sliceRecord(frame.subarray(0, cut % frame.byteLength), 0, 1_000_000).ok);
       }),
     );
   });

@@ -17,7 +17,7 @@ import { afterCheck, healthPlan, type HealthPlan, initialHealth } from '../../..
 import { acknowledge, forget, nextReport, post } from '../../../src/worker/core/status-queue.ts';
 import { limitWrites } from '../../../src/worker/runtime/process/sandbox/cgroup.ts';
 import { signalName } from '../../../src/worker/runtime/signal-name.ts';
-import { cutLines, LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
+import { splitLines, LOG_LINE_BYTES_MAX } from '../../../src/worker/runtime/log-lines.ts';
 import { timeAt } from '../../../src/worker/runtime/process/logs.ts';
 import { resolveUser } from '../../../src/worker/runtime/process/sandbox/user.ts';
 import { readLogSelection } from '../../../src/model/validation/task-io-schema.ts';
@@ -292,13 +292,13 @@ describe('output of processes', () => {
   test('lines are whole until the end, and long ones come in pieces', () => {
     const text = Buffer.from('one\n\nthree');
     const texts = (atEnd: boolean): string[] =>
-      cutLines(text, atEnd).lines.map(({ start, end }) => text.toString('utf8', start, end));
+      splitLines(text, atEnd).lines.map(({ start, end }) => text.toString('utf8', start, end));
     assert.deepEqual(texts(false), ['one', '']);
-    assert.equal(cutLines(text, false).used, 5);
+    assert.equal(splitLines(text, false).used, 5);
     assert.deepEqual(texts(true), ['one', '', 'three']);
     const long = Buffer.alloc(LOG_LINE_BYTES_MAX * 2 + 5, 'x');
     assert.deepEqual(
-      cutLines(long, true).lines.map(({ start, end, partial }) => [end - start, partial]),
+      splitLines(long, true).lines.map(({ start, end, partial }) => [end - start, partial]),
       [
         [LOG_LINE_BYTES_MAX, true],
         [LOG_LINE_BYTES_MAX, true],

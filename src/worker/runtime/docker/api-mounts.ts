@@ -75,7 +75,7 @@ export class ApiMounts {
    * Disables redirection if `error` shows that the engine cannot see the socket for tasks, as when it runs on another
    * machine. Returns whether it did.
    */
-  giveUpAfter(error: unknown): boolean {
+  disableAfter(error: unknown): boolean {
     if (!this.#isVisibleToEngine || !errorMessage(error).includes(`/${TASK_SOCKET_NAME}`)) return false;
     this.#isVisibleToEngine = false;
     this.#dependencies.log.warn(

@@ -35,7 +35,7 @@ const FIRST_RESIZE_TRIES = 10;
 /** Engines report a command's pid shortly after its first output, and later under load. */
 const PID_TRIES = 200;
 /** Go's `os.ModeDir`, as used in the engine's file modes. */
-const FOLDER_MODE = 2 ** 31;
+const DIRECTORY_MODE = 2 ** 31;
 
 /** Opens channels to the containers of one engine. */
 export class DockerChannels {
@@ -156,7 +156,7 @@ export class DockerChannels {
     };
     return new FrameChannel({
       frames: async function* (): AsyncGenerator<ChannelFrame> {
-        yield { kind: 'file', name, isFolder: Math.floor(mode / FOLDER_MODE) % 2 === 1 };
+        yield { kind: 'file', name, isFolder: Math.floor(mode / DIRECTORY_MODE) % 2 === 1 };
         for await (const bytes of source) yield { kind: 'data', bytes: bytes as Buffer };
       },
       write: (frame) => Promise.reject(unexpectedFrame(frame, 'a copy')),
@@ -351,8 +351,8 @@ export function containerUsage(
     readonly op: string;
     readonly value: number;
   }[];
-  const blockBytes = (wanted: string): number =>
-    blocks.reduce((sum, { op, value }) => (op.toLowerCase() === wanted ? sum + value : sum), 0);
+  const blockBytes = (operation: string): number =>
+    blocks.reduce((sum, { op, value }) => (op.toLowerCase() === operation ? sum + value : sum), 0);
   return {
     taskId,
     atMs,

@@ -24,7 +24,7 @@ export const ENGINE_RECONNECT_MS = 500;
 const RECONNECTS_SOON = 20;
 const ENGINE_RECONNECT_LATER_MS = 2_000;
 /** Containers that exited up to this long before an engine outage count as stopped by the engine's shutdown. */
-export const ENGINE_ENDING_MS = 2_000;
+export const ENGINE_SHUTDOWN_MS = 2_000;
 export const ENGINE_EVENT_BYTES_MAX = 1024 * 1024;
 
 /** The fields of a container event that the worker uses. */
@@ -81,7 +81,7 @@ export class DockerEngine {
   #facts: Partial<NodeDescription> | null = null;
   #remapsUsers = false;
   /** Wall-clock start of the current outage; null while the engine is up, and before it was first reached. */
-  #awaySinceMs: number | null = null;
+  #downSinceMs: number | null = null;
   #failures = 0;
   #outage: { readonly fromMs: number; readonly toMs: number } | null = null;
   #running: Promise<void> | null = null;
@@ -123,7 +123,7 @@ export class DockerEngine {
   }
 
   /** Whether the last attempt to connect to the engine failed. */
-  get isAway(): boolean {
+  get isDown(): boolean {
     return this.#failures > 0;
   }
 
@@ -131,9 +131,9 @@ export class DockerEngine {
    * Whether the wall-clock time `atMs` is in the current or last outage. A container that exited then was stopped by
    * it.
    */
-  wasAwayAt(atMs: number): boolean {
+  wasDownAt(atMs: number): boolean {
     // The engine may answer calls before its event stream has been reopened.
-    if (this.#awaySinceMs !== null && atMs >= this.#awaySinceMs - ENGINE_ENDING_MS) return true;
+    if (this.#downSinceMs !== null && atMs >= this.#downSinceMs - ENGINE_SHUTDOWN_MS) return true;
     return this.#outage !== null && atMs >= this.#outage.fromMs && atMs <= this.#outage.toMs;
   }
 
@@ -243,13 +243,13 @@ export class DockerEngine {
 
   #dial<T>(options: { readonly method: string; readonly [name: string]: unknown }): Promise<T> {
     const modem = (options.method === 'GET' ? this.reads : this.changes).modem as {
-      dial(options: object, callback: (error: unknown, answer: T) => void): void;
+      dial(options: object, callback: (error: unknown, response: T) => void): void;
     };
     const statusCodes = { 200: true, 201: true, 204: true };
     return new Promise((resolve, reject) => {
-      modem.dial({ statusCodes, ...options }, (error, answer) => {
+      modem.dial({ statusCodes, ...options }, (error, response) => {
         if (error !== null && error !== undefined) reject(error as Error);
-        else resolve(answer);
+        else resolve(response);
       });
     });
   }
@@ -259,16 +259,16 @@ export class DockerEngine {
     while (!signal.aborted) {
       try {
         await this.#follow(signal, () => {
-          if (this.isAway) log.info('engine is reachable again', { engine: this.host });
+          if (this.isDown) log.info('engine is reachable again', { engine: this.host });
           this.#failures = 0;
         });
       } catch (error) {
-        if (!signal.aborted && !this.isAway) {
+        if (!signal.aborted && !this.isDown) {
           log.warn('engine is unreachable', { engine: this.host, error: (error as Error).message });
         }
         this.#failures += 1;
       }
-      if (this.#facts !== null) this.#awaySinceMs = clock.nowMs();
+      if (this.#facts !== null) this.#downSinceMs = clock.nowMs();
       this.#facts = null;
       this.#dependencies.onDisconnected?.();
       this.#tried();
@@ -294,10 +294,10 @@ export class DockerEngine {
       const { SecurityOptions: options } = info as { SecurityOptions?: readonly string[] | null };
       this.#remapsUsers = (options ?? []).some((option) => /name=(userns|rootless)/.test(option));
       this.#tried();
-      if (this.#awaySinceMs !== null) {
+      if (this.#downSinceMs !== null) {
         const toMs = this.#dependencies.clock.nowMs();
-        this.#outage = { fromMs: this.#awaySinceMs - ENGINE_ENDING_MS, toMs };
-        this.#awaySinceMs = null;
+        this.#outage = { fromMs: this.#downSinceMs - ENGINE_SHUTDOWN_MS, toMs };
+        this.#downSinceMs = null;
       }
       connected();
       this.#dependencies.onConnected();

@@ -29,14 +29,14 @@ const LAYERS =
 
 /** The engine's message without those prefixes, preceded by advice where it needs some. */
 export function engineText(error: unknown): string {
-  const whole = wordsOf(error);
+  const whole = messageOf(error);
   const text = LAYERS.test(whole) ? whole.replace(LAYERS, '').replace(/: unknown$/, '') : whole;
   return RULES_GONE.test(text)
     ? `restart the engine of this node: something removed its firewall rules (${text})`
     : text;
 }
 
-function wordsOf(error: unknown): string {
+function messageOf(error: unknown): string {
   if (typeof error === 'object' && error !== null && 'json' in error) {
     const { json } = error;
     if (typeof json === 'object' && json !== null && 'message' in json) return String(json.message);

@@ -70,7 +70,7 @@ async function copyInBackground(socket: Socket, path: string): Promise<void> {
 export function takeRecording(path: string): string[] {
   try {
     const lines = readFileSync(path, 'utf8').split('\n');
-    for (const line of lines.filter((one) => one.startsWith(RECORDER))) endRecorder(line);
+    for (const line of lines.filter((one) => one.startsWith(RECORDER))) killRecorder(line);
     const events = lines.filter((line) => line.startsWith('{')).slice(-EVENT_LINES_MAX);
     writeFileSync(path, events.map((line) => `${line}\n`).join(''));
     return events;
@@ -80,7 +80,7 @@ export function takeRecording(path: string): string[] {
   }
 }
 
-function endRecorder(line: string): void {
+function killRecorder(line: string): void {
   try {
     const identity = JSON.parse(line.slice(RECORDER.length)) as ProcessIdentity;
     if (isAlive(identity)) sendSignal(identity.pid, 'SIGTERM');

@@ -91,7 +91,7 @@ export class DockerExits {
     signal: AbortSignal,
   ): Promise<string> {
     const finishedAtMs = Date.parse(State.FinishedAt);
-    if (State.ExitCode !== 0) return this.#engine.wasAwayAt(finishedAtMs) ? ENDED_WITH_ENGINE : '';
+    if (State.ExitCode !== 0) return this.#engine.wasDownAt(finishedAtMs) ? ENDED_WITH_ENGINE : '';
     const exit = this.#exitOf(taskId);
     if (hasStopSignal(exit.signals, (Config as { StopSignal?: string }).StopSignal))
       return STOPPED_FROM_OUTSIDE;
@@ -114,7 +114,7 @@ export class DockerExits {
         .inspect()
         .catch((error: unknown) => (statusOf(error) === 404 ? null : Promise.reject(error as Error))),
     );
-    return bridge === null ? this.#engine.wasAwayAt(finishedAtMs) : finishedAtMs < Date.parse(bridge.Created);
+    return bridge === null ? this.#engine.wasDownAt(finishedAtMs) : finishedAtMs < Date.parse(bridge.Created);
   }
 
   /** Whether the event was kept. */

@@ -37,21 +37,21 @@ export function sweep(
   needs: Needs,
   keep: KeepTimes,
   nowMs: number,
-): { readonly kept: readonly Leftover[]; readonly over: readonly Leftover[] } {
+): { readonly kept: readonly Leftover[]; readonly expired: readonly Leftover[] } {
   const kept: Leftover[] = [];
-  const over: Leftover[] = [];
+  const expired: Leftover[] = [];
   for (const one of leftovers) {
     const isNeeded = one.kind === 'image' ? needs.images.has(one.name) : needs.services.has(one.serviceId);
     const keepMs = one.kind === 'image' ? keep.imageMs : keep.volumeMs;
     // Clamp, so that a clock that was set back does not keep entries forever.
     const neededAt = isNeeded ? nowMs : Math.min(one.neededAt, nowMs);
-    if (keepMs !== null && nowMs - neededAt > keepMs) over.push(one);
+    if (keepMs !== null && nowMs - neededAt > keepMs) expired.push(one);
     else kept.push({ ...one, neededAt });
   }
   // A volume shared by several services stays as long as one of them keeps it.
   const shared = new Set(kept.map(({ kind, name }) => `${kind} ${name}`));
   const isShared = ({ kind, name }: Leftover): boolean => shared.has(`${kind} ${name}`);
-  return { kept: [...kept, ...over.filter(isShared)], over: over.filter((one) => !isShared(one)) };
+  return { kept: [...kept, ...expired.filter(isShared)], expired: expired.filter((one) => !isShared(one)) };
 }
 
 /** A volume has an entry for each service that uses it. */
@@ -76,24 +76,24 @@ export class GarbageCollector {
   }
 
   /** Tracks images that were pulled and volumes that are about to be used. */
-  async note(found: readonly Leftover[]): Promise<void> {
+  async track(found: readonly Leftover[]): Promise<void> {
     const leftovers = await this.#load();
-    let news = false;
+    let hasNew = false;
     for (const one of found) {
       const key = keyOf(one);
-      news ||= !leftovers.has(key);
+      hasNew ||= !leftovers.has(key);
       leftovers.set(key, one);
     }
     // Updated times alone need no write: the hourly sweep saves them.
-    if (news) await this.#save();
+    if (hasNew) await this.#save();
   }
 
   /** Removes expired entries. Those that cannot be removed now stay tracked. */
   async collect(needs: Needs, nowMs: number, signal: AbortSignal): Promise<void> {
     const leftovers = await this.#load();
-    const { kept, over } = sweep([...leftovers.values()], needs, this.#keep, nowMs);
+    const { kept, expired } = sweep([...leftovers.values()], needs, this.#keep, nowMs);
     for (const one of kept) leftovers.set(keyOf(one), one);
-    for (const one of over) {
+    for (const one of expired) {
       if (await this.#remove(one, signal)) leftovers.delete(keyOf(one));
     }
     await this.#save();
@@ -112,7 +112,12 @@ export class GarbageCollector {
     } catch (error) {
       const status = statusOf(error instanceof SwarmdError ? error.cause : error);
       // Probably in use by a container that is not swarmd's; the next sweep retries.
-      if (status !== 404) this.#log.debug('cannot remove an unused image or volume yet', { kind, name, error: errorMessage(error) });
+      if (status !== 404)
+        this.#log.debug('cannot remove an unused image or volume yet', {
+          kind,
+          name,
+          error: errorMessage(error),
+        });
       return status === 404;
     }
   }

@@ -13,7 +13,7 @@ import { type DistributionInfo, type ImageInfo, imageOrigin } from '../../../mod
 import { registryOf, repositoryOf } from '../../../model/image-reference.ts';
 import type { DockerEngine } from './engine.ts';
 import { engineText, pullError, statusOf } from './errors.ts';
-import { atIntervals, PullProgress } from '../pull-progress.ts';
+import { throttleProgress, PullProgress } from '../pull-progress.ts';
 import { type OnProgress, SingleFlight } from '../single-flight.ts';
 
 /** A pull has no overall timeout, but fails after this long without progress. */
@@ -93,9 +93,9 @@ export class DockerImages {
 
   async #inspect(image: string, signal: AbortSignal): Promise<ImageInfo | null> {
     try {
-      const look = (abortSignal: AbortSignal) =>
+      const inspect = (abortSignal: AbortSignal) =>
         this.#engine.reads.getImage(image).inspect({ abortSignal } as object);
-      return await this.#engine.call(`look for image ${image}`, signal, look);
+      return await this.#engine.call(`look for image ${image}`, signal, inspect);
     } catch (error) {
       if (error instanceof SwarmdError && error.code === 'NOT_FOUND') return null;
       throw error;
@@ -118,7 +118,7 @@ export class DockerImages {
       return note('its registry does not have that image');
     } catch (error) {
       const reason = errorMessage(error);
-      if (error instanceof SwarmdError && error.code === 'UNAVAILABLE' && !this.#engine.isAway)
+      if (error instanceof SwarmdError && error.code === 'UNAVAILABLE' && !this.#engine.isDown)
         this.#outages.set(registry, { reason, retryAtMs: this.#clock.monotonicMs() + REFRESH_BACKOFF_MS });
       return note(reason);
     }
@@ -170,7 +170,7 @@ export class DockerImages {
       );
     let timer = silence();
     const progress = new PullProgress(image);
-    const telling = atIntervals(
+    const reporter = throttleProgress(
       (delayMs, callback) => this.#clock.setTimer(delayMs, callback),
       () => progress.text,
       onProgress,
@@ -187,12 +187,12 @@ export class DockerImages {
           failOn(image, line);
           progress.read(line);
         }
-        telling.changed();
+        reporter.changed();
       }
       failOn(image, pending);
     } finally {
       timer.cancel();
-      telling.stop();
+      reporter.stop();
     }
   }
 }

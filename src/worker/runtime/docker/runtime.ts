@@ -66,7 +66,7 @@ export interface DockerRuntimeDependencies {
 }
 
 /** Concurrent inspections in `list`. */
-const INSPECT_AT_ONCE = 8;
+const INSPECT_CONCURRENCY = 8;
 const PARTIAL = '.partial';
 /** Poll interval while a container is being removed. */
 const REMOVAL_POLL_MS = 100;
@@ -139,7 +139,7 @@ export class DockerRuntime implements Runtime {
     const sources = mounts.flatMap(({ type, source = '' }) => (type === 'image' ? [source] : []));
     for (const name of [image, ...sources]) {
       const { isNew, note } = await this.#images.ensure(name, signal, registryAuth, onProgress);
-      if (isNew) await this.#note(task, 'image', [name]);
+      if (isNew) await this.#trackGarbage(task, 'image', [name]);
       if (note !== undefined) this.#addNotes(task.id, [warningNote(note)]);
     }
   }
@@ -153,11 +153,11 @@ export class DockerRuntime implements Runtime {
     await this.#garbage?.collect(needs, this.#clock.nowMs(), signal);
   }
 
-  async #note(task: Task, kind: 'image' | 'volume', names: readonly string[]): Promise<void> {
+  async #trackGarbage(task: Task, kind: 'image' | 'volume', names: readonly string[]): Promise<void> {
     const { serviceId } = task;
     const neededAt = this.#clock.nowMs();
     if (names.length > 0)
-      await this.#garbage?.note(names.map((name) => ({ kind, name, serviceId, neededAt })));
+      await this.#garbage?.track(names.map((name) => ({ kind, name, serviceId, neededAt })));
   }
 
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
@@ -185,7 +185,7 @@ export class DockerRuntime implements Runtime {
     const named = task.spec.container.mounts.flatMap(({ type, source = '' }) =>
       type === 'volume' && source !== '' ? [source] : [],
     );
-    await this.#note(task, 'volume', named);
+    await this.#trackGarbage(task, 'volume', named);
     if (found !== null) await this.#delete(found.id, signal);
     const warnings = await this.#volumes.warnings(task.spec.container.mounts, signal);
     const plan = await this.#files.mount({
@@ -197,9 +197,9 @@ export class DockerRuntime implements Runtime {
     const simple = plan.furtherNetworks.length === 0;
     let id: string;
     try {
-      id = await this.#make(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
+      id = await this.#createContainer(plan, simple ? plan.name : plan.name + PARTIAL, task.id, signal);
     } catch (error) {
-      if (this.#apiMounts?.giveUpAfter(error) !== true) throw error;
+      if (this.#apiMounts?.disableAfter(error) !== true) throw error;
       return await this.#create(task, setup, signal);
     }
     this.#addNotes(task.id, warnings.map(warningNote));
@@ -323,12 +323,14 @@ export class DockerRuntime implements Runtime {
 
   async list(signal: AbortSignal): Promise<RuntimeTaskState[]> {
     // Fail fast: the engine connection is already retrying.
-    if (this.#engine.isAway) throw engineOutage(this.#engine.host, 'it does not answer');
+    if (this.#engine.isDown) throw engineOutage(this.#engine.host, 'it does not answer');
     const found = await this.#search([`${NODE_LABEL}=${this.#options.nodeId}`], signal);
     const ids = found.flatMap(({ Labels }) => parseId<TaskId>(Labels[TASK_LABEL] ?? '') ?? []);
     const states: RuntimeTaskState[] = [];
-    for (let i = 0; i < ids.length; i += INSPECT_AT_ONCE) {
-      const some = await Promise.all(ids.slice(i, i + INSPECT_AT_ONCE).map((id) => this.inspect(id, signal)));
+    for (let i = 0; i < ids.length; i += INSPECT_CONCURRENCY) {
+      const some = await Promise.all(
+        ids.slice(i, i + INSPECT_CONCURRENCY).map((id) => this.inspect(id, signal)),
+      );
       for (const state of some) if (state !== null) states.push(state);
     }
     return states;
@@ -414,7 +416,12 @@ export class DockerRuntime implements Runtime {
     return this.#engine.changes.getContainer(id);
   }
 
-  async #make(plan: ContainerPlan, name: string, taskId: TaskId, signal: AbortSignal): Promise<string> {
+  async #createContainer(
+    plan: ContainerPlan,
+    name: string,
+    taskId: TaskId,
+    signal: AbortSignal,
+  ): Promise<string> {
     const { Id, Warnings } = await this.#engine.post<{ Id: string; Warnings: readonly string[] | null }>(
       `create container ${plan.name}`,
       signal,

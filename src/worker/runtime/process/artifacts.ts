@@ -18,12 +18,12 @@ import type { Artifact, ContainerSpec } from '../../../model/spec.ts';
 import { type Command, exitCodeOf, keepOutput, startCommand } from './command.ts';
 import { pathBelow } from './files.ts';
 import type { ProcessUser } from './sandbox/user.ts';
-import { atIntervals, downloadText } from '../pull-progress.ts';
+import { throttleProgress, downloadText } from '../pull-progress.ts';
 import type { OnProgress, SingleFlight } from '../single-flight.ts';
 import { requireInside } from './safe-paths.ts';
 import type { TaskSetup } from '../../types.ts';
 
-const isAddress = ({ source }: Artifact): boolean => /^https?:\/\//.test(source);
+const isUrl = ({ source }: Artifact): boolean => /^https?:\/\//.test(source);
 
 /** A download's cache key. Without a digest the content may change, so it is not shared between tasks. */
 function downloadName({ source, sha256 }: Artifact, taskId: string): string {
@@ -33,32 +33,32 @@ function downloadName({ source, sha256 }: Artifact, taskId: string): string {
 
 /** The cache keys of a task's downloads. */
 export function downloadsOf(container: ContainerSpec, taskId: string): string[] {
-  return (container.artifacts ?? []).filter(isAddress).map((artifact) => downloadName(artifact, taskId));
+  return (container.artifacts ?? []).filter(isUrl).map((artifact) => downloadName(artifact, taskId));
 }
 
 /** The download cache, and the downloads in progress. */
 export interface Downloads {
-  readonly folder: string;
+  readonly directory: string;
   readonly fetches: SingleFlight<void>;
   readonly clock: Pick<Clock, 'setTimer'>;
 }
 
 /** Downloads missing artifacts; concurrent tasks share one download. UNAVAILABLE is retriable. */
 export async function fetchArtifacts(
-  { folder, fetches, clock }: Downloads,
+  { directory, fetches, clock }: Downloads,
   container: ContainerSpec,
   taskId: string,
   signal: AbortSignal,
   onProgress?: OnProgress,
 ): Promise<void> {
-  for (const artifact of (container.artifacts ?? []).filter(isAddress)) {
-    const path = join(folder, downloadName(artifact, taskId));
-    const fetchOne = async (abort: AbortController, tell: OnProgress): Promise<void> => {
+  for (const artifact of (container.artifacts ?? []).filter(isUrl)) {
+    const path = join(directory, downloadName(artifact, taskId));
+    const fetchOne = async (abort: AbortController, report: OnProgress): Promise<void> => {
       if ((await stat(path).catch(() => null)) !== null) return;
-      await mkdir(folder, { recursive: true, mode: 0o700 });
+      await mkdir(directory, { recursive: true, mode: 0o700 });
       const partial = `${path}.${randomUUID()}`;
       try {
-        await download(artifact, partial, clock, abort.signal, tell);
+        await download(artifact, partial, clock, abort.signal, report);
         await rename(partial, path);
       } finally {
         await rm(partial, { force: true });
@@ -73,7 +73,7 @@ async function download(
   path: string,
   clock: Downloads['clock'],
   signal: AbortSignal,
-  tell: OnProgress,
+  report: OnProgress,
 ): Promise<void> {
   const { source, sha256 } = artifact;
   const response = await fetch(source, { signal }).catch((cause: unknown) => {
@@ -91,12 +91,12 @@ async function download(
   const total = isPlain ? Number(response.headers.get('content-length') ?? 0) : 0;
   let bytes = 0;
   const setTimer = clock.setTimer.bind(clock);
-  const telling = atIntervals(setTimer, () => downloadText(source, bytes, total), tell);
+  const reporter = throttleProgress(setTimer, () => downloadText(source, bytes, total), report);
   const measure = new Transform({
     transform(chunk: Buffer, _encoding, done): void {
       hash.update(chunk);
       bytes += chunk.byteLength;
-      telling.changed();
+      reporter.changed();
       done(null, chunk);
     },
   });
@@ -110,7 +110,7 @@ async function download(
       cause,
     });
   } finally {
-    telling.stop();
+    reporter.stop();
   }
   requireDigest(source, sha256, hash.digest('hex'));
 }
@@ -121,19 +121,19 @@ function reasonOf(error: unknown): string {
   return errorMessage(cause ?? error);
 }
 
-function requireDigest(source: string, wanted: string | undefined, found: string): void {
-  if (wanted === undefined || wanted.toLowerCase() === found) return;
+function requireDigest(source: string, expected: string | undefined, found: string): void {
+  if (expected === undefined || expected.toLowerCase() === found) return;
   throw new SwarmdError(
     'INVALID_ARGUMENT',
-    `${source} has the digest ${found}, not ${wanted}; it was changed, or the digest in the service is wrong`,
+    `${source} has the digest ${found}, not ${expected}; it was changed, or the digest in the service is wrong`,
   );
 }
 
 /** Removes cached downloads that no task uses. */
-export async function removeDownloads(folder: string, used: ReadonlySet<string>): Promise<void> {
-  for (const name of await readdir(folder).catch(() => [])) {
+export async function removeDownloads(directory: string, used: ReadonlySet<string>): Promise<void> {
+  for (const name of await readdir(directory).catch(() => [])) {
     // A name with a suffix is a download in progress.
-    if (!used.has(name) && !name.includes('.')) await rm(join(folder, name), { force: true });
+    if (!used.has(name) && !name.includes('.')) await rm(join(directory, name), { force: true });
   }
 }
 
@@ -154,7 +154,7 @@ export async function unpackArtifacts(
         `${artifact.source} is not on this node; the task is made of it`,
       );
     }
-    if (found.isDirectory()) await copyFolder(path, work, artifact, user);
+    if (found.isDirectory()) await copyDirectory(path, work, artifact, user);
     else await placeFile(path, work, artifact, user);
     if (artifact.source.startsWith('config:')) await rm(path, { force: true });
   }
@@ -169,7 +169,7 @@ async function localPath(
   work: string,
 ): Promise<string> {
   const { source } = artifact;
-  if (isAddress(artifact)) return join(downloads, downloadName(artifact, id));
+  if (isUrl(artifact)) return join(downloads, downloadName(artifact, id));
   if (source.startsWith('file://')) return fileURLToPath(source);
   if (!source.startsWith('config:')) return source;
   const name = source.slice('config:'.length);
@@ -186,27 +186,27 @@ async function placeFile(
   user: ProcessUser | null,
 ): Promise<void> {
   const { source, target = '', unpack, sha256 } = artifact;
-  if (sha256 !== undefined && !isAddress(artifact)) {
+  if (sha256 !== undefined && !isUrl(artifact)) {
     const hash = createHash('sha256');
     await pipeline(createReadStream(path), hash);
     requireDigest(source, sha256, hash.digest('hex'));
   }
   const kind = unpack === false ? null : await archiveKind(path);
   if (kind !== null) {
-    const folder = await folderIn(work, target, user);
-    await extract(folder, createReadStream(path), { source, compressed: kind === 'gzip' }, user);
+    const directory = await createDirectoryIn(work, target, user);
+    await extract(directory, createReadStream(path), { source, compressed: kind === 'gzip' }, user);
     return;
   }
   const name = target === '' || target.endsWith('/') ? join(target, fileName(source)) : target;
   const place = join(work, pathBelow(name));
-  await folderIn(work, join(pathBelow(name), '..'), user);
+  await createDirectoryIn(work, join(pathBelow(name), '..'), user);
   // Remove first, so that a symlink of that name is replaced instead of followed.
   await rm(place, { force: true });
   await copyFile(path, place);
   // Downloads and configs have no mode of their own, and may be the task's executable.
   await chmod(
     place,
-    isAddress(artifact) || source.startsWith('config:') ? 0o755 : (await stat(path)).mode & 0o777,
+    isUrl(artifact) || source.startsWith('config:') ? 0o755 : (await stat(path)).mode & 0o777,
   );
   if (user !== null) await chown(place, user.uid, user.gid);
 }
@@ -217,16 +217,16 @@ function fileName(source: string): string {
   );
 }
 
-async function folderIn(work: string, target: string, user: ProcessUser | null): Promise<string> {
-  let folder = work;
+async function createDirectoryIn(work: string, target: string, user: ProcessUser | null): Promise<string> {
+  let directory = work;
   const parts = target === '' || target === '.' || target === './' ? [] : pathBelow(target).split('/');
   for (const part of parts) {
-    folder = join(folder, part);
-    await mkdir(folder, { recursive: true, mode: 0o755 });
-    await requireInside(work, folder);
-    if (user !== null) await chown(folder, user.uid, user.gid);
+    directory = join(directory, part);
+    await mkdir(directory, { recursive: true, mode: 0o755 });
+    await requireInside(work, directory);
+    if (user !== null) await chown(directory, user.uid, user.gid);
   }
-  return folder;
+  return directory;
 }
 
 /** Detects tar and gzip by their magic bytes, not by file name. */
@@ -242,7 +242,7 @@ async function archiveKind(path: string): Promise<'tar' | 'gzip' | null> {
   }
 }
 
-async function copyFolder(
+async function copyDirectory(
   path: string,
   work: string,
   { source, target = '' }: Artifact,
@@ -251,9 +251,9 @@ async function copyFolder(
   const argv = ['--create', '--file=-', `--directory=${path}`, '.'];
   const child = await startCommand(tar(argv, null), ['ignore', 'pipe', 'ignore']);
   const [exit, archive] = [exitCodeOf(child), keepOutput(child.stdout as Readable)];
-  const folder = await folderIn(work, target, user);
+  const directory = await createDirectoryIn(work, target, user);
   // Wrap it in an iterator: a stream held by `keepOutput` does not flow when piped.
-  await extract(folder, Readable.from(archive), { source, compressed: false }, user);
+  await extract(directory, Readable.from(archive), { source, compressed: false }, user);
   if ((await exit) !== 0) throw new SwarmdError('RUNTIME', `${source} could not be read whole`);
 }
 
@@ -263,27 +263,27 @@ function tar(args: readonly string[], user: ProcessUser | null): Command {
 }
 
 async function extract(
-  folder: string,
+  directory: string,
   archive: Readable,
   { source, compressed }: { readonly source: string; readonly compressed: boolean },
   user: ProcessUser | null,
 ): Promise<void> {
-  const args = ['--extract', '--file=-', '--no-same-owner', `--directory=${folder}`];
+  const args = ['--extract', '--file=-', '--no-same-owner', `--directory=${directory}`];
   const child = await startCommand(tar(compressed ? [...args, '--gzip'] : args, user), [
     'pipe',
     'ignore',
     'pipe',
   ]);
   const exit = exitCodeOf(child);
-  let complaint = '';
+  let stderr = '';
   child.stderr?.on('data', (bytes: Buffer) => {
-    if (complaint.length < 500) complaint += bytes.toString('utf8');
+    if (stderr.length < 500) stderr += bytes.toString('utf8');
   });
   // Ignore pipe errors: if tar fails, its stderr has the reason.
   if (child.stdin !== null) await pipeline(archive, child.stdin).catch(() => {});
   const code = await exit;
   if (code === 0) return;
-  const reason = complaint.trim() || `tar ended with ${code}`;
+  const reason = stderr.trim() || `tar ended with ${code}`;
   throw new SwarmdError(
     'INVALID_ARGUMENT',
     `${source} cannot be unpacked (${reason}); give \`unpack: false\` if it is no tar archive`,

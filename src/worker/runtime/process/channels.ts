@@ -163,11 +163,11 @@ function attachChannel(purpose: Purpose<'attach'>, task: ProcessTask): TaskChann
 }
 
 /** The type of a path as the task sees it, tested by a shell in its sandbox; null if it does not exist. */
-async function kindOf(task: ProcessTask, path: string): Promise<'folder' | 'file' | null> {
-  const look = 'if [ -d "$0" ]; then exit 10; elif [ -e "$0" ] || [ -L "$0" ]; then exit 11; fi; exit 12';
-  const command = await execCommand(task, ['/bin/sh', '-c', look, path], { dir: '/' });
+async function kindOf(task: ProcessTask, path: string): Promise<'directory' | 'file' | null> {
+  const script = 'if [ -d "$0" ]; then exit 10; elif [ -e "$0" ] || [ -L "$0" ]; then exit 11; fi; exit 12';
+  const command = await execCommand(task, ['/bin/sh', '-c', script, path], { dir: '/' });
   const code = await exitCodeOf(await startCommand(command, 'ignore'));
-  return code === 10 ? 'folder' : code === 11 ? 'file' : null;
+  return code === 10 ? 'directory' : code === 11 ? 'file' : null;
 }
 
 /** Sends a file or directory of the task as a tar archive. */
@@ -180,17 +180,17 @@ async function copyOutChannel(task: ProcessTask, { path }: Purpose<'copy-out'>):
   const child = await startCommand(await execCommand(task, argv, { dir: '/' }), ['ignore', 'pipe', 'pipe']);
   const archive = keepOutput(child.stdout as Readable);
   return archiveChannel(child, null, async function* () {
-    yield { kind: 'file', name, isFolder: kind === 'folder' };
+    yield { kind: 'file', name, isFolder: kind === 'directory' };
     yield* framesOf(archive);
   });
 }
 
 /** Extracts a tar archive into a directory of the task. */
 async function copyInChannel(task: ProcessTask, { path }: Purpose<'copy-in'>): Promise<TaskChannel> {
-  const folder = resolve(task.record.cwd, path);
-  if ((await kindOf(task, folder)) !== 'folder')
+  const directory = resolve(task.record.cwd, path);
+  if ((await kindOf(task, directory)) !== 'directory')
     throw new SwarmdError('NOT_FOUND', `${path} is not a directory in the task`);
-  const argv = ['tar', '--extract', '--file=-', '--no-same-owner', `--directory=${folder}`];
+  const argv = ['tar', '--extract', '--file=-', '--no-same-owner', `--directory=${directory}`];
   const child = await startCommand(await execCommand(task, argv, { dir: '/' }), ['pipe', 'ignore', 'pipe']);
   // No frames: the channel closes when tar exits.
   return archiveChannel(child, child.stdin, async function* () {});
@@ -202,9 +202,9 @@ function archiveChannel(
   frames: () => AsyncIterable<ChannelFrame>,
 ): TaskChannel {
   const exit = exitCodeOf(child);
-  let complaint = '';
+  let errorOutput = '';
   child.stderr?.on('data', (bytes: Buffer) => {
-    if (complaint.length < 1_000) complaint += bytes.toString('utf8');
+    if (errorOutput.length < 1_000) errorOutput += bytes.toString('utf8');
   });
   input?.on('error', () => {});
   return new FrameChannel({
@@ -212,7 +212,7 @@ function archiveChannel(
       yield* frames();
       const code = await exit;
       if (code !== 0)
-        throw new SwarmdError('RUNTIME', `the files were not copied: ${complaint.trim() || code}`);
+        throw new SwarmdError('RUNTIME', `the files were not copied: ${errorOutput.trim() || code}`);
     },
     write: async (frame) => {
       if (frame.kind !== 'data' || input === null) throw unexpectedFrame(frame, 'a copy');

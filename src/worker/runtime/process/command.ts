@@ -21,18 +21,18 @@ export interface Command {
   readonly uid: number | null;
   readonly gid: number | null;
   /** The spawned process is nsenter; the command is its child. */
-  readonly isDoor?: boolean;
+  readonly isNsenter?: boolean;
 }
 
 /** Signals a command started by {@link startCommand}, and its process group. */
 export async function signalCommand(
   pid: number,
-  { isDoor = false }: Command,
+  { isNsenter = false }: Command,
   signal: NodeJS.Signals,
 ): Promise<void> {
   // Spare nsenter: it would die of the signal and report its own exit status.
   const inside = (await sessionOf(pid)).filter((member) => member.group === pid && member.pid !== pid);
-  if (!isDoor) sendSignal(-pid, signal);
+  if (!isNsenter) sendSignal(-pid, signal);
   else for (const member of inside) sendSignal(member.pid, signal);
 }
 
@@ -64,23 +64,23 @@ export async function execCommand(
     if (equals < 0) delete env[entry];
     else env[entry.slice(0, equals)] = entry.slice(equals + 1);
   }
-  const folder = overrides.dir ?? record.cwd;
+  const directory = overrides.dir ?? record.cwd;
   const other = await userOf(overrides.user);
   const { uid, gid } = other ?? record;
   const inside = run === null ? null : await enterableProcess(run, clock);
   const [file = '', ...args] = argv;
   if (inside === null && (run === null || record.namespace === undefined))
-    return { file, args, env, cwd: folder, uid, gid };
+    return { file, args, env, cwd: directory, uid, gid };
   if (inside === null) {
     const [ip = '', ...words] = insideNamespace(record.taskId, argv, { uid, gid });
-    return { file: ip, args: words, env, cwd: folder, uid: null, gid: null };
+    return { file: ip, args: words, env, cwd: directory, uid: null, gid: null };
   }
   const { taskId, noNewPrivileges = false } = record;
   const groups = other === null ? (record.groups ?? []) : [];
   const joins = cgroups.joinFiles(taskId);
   const words = [...asUser({ uid, gid, groups, noNewPrivileges }), ...argv];
-  const [shell = '', ...rest] = enterCommand(inside, folder, joins, words);
-  return { file: shell, args: rest, env, cwd: '/', uid: null, gid: null, isDoor: true };
+  const [shell = '', ...rest] = enterCommand(inside, directory, joins, words);
+  return { file: shell, args: rest, env, cwd: '/', uid: null, gid: null, isNsenter: true };
 }
 
 /** Spawns a command in a new session. Rejects with INVALID_ARGUMENT if that fails. */
@@ -127,12 +127,12 @@ function keeps(): void {}
 
 /** The exit code as a shell reports it: 128 plus the signal number if the command was killed. */
 export function exitCodeOf(child: ChildProcess): Promise<number> {
-  const told = (code: number | null, signal: NodeJS.Signals | null): number =>
+  const shellCode = (code: number | null, signal: NodeJS.Signals | null): number =>
     code ?? 128 + (signal === null ? 0 : constants.signals[signal]);
   if (child.exitCode !== null || child.signalCode !== null) {
-    return Promise.resolve(told(child.exitCode, child.signalCode));
+    return Promise.resolve(shellCode(child.exitCode, child.signalCode));
   }
   return new Promise((resolve) => {
-    child.once('exit', (code, signal) => resolve(told(code, signal)));
+    child.once('exit', (code, signal) => resolve(shellCode(code, signal)));
   });
 }

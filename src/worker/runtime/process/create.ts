@@ -97,17 +97,17 @@ export async function createTaskDirectory(
   const user = await userOf(container.user);
   const groups = await groupIds(container.groups ?? []);
   const partial = partialDirectory(root, task.id);
-  const folder = taskDirectory(root, task.id);
+  const directory = taskDirectory(root, task.id);
   await rm(partial, { recursive: true, force: true });
-  await makeFolders(root, partial, user);
+  await createDirectories(root, partial, user);
   const work = join(partial, 'work');
   await unpackArtifacts(options.downloads, work, { id: task.id, container }, setup, user);
   await writeConfigs(work, container, setup, user);
   const secrets = join(options.secretsRoot, task.id);
   if (container.secrets.length > 0) await writeSecrets(secrets, work, container, setup, user);
-  const env = environment(task, setup, options, user, folder);
-  const cwd = container.dir === undefined ? join(folder, 'work') : container.dir;
-  if (container.dir !== undefined && !(await isFolder(container.dir))) {
+  const env = environment(task, setup, options, user, directory);
+  const cwd = container.dir === undefined ? join(directory, 'work') : container.dir;
+  if (container.dir !== undefined && !(await isDirectory(container.dir))) {
     throw new SwarmdError('INVALID_ARGUMENT', `working folder ${container.dir} does not exist on this node`);
   }
   const [command, ...args] = [...(container.command ?? []), ...(container.args ?? [])];
@@ -122,7 +122,7 @@ export async function createTaskDirectory(
     gid: user?.gid ?? null,
     groups,
     noNewPrivileges: container.privileges?.noNewPrivileges === true,
-    surroundings: options.isolate ? await surroundingsOf(task, setup, partial, folder, secrets) : null,
+    surroundings: options.isolate ? await sandboxOf(task, setup, partial, directory, secrets) : null,
     stopSignal: signalName(container.stopSignal || 'SIGTERM'),
     stopGraceMs: container.stopGraceMs,
     ...(task.spec.apiAccess === true ? { apiAccess: true } : {}),
@@ -139,14 +139,14 @@ export async function createTaskDirectory(
     ...(setup.networking.namespace === undefined ? {} : { namespace: setup.networking.namespace }),
   };
   await writeRecord(partial, record);
-  await rename(partial, folder);
+  await rename(partial, directory);
 }
 
-async function makeFolders(root: string, partial: string, user: ProcessUser | null): Promise<void> {
+async function createDirectories(root: string, partial: string, user: ProcessUser | null): Promise<void> {
   // A task of another user needs search permission to reach its subdirectories.
   const mode = user === null ? 0o700 : 0o711;
   await mkdir(root, { recursive: true, mode: 0o711 });
-  if (user !== null) await letThrough(dirname(root));
+  if (user !== null) await allowTraversal(dirname(root));
   await mkdir(partial, { mode });
   await chmod(partial, mode);
   for (const path of [join(partial, 'work'), join(partial, 'tmp')]) {
@@ -156,7 +156,7 @@ async function makeFolders(root: string, partial: string, user: ProcessUser | nu
 }
 
 /** Lets other users traverse the data directory, but not list it. Sensitive entries have their own permissions. */
-async function letThrough(dataDir: string): Promise<void> {
+async function allowTraversal(dataDir: string): Promise<void> {
   const { mode } = await stat(dataDir);
   if ((mode & 0o011) !== 0o011) await chmod(dataDir, (mode & 0o7777) | 0o011);
 }
@@ -187,7 +187,7 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
     [container.privileges?.noNewPrivileges === true, 'the promise of no new privileges'],
     [container.ipc === 'private', 'its own memory segments'],
   ];
-  const first = needs.find(([wanted]) => wanted)?.[1];
+  const first = needs.find(([isRequested]) => isRequested)?.[1];
   if (first === undefined) return;
   throw new SwarmdError(
     'INVALID_ARGUMENT',
@@ -199,11 +199,11 @@ function refuseUnsupported(task: Task, isolate: boolean): void {
  * The sandbox that the task's spec requires. The node's /tmp stays visible, since programs and their files may be
  * there; a tmpfs mount gives a task a private one.
  */
-async function surroundingsOf(
+async function sandboxOf(
   task: Task,
   setup: TaskSetup,
   partial: string,
-  folder: string,
+  directory: string,
   secrets: string,
 ): Promise<Sandbox> {
   const { container } = task.spec;
@@ -220,10 +220,10 @@ async function surroundingsOf(
     // The directory does not exist yet if every secret has an absolute path.
     await mkdir(join(secrets, SECRETS_PATH), { recursive: true });
   }
-  const names = await namesOf(task, setup);
+  const names = await resolverFilesOf(task, setup);
   for (const [name, content] of names) {
     await writeFile(join(partial, name), content, { mode: 0o644 });
-    mounts.push(over(join(folder, name), `/etc/${name}`));
+    mounts.push(over(join(directory, name), `/etc/${name}`));
   }
   for (const mount of container.mounts) mounts.push(await mountOf(mount));
   return {
@@ -231,12 +231,17 @@ async function surroundingsOf(
     ownProcesses: container.pid !== 'host',
     ownIpc: container.ipc === 'private',
     ...(container.hostname === undefined ? {} : { hostname: container.hostname }),
-    ...(container.readOnly === true ? { writableOnly: [join(folder, 'work'), join(folder, 'tmp')] } : {}),
+    ...(container.readOnly === true
+      ? { writableOnly: [join(directory, 'work'), join(directory, 'tmp')] }
+      : {}),
   };
 }
 
 /** The task's own `hosts` and `resolv.conf`, if they differ from the node's. */
-async function namesOf(task: Task, setup: TaskSetup): Promise<readonly (readonly [string, string])[]> {
+async function resolverFilesOf(
+  task: Task,
+  setup: TaskSetup,
+): Promise<readonly (readonly [string, string])[]> {
   const { hosts = [], hostname, dns } = task.spec.container;
   const files: (readonly [string, string])[] = [];
   if (hosts.length > 0 || hostname !== undefined) {
@@ -289,13 +294,13 @@ export function environment(
   setup: Pick<TaskSetup, 'nodeAddress' | 'hostname'>,
   options: Pick<ProcessCreateOptions, 'path' | 'nodeId' | 'ports' | 'isolate' | 'secretsRoot' | 'socketPath'>,
   user: ProcessUser | null,
-  folder: string,
+  directory: string,
 ): Record<string, string> {
   const env: Record<string, string> = {
     PATH: options.path,
-    HOME: user === null || user.home === '' ? join(folder, 'work') : user.home,
+    HOME: user === null || user.home === '' ? join(directory, 'work') : user.home,
     LANG: 'C.UTF-8',
-    TMPDIR: join(folder, 'tmp'),
+    TMPDIR: join(directory, 'tmp'),
     SWARMD_TASK_ID: task.id,
     SWARMD_SERVICE: task.serviceAnnotations.name,
     SWARMD_SLOT: String(task.slot),
@@ -303,7 +308,7 @@ export function environment(
     SWARMD_NODE_ADDRESS: setup.nodeAddress,
     SWARMD_HOSTNAME: setup.hostname,
     SWARMD_SECRETS: options.isolate ? `/${SECRETS_PATH}` : join(options.secretsRoot, task.id, SECRETS_PATH),
-    ...(task.spec.apiAccess === true ? { SWARMD_HOST: apiHostOf(folder, options.socketPath) } : {}),
+    ...(task.spec.apiAccess === true ? { SWARMD_HOST: apiHostOf(directory, options.socketPath) } : {}),
     ...portEnvironment(options.ports.length > 0 ? options.ports : ownPorts(task)),
   };
   for (const entry of task.spec.container.env) {
@@ -314,7 +319,7 @@ export function environment(
   return env;
 }
 
-async function isFolder(path: string): Promise<boolean> {
+async function isDirectory(path: string): Promise<boolean> {
   return stat(path).then(
     (found) => found.isDirectory(),
     () => false,
@@ -327,8 +332,8 @@ async function findCommand(command: string, path: string, cwd: string, lookIn: s
     if (await isExecutable(resolve(lookIn, command))) return resolve(cwd, command);
     throw new SwarmdError('INVALID_ARGUMENT', `${resolve(cwd, command)} is no executable file on this node`);
   }
-  for (const folder of path.split(':')) {
-    if (folder !== '' && (await isExecutable(join(folder, command)))) return join(folder, command);
+  for (const directory of path.split(':')) {
+    if (directory !== '' && (await isExecutable(join(directory, command)))) return join(directory, command);
   }
   throw new SwarmdError('INVALID_ARGUMENT', `command ${command} is not on this node (looked in ${path})`);
 }

@@ -39,14 +39,14 @@ export const SECRETS_PATH = 'run/secrets';
  */
 export async function secretsRoot(root: string): Promise<string> {
   const name = `swarmd-${createHash('sha256').update(root).digest('hex').slice(0, 12)}`;
-  for (const folder of IN_MEMORY) {
-    const found = await statfs(folder).catch(() => null);
+  for (const directory of IN_MEMORY) {
+    const found = await statfs(directory).catch(() => null);
     if (found?.type !== TMPFS) continue;
-    const mayWrite = await access(folder, constants.W_OK).then(
+    const mayWrite = await access(directory, constants.W_OK).then(
       () => true,
       () => false,
     );
-    if (mayWrite) return join(folder, name);
+    if (mayWrite) return join(directory, name);
   }
   return join(root, 'secrets');
 }
@@ -60,22 +60,22 @@ export async function removeStraySecrets(root: string, taskIds: readonly string[
 }
 
 /** Removes a task's secrets, and the parent directory if it is then empty. */
-export async function removeSecrets(folder: string): Promise<void> {
-  await rm(folder, { recursive: true, force: true });
-  await rmdir(dirname(folder)).catch(() => {});
+export async function removeSecrets(directory: string): Promise<void> {
+  await rm(directory, { recursive: true, force: true });
+  await rmdir(dirname(directory)).catch(() => {});
 }
 
 /** Creates the directories of `path` under `base`, owned by the user. */
-async function makeFolders(base: string, path: string, user: ProcessUser | null): Promise<void> {
-  let folder = base;
+async function createDirectories(base: string, path: string, user: ProcessUser | null): Promise<void> {
+  let directory = base;
   for (const part of path === '.' ? [] : path.split('/')) {
-    folder = join(folder, part);
-    const made = await mkdir(folder, { mode: 0o700 }).then(
+    directory = join(directory, part);
+    const isCreated = await mkdir(directory, { mode: 0o700 }).then(
       () => true,
       () => false,
     );
-    if (!made) await requireInside(base, folder);
-    if (made && user !== null) await chown(folder, user.uid, user.gid);
+    if (!isCreated) await requireInside(base, directory);
+    if (isCreated && user !== null) await chown(directory, user.uid, user.gid);
   }
 }
 
@@ -93,7 +93,7 @@ async function writeOne(
   content: Uint8Array | undefined,
   user: ProcessUser | null,
 ): Promise<void> {
-  await makeFolders(base, dirname(path), user);
+  await createDirectories(base, dirname(path), user);
   const file = join(base, path);
   // Remove first, so that a symlink of that name is replaced instead of followed.
   await rm(file, { force: true });
@@ -116,23 +116,23 @@ export async function writeConfigs(
 
 /** Writes secrets under `directory`, and symlinks each from its container path under the working directory. */
 export async function writeSecrets(
-  folder: string,
+  directory: string,
   work: string,
   container: ContainerSpec,
   setup: TaskSetup,
   user: ProcessUser | null,
 ): Promise<void> {
-  await rm(folder, { recursive: true, force: true });
-  await mkdir(folder, { recursive: true, mode: 0o700 });
+  await rm(directory, { recursive: true, force: true });
+  await mkdir(directory, { recursive: true, mode: 0o700 });
   // Users can reach their own task's directory, but not list the others.
-  await chmod(dirname(folder), 0o711);
-  await chmod(folder, 0o700);
-  if (user !== null) await chown(folder, user.uid, user.gid);
+  await chmod(dirname(directory), 0o711);
+  await chmod(directory, 0o700);
+  if (user !== null) await chown(directory, user.uid, user.gid);
   for (const { id, file } of container.secrets) {
     const path = pathBelow(isAbsolute(file.name) ? file.name : join(SECRETS_PATH, file.name));
-    await writeOne(folder, path, file.mode, setup.secrets.get(id), user);
-    await makeFolders(work, dirname(path), user);
+    await writeOne(directory, path, file.mode, setup.secrets.get(id), user);
+    await createDirectories(work, dirname(path), user);
     await rm(join(work, path), { force: true });
-    await symlink(join(folder, path), join(work, path));
+    await symlink(join(directory, path), join(work, path));
   }
 }

@@ -81,14 +81,14 @@ export class HealthMonitor {
         this.#kill = null;
         resolve({ passed, output: text.trim().split('\n').at(-1) ?? '' });
       };
-      const cut = (why: string): void => {
+      const kill = (why: string): void => {
         sendSignal(-pid, 'SIGKILL');
         finish(false, why);
       };
       const timer = this.#clock.setTimer(timeoutMs, () =>
-        cut(`the check did not end within ${timeoutMs} ms`),
+        kill(`the check did not end within ${timeoutMs} ms`),
       );
-      this.#kill = () => cut('the check was cut short');
+      this.#kill = () => kill('the check was cut short');
       if (this.#stopped) this.#kill();
       void exitCodeOf(child).then((code) => finish(code === 0, output === '' ? `exit code ${code}` : output));
     });

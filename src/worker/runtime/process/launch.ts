@@ -31,28 +31,28 @@ export interface Launch {
 
 /** Spawns a task's supervisor, applies its limits and records its pid. Throws RUNTIME if the node cannot do so. */
 export async function prepareLaunch(
-  folder: string,
+  directory: string,
   record: ProcessRecord,
   { clock, cgroups, socketPath }: LaunchOptions,
 ): Promise<Launch> {
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND;
   const outputs = (['stdout', 'stderr'] as const).map((stream) =>
-    record.logBytesMax === 0 ? '/dev/null' : logPath(folder, stream),
+    record.logBytesMax === 0 ? '/dev/null' : logPath(directory, stream),
   );
-  const paths = [...outputs, join(folder, 'exit'), join(folder, 'setup')];
+  const paths = [...outputs, join(directory, 'exit'), join(directory, 'setup')];
   const files = await Promise.all(paths.map((path) => open(path, flags, 0o600)));
   const [stdoutFd = 1, stderrFd = 1, exitFd = 1, setupFd = 1] = files.map(({ fd }) => fd);
-  const surroundings = record.surroundings
-    ? withHiddenFiles(record.surroundings, record, folder, socketPath)
+  const sandbox = record.surroundings
+    ? withHiddenFiles(record.surroundings, record, directory, socketPath)
     : null;
   const { uid, gid, groups = [], noNewPrivileges = false } = record;
-  const isolated = surroundings !== null;
+  const isolated = sandbox !== null;
   let shim: WaitingShim | null = null;
   try {
     if (isolated && record.secretsFolder !== undefined)
       await mkdir(record.secretsFolder, { recursive: true, mode: 0o711 });
     const prefix = isolated ? asUser({ uid, gid, groups, noNewPrivileges }) : [];
-    const command = supervised([...prefix, ...record.argv], surroundings, record.cwd);
+    const command = supervised([...prefix, ...record.argv], sandbox, record.cwd);
     const { namespace, taskId } = record;
     if (namespace !== undefined) await createNamespace(taskId, namespace);
     // Only root can create and enter namespaces, so privileges are dropped afterwards.
@@ -81,7 +81,7 @@ export async function prepareLaunch(
       startedAtMs: clock.nowMs(),
       note,
     };
-    await writeRun(folder, run);
+    await writeRun(directory, run);
     return { run, shim };
   } catch (error) {
     shim?.abandon();
@@ -96,10 +96,10 @@ export async function prepareLaunch(
 const runFile = promisify(execFile);
 
 async function setUlimits(pid: number, ulimits: NonNullable<ProcessRecord['ulimits']>): Promise<void> {
-  const bound = (value: number): string => (value < 0 ? 'unlimited' : String(value));
+  const format = (value: number): string => (value < 0 ? 'unlimited' : String(value));
   for (const { name, soft, hard } of ulimits) {
     try {
-      await runFile('/usr/bin/prlimit', ['--pid', String(pid), `--${name}=${bound(soft)}:${bound(hard)}`]);
+      await runFile('/usr/bin/prlimit', ['--pid', String(pid), `--${name}=${format(soft)}:${format(hard)}`]);
     } catch (cause) {
       const { stderr = errorMessage(cause) } = cause as { readonly stderr?: string };
       const reason = stderr.trim().split('\n')[0];
@@ -115,9 +115,9 @@ async function setUlimits(pid: number, ulimits: NonNullable<ProcessRecord['ulimi
 }
 
 /** The error output of a failed sandbox setup; empty if there is none. */
-export function setupFailure(folder: string): string {
+export function setupFailure(directory: string): string {
   try {
-    return readFileSync(join(folder, 'setup'), 'utf8').trim().split('\n').slice(0, 3).join('; ');
+    return readFileSync(join(directory, 'setup'), 'utf8').trim().split('\n').slice(0, 3).join('; ');
   } catch {
     return '';
   }

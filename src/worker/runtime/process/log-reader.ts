@@ -8,21 +8,21 @@ import { isUtf8 } from 'node:buffer';
 import { stat } from 'node:fs/promises';
 import type { Clock } from '../../../base/clock.ts';
 import type { LogBatch, LogRecord, LogRequest, LogStream } from '../../../model/task-io.ts';
-import { cutLines, type LineSpan, LOG_BATCH_BYTES, logRecord } from '../log-lines.ts';
+import { splitLines, type LineSpan, LOG_BATCH_BYTES, logRecord } from '../log-lines.ts';
 import {
-  endedFacts,
-  type LogFacts,
+  finalMetadata,
+  type LogMetadata,
   lineStart,
   logPath,
   type LogRecorder,
   logStreams,
-  readPiece,
-  type TimeNote,
+  readChunk,
+  type Checkpoint,
   timeAt,
 } from './logs.ts';
 
 /** Bytes per read. */
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 
 /** A read position in one stream. */
 class Cursor {
@@ -30,21 +30,21 @@ class Cursor {
   /** The offset of the first unconsumed byte. */
   position: number;
   /** The last read found no new line. */
-  dry = false;
-  readonly #folder: string;
-  readonly #facts: LogFacts;
-  #piece: Buffer = Buffer.alloc(0);
-  #pieceStart = 0;
+  isDrained = false;
+  readonly #directory: string;
+  readonly #metadata: LogMetadata;
+  #chunk: Buffer = Buffer.alloc(0);
+  #chunkStart = 0;
   #isText = true;
   #lines: readonly LineSpan[] = [];
   #next = 0;
   #used = 0;
-  #notes: readonly TimeNote[] = [];
+  #checkpoints: readonly Checkpoint[] = [];
   #nowMs = 0;
 
-  constructor(folder: string, stream: LogStream, position: number, facts: LogFacts) {
-    this.#folder = folder;
-    this.#facts = facts;
+  constructor(directory: string, stream: LogStream, position: number, metadata: LogMetadata) {
+    this.#directory = directory;
+    this.#metadata = metadata;
     this.stream = stream;
     this.position = position;
   }
@@ -52,7 +52,7 @@ class Cursor {
   /** The time of the next line; null if none is buffered. */
   get atMs(): number | null {
     const line = this.#lines[this.#next];
-    return line === undefined ? null : timeAt(this.#notes, this.#pieceStart + line.start, this.#nowMs);
+    return line === undefined ? null : timeAt(this.#checkpoints, this.#chunkStart + line.start, this.#nowMs);
   }
 
   take(): LogRecord {
@@ -60,44 +60,44 @@ class Cursor {
     const atMs = this.atMs as number;
     this.#next += 1;
     const following = this.#lines[this.#next];
-    this.position = this.#pieceStart + (following === undefined ? this.#used : following.start);
-    const bytes = this.#piece.subarray(line.start, line.end);
+    this.position = this.#chunkStart + (following === undefined ? this.#used : following.start);
+    const bytes = this.#chunk.subarray(line.start, line.end);
     // Splitting a long line may split a UTF-8 sequence.
-    const isWhole = !line.partial && (line.start === 0 || this.#piece[line.start - 1] === 10);
+    const isWhole = !line.partial && (line.start === 0 || this.#chunk[line.start - 1] === 10);
     return logRecord(this.stream, atMs, bytes, line.partial, (isWhole && this.#isText) || undefined);
   }
 
   /** Reads more lines. With `atEnd`, an unterminated last line counts too. */
   async fill(atEnd: boolean, nowMs: number): Promise<void> {
-    const path = logPath(this.#folder, this.stream);
+    const path = logPath(this.#directory, this.stream);
     for (;;) {
-      this.position = Math.max(this.position, this.#facts.startOf(this.stream));
+      this.position = Math.max(this.position, this.#metadata.startOf(this.stream));
       // Skip the read if nothing was written, so that followers of an idle task cost no I/O.
-      if (this.#facts.endOf(this.stream) === this.position) {
-        this.dry = true;
+      if (this.#metadata.endOf(this.stream) === this.position) {
+        this.isDrained = true;
         return;
       }
-      const piece = await readPiece(path, this.position, PIECE_BYTES);
+      const chunk = await readChunk(path, this.position, CHUNK_BYTES);
       // A hole was punched during the read, so the chunk may contain zeros.
-      if (this.position < this.#facts.startOf(this.stream)) continue;
-      if (piece.length === 0) await this.#restartIfCut(path);
-      const { lines, used } = cutLines(piece, atEnd && piece.length < PIECE_BYTES);
-      this.#piece = piece;
-      this.#pieceStart = this.position;
-      this.#isText = isUtf8(piece);
+      if (this.position < this.#metadata.startOf(this.stream)) continue;
+      if (chunk.length === 0) await this.#restartIfTruncated(path);
+      const { lines, used } = splitLines(chunk, atEnd && chunk.length < CHUNK_BYTES);
+      this.#chunk = chunk;
+      this.#chunkStart = this.position;
+      this.#isText = isUtf8(chunk);
       this.#lines = lines;
       this.#next = 0;
       this.#used = used;
-      this.dry = lines.length === 0;
+      this.isDrained = lines.length === 0;
       this.#nowMs = nowMs;
-      if (!this.dry && (this.#notes.at(-1)?.offset ?? 0) < this.position + used)
-        this.#notes = await this.#facts.notesFrom(this.stream, this.position);
+      if (!this.isDrained && (this.#checkpoints.at(-1)?.offset ?? 0) < this.position + used)
+        this.#checkpoints = await this.#metadata.checkpointsFrom(this.stream, this.position);
       return;
     }
   }
 
   /** Starts over if the file was truncated below the current position. */
-  async #restartIfCut(path: string): Promise<void> {
+  async #restartIfTruncated(path: string): Promise<void> {
     const size = await sizeOf(path);
     if (size < this.position) this.position = 0;
   }
@@ -111,7 +111,7 @@ async function sizeOf(path: string): Promise<number> {
 }
 
 /** Yields the available lines in batches, after skipping `skip` of them. */
-async function* readOn(
+async function* readAvailable(
   cursors: readonly Cursor[],
   positionOf: () => string,
   options: { readonly atEnd: boolean; readonly skip: number; readonly clock: Clock },
@@ -120,10 +120,10 @@ async function* readOn(
   let { skip } = options;
   let records: LogRecord[] = [];
   let bytes = 0;
-  for (const cursor of cursors) cursor.dry = false;
+  for (const cursor of cursors) cursor.isDrained = false;
   for (;;) {
     for (const cursor of cursors) {
-      if (cursor.atMs === null && !cursor.dry) await cursor.fill(atEnd, clock.nowMs());
+      if (cursor.atMs === null && !cursor.isDrained) await cursor.fill(atEnd, clock.nowMs());
     }
     const next = earliest(cursors);
     if (next === null) break;
@@ -139,7 +139,7 @@ async function* readOn(
     yield { records, position: positionOf() };
     [records, bytes] = [[], 0];
     // Check both streams again, so that a busy one cannot starve the other.
-    for (const cursor of cursors) cursor.dry = false;
+    for (const cursor of cursors) cursor.isDrained = false;
   }
   if (records.length > 0) yield { records, position: positionOf() };
 }
@@ -167,11 +167,11 @@ async function lastLines(
   let lines = 0;
   let end = size;
   while (end > from) {
-    const begin = Math.max(from, end - PIECE_BYTES);
-    const piece = (await readPiece(path, begin, end - begin)).subarray(0, end - begin);
-    for (let at = piece.length - 1; at >= 0; at--) {
+    const begin = Math.max(from, end - CHUNK_BYTES);
+    const chunk = (await readChunk(path, begin, end - begin)).subarray(0, end - begin);
+    for (let at = chunk.length - 1; at >= 0; at--) {
       // A newline at the end of the file terminates the last line; any other starts a line.
-      if (piece[at] !== 10 || begin + at === size - 1) continue;
+      if (chunk[at] !== 10 || begin + at === size - 1) continue;
       lines += 1;
       if (lines === count) return { start: begin + at + 1, lines };
     }
@@ -181,9 +181,9 @@ async function lastLines(
 }
 
 /** The start offset of each stream, and how many merged lines to skip to honour `tail`. */
-async function beginnings(
-  folder: string,
-  facts: LogFacts,
+async function startPositions(
+  directory: string,
+  metadata: LogMetadata,
   request: Omit<LogRequest, 'taskId'>,
 ): Promise<{ readonly positions: Record<LogStream, number>; readonly skip: number }> {
   const positions = { stdout: 0, stderr: 0 };
@@ -193,13 +193,15 @@ async function beginnings(
   }
   let lines = 0;
   for (const stream of request.streams ?? logStreams) {
-    const path = logPath(folder, stream);
-    const start = facts.startOf(stream);
+    const path = logPath(directory, stream);
+    const start = metadata.startOf(stream);
     positions[stream] = start;
     if (request.sinceMs !== null) {
-      const notes = await facts.notesFrom(stream, start);
-      const first = notes.findIndex(({ atMs, offset }) => offset > start && atMs >= (request.sinceMs ?? 0));
-      const offset = (first < 0 ? notes.at(-1) : notes[first - 1])?.offset ?? start;
+      const checkpoints = await metadata.checkpointsFrom(stream, start);
+      const first = checkpoints.findIndex(
+        ({ atMs, offset }) => offset > start && atMs >= (request.sinceMs ?? 0),
+      );
+      const offset = (first < 0 ? checkpoints.at(-1) : checkpoints[first - 1])?.offset ?? start;
       positions[stream] = Math.max(start, await lineStart(path, offset));
     }
     if (request.tail === null) continue;
@@ -211,8 +213,8 @@ async function beginnings(
 }
 
 /** The position after everything written so far. */
-export async function endOfLogs(folder: string): Promise<string> {
-  const [stdout, stderr] = await Promise.all(logStreams.map((stream) => sizeOf(logPath(folder, stream))));
+export async function endOfLogs(directory: string): Promise<string> {
+  const [stdout, stderr] = await Promise.all(logStreams.map((stream) => sizeOf(logPath(directory, stream))));
   return `${stdout}:${stderr}`;
 }
 
@@ -221,17 +223,17 @@ export async function endOfLogs(folder: string): Promise<string> {
  * recorder, only what exists is read.
  */
 export async function* readLogs(
-  folder: string,
+  directory: string,
   recorder: LogRecorder | null,
   request: Omit<LogRequest, 'taskId'>,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): AsyncGenerator<LogBatch> {
-  await recorder?.look();
-  const facts: LogFacts = recorder ?? (await endedFacts(folder));
-  const begin = await beginnings(folder, facts, request);
+  await recorder?.poll();
+  const metadata: LogMetadata = recorder ?? (await finalMetadata(directory));
+  const begin = await startPositions(directory, metadata, request);
   const { positions } = begin;
   const cursors = (request.streams ?? logStreams).map(
-    (stream) => new Cursor(folder, stream, positions[stream], facts),
+    (stream) => new Cursor(directory, stream, positions[stream], metadata),
   );
   const positionOf = (): string => {
     for (const cursor of cursors) positions[cursor.stream] = cursor.position;
@@ -240,9 +242,9 @@ export async function* readLogs(
   for (let { skip } = begin; ; skip = 0) {
     // Subscribe and check `ended` before reading, so that no output is missed.
     const growth = recorder !== null && request.follow ? nextGrowth(recorder, clock, signal) : null;
-    const isLast = !request.follow || facts.ended;
+    const isLast = !request.follow || metadata.ended;
     try {
-      yield* readOn(cursors, positionOf, { atEnd: isLast, skip, clock });
+      yield* readAvailable(cursors, positionOf, { atEnd: isLast, skip, clock });
       if (isLast || signal.aborted) return;
       await growth?.done;
     } finally {

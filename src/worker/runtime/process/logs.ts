@@ -29,51 +29,51 @@ export const PROCESS_LOG_BYTES_MAX = 10 * 1024 * 1024;
 /** Minimum interval between checks for new output, and thus the resolution of timestamps. */
 export const LOG_POLL_INTERVAL_MS = 20;
 /** Recent checkpoints cached in memory for followers. */
-const NOTES_IN_MEMORY = 512;
+const CHECKPOINTS_IN_MEMORY = 512;
 /** Holes are punched in whole blocks. */
 const BLOCK_BYTES = 4096;
 
 /** The bytes between the previous checkpoint and `offset` were written by `atMs`. */
-export interface TimeNote {
+export interface Checkpoint {
   readonly offset: number;
   readonly atMs: number;
 }
 
-export function logPath(folder: string, stream: LogStream): string {
-  return join(folder, `${stream}.log`);
+export function logPath(directory: string, stream: LogStream): string {
+  return join(directory, `${stream}.log`);
 }
 
-export function parseNotes(text: string): TimeNote[] {
-  const notes: TimeNote[] = [];
+export function parseCheckpoints(text: string): Checkpoint[] {
+  const checkpoints: Checkpoint[] = [];
   for (const line of text.split('\n')) {
     const [offset, atMs] = line.split(' ').map(Number);
     if (offset !== undefined && atMs !== undefined && Number.isFinite(offset + atMs))
-      notes.push({ offset, atMs });
+      checkpoints.push({ offset, atMs });
   }
-  return notes;
+  return checkpoints;
 }
 
 /** The index of the first checkpoint whose offset is past `position`. */
-function noteAfter(notes: readonly TimeNote[], position: number): number {
+function checkpointAfter(checkpoints: readonly Checkpoint[], position: number): number {
   let low = 0;
-  let high = notes.length;
+  let high = checkpoints.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if ((notes[middle] as TimeNote).offset > position) high = middle;
+    if ((checkpoints[middle] as Checkpoint).offset > position) high = middle;
     else low = middle + 1;
   }
   return low;
 }
 
 /** When the byte at `position` was written; `fallbackMs` if no checkpoint covers it. */
-export function timeAt(notes: readonly TimeNote[], position: number, fallbackMs: number): number {
-  return notes[noteAfter(notes, position)]?.atMs ?? fallbackMs;
+export function timeAt(checkpoints: readonly Checkpoint[], position: number, fallbackMs: number): number {
+  return checkpoints[checkpointAfter(checkpoints, position)]?.atMs ?? fallbackMs;
 }
 
 /** Reads a stream's checkpoints from disk. */
-export async function readNotes(folder: string, stream: LogStream): Promise<readonly TimeNote[]> {
+export async function readCheckpoints(directory: string, stream: LogStream): Promise<readonly Checkpoint[]> {
   try {
-    return parseNotes(await readFile(`${logPath(folder, stream)}.times`, 'utf8'));
+    return parseCheckpoints(await readFile(`${logPath(directory, stream)}.times`, 'utf8'));
   } catch (error) {
     if (systemErrorCode(error) === 'ENOENT') return [];
     throw error;
@@ -97,7 +97,7 @@ export interface LogRecorderOptions {
 }
 
 /** The metadata that readers need in addition to the log files. */
-export interface LogFacts {
+export interface LogMetadata {
   /** The task has exited, so there will be no more output. */
   readonly ended: boolean;
   /** The offset of a stream's oldest retained byte. */
@@ -105,47 +105,50 @@ export interface LogFacts {
   /** A stream's length at the last poll; later growth notifies listeners. Null if it is not being polled. */
   endOf(stream: LogStream): number | null;
   /** The checkpoints that cover `position` and everything after it. */
-  notesFrom(stream: LogStream, position: number): Promise<readonly TimeNote[]>;
+  checkpointsFrom(stream: LogStream, position: number): Promise<readonly Checkpoint[]>;
 }
 
 /** The metadata of a task that has no recorder any more. */
-export async function endedFacts(folder: string): Promise<LogFacts> {
-  const notes = { stdout: await readNotes(folder, 'stdout'), stderr: await readNotes(folder, 'stderr') };
+export async function finalMetadata(directory: string): Promise<LogMetadata> {
+  const checkpoints = {
+    stdout: await readCheckpoints(directory, 'stdout'),
+    stderr: await readCheckpoints(directory, 'stderr'),
+  };
   return {
     ended: true,
-    startOf: (stream) => notes[stream][0]?.offset ?? 0,
+    startOf: (stream) => checkpoints[stream][0]?.offset ?? 0,
     endOf: () => null,
-    notesFrom: (stream) => Promise.resolve(notes[stream]),
+    checkpointsFrom: (stream) => Promise.resolve(checkpoints[stream]),
   };
 }
 
 /** Records checkpoints as output arrives, and enforces the size limit. */
-export class LogRecorder implements LogFacts {
-  readonly #folder: string;
+export class LogRecorder implements LogMetadata {
+  readonly #directory: string;
   readonly #clock: Clock;
   readonly #bytesMax: number;
   readonly #punch: PunchHole;
-  readonly #notes: Record<LogStream, TimeNote[]> = { stdout: [], stderr: [] };
+  readonly #checkpoints: Record<LogStream, Checkpoint[]> = { stdout: [], stderr: [] };
   /** The offset of the oldest retained byte. */
   readonly #starts: Record<LogStream, number> = { stdout: 0, stderr: 0 };
   readonly #ends: Record<LogStream, number | null> = { stdout: null, stderr: null };
   readonly #listeners = new Set<() => void>();
   #watcher: FSWatcher | null = null;
   #timer: Timer | null = null;
-  #lookedAtMs = Number.NEGATIVE_INFINITY;
+  #polledAtMs = Number.NEGATIVE_INFINITY;
   #work: Promise<void> = Promise.resolve();
   #queued = false;
   #first = true;
   ended = false;
 
-  constructor(folder: string, options: LogRecorderOptions) {
-    this.#folder = folder;
+  constructor(directory: string, options: LogRecorderOptions) {
+    this.#directory = directory;
     this.#clock = options.clock;
     this.#bytesMax = options.bytesMax ?? PROCESS_LOG_BYTES_MAX;
     this.#punch = options.punch ?? punchHole;
     try {
-      this.#watcher = watch(folder, (_, name) => {
-        if (name?.endsWith('.log') === true) this.#lookSoon();
+      this.#watcher = watch(directory, (_, name) => {
+        if (name?.endsWith('.log') === true) this.#pollSoon();
       });
       this.#watcher.on('error', () => this.#watcher?.close());
     } catch {
@@ -161,11 +164,11 @@ export class LogRecorder implements LogFacts {
     return this.#ends[stream];
   }
 
-  async notesFrom(stream: LogStream, position: number): Promise<readonly TimeNote[]> {
-    const recent = this.#notes[stream];
+  async checkpointsFrom(stream: LogStream, position: number): Promise<readonly Checkpoint[]> {
+    const recent = this.#checkpoints[stream];
     const [first] = recent;
     if (first !== undefined && first.offset <= position) return recent;
-    return await readNotes(this.#folder, stream);
+    return await readCheckpoints(this.#directory, stream);
   }
 
   /** Calls `listener` when there may be more to read. Returns a function that unsubscribes. */
@@ -175,15 +178,15 @@ export class LogRecorder implements LogFacts {
   }
 
   /** Checks both files now. Polls never overlap, and requests made during one are coalesced. */
-  look(): Promise<void> {
+  poll(): Promise<void> {
     if (this.#queued) return this.#work;
     this.#queued = true;
     this.#work = this.#work.then(async () => {
       this.#queued = false;
-      this.#lookedAtMs = this.#clock.monotonicMs();
+      this.#polledAtMs = this.#clock.monotonicMs();
       const before = { ...this.#ends };
       try {
-        for (const stream of logStreams) await this.#lookAt(stream);
+        for (const stream of logStreams) await this.#pollStream(stream);
         this.#first = false;
       } catch {
         // The task was removed, or the disk is full. The task writes its output itself, so this only makes
@@ -199,7 +202,7 @@ export class LogRecorder implements LogFacts {
   /** Polls one last time and stops. Call it when the task has exited. */
   async end(): Promise<void> {
     this.close();
-    await this.look();
+    await this.poll();
     this.ended = true;
     for (const listener of this.#listeners) listener();
   }
@@ -212,60 +215,65 @@ export class LogRecorder implements LogFacts {
   }
 
   /** Throttles polls: a busy task writes thousands of times a second. */
-  #lookSoon(): void {
+  #pollSoon(): void {
     if (this.#timer !== null || this.#watcher === null) return;
-    const wait = this.#lookedAtMs + LOG_POLL_INTERVAL_MS - this.#clock.monotonicMs();
+    const wait = this.#polledAtMs + LOG_POLL_INTERVAL_MS - this.#clock.monotonicMs();
     if (wait <= 0) {
-      void this.look();
+      void this.poll();
       return;
     }
     this.#timer = this.#clock.setTimer(wait, () => {
       this.#timer = null;
-      void this.look();
+      void this.poll();
     });
   }
 
-  async #lookAt(stream: LogStream): Promise<void> {
-    const path = logPath(this.#folder, stream);
-    const notes = this.#notes[stream];
+  async #pollStream(stream: LogStream): Promise<void> {
+    const path = logPath(this.#directory, stream);
+    const checkpoints = this.#checkpoints[stream];
     const { size, mtimeMs } = await stat(path);
     this.#ends[stream] = size;
     if (this.#first) {
-      const known = await readNotes(this.#folder, stream);
+      const known = await readCheckpoints(this.#directory, stream);
       this.#starts[stream] = known[0]?.offset ?? 0;
-      notes.push(...known.slice(-NOTES_IN_MEMORY));
+      checkpoints.push(...known.slice(-CHECKPOINTS_IN_MEMORY));
     }
     // On the first poll, only the time of the last write is known.
     const atMs = this.#first ? Math.floor(mtimeMs) : this.#clock.nowMs();
-    const known = notes.at(-1)?.offset;
-    if (known === undefined) await this.#note(stream, { offset: 0, atMs });
+    const known = checkpoints.at(-1)?.offset;
+    if (known === undefined) await this.#append(stream, { offset: 0, atMs });
     // The file was truncated externally.
     else if (size < known) await this.#restart(stream, 0, atMs);
-    if (size > (notes.at(-1)?.offset ?? 0)) await this.#note(stream, { offset: size, atMs });
-    if (size - this.#starts[stream] > 2 * this.#bytesMax) await this.#cut(stream, path, size);
+    if (size > (checkpoints.at(-1)?.offset ?? 0)) await this.#append(stream, { offset: size, atMs });
+    if (size - this.#starts[stream] > 2 * this.#bytesMax) await this.#trim(stream, path, size);
   }
 
-  async #note(stream: LogStream, note: TimeNote): Promise<void> {
-    const notes = this.#notes[stream];
-    await appendFile(`${logPath(this.#folder, stream)}.times`, `${note.offset} ${note.atMs}\n`);
-    notes.push(note);
-    if (notes.length > 2 * NOTES_IN_MEMORY) notes.splice(0, NOTES_IN_MEMORY);
+  async #append(stream: LogStream, checkpoint: Checkpoint): Promise<void> {
+    const checkpoints = this.#checkpoints[stream];
+    await appendFile(
+      `${logPath(this.#directory, stream)}.times`,
+      `${checkpoint.offset} ${checkpoint.atMs}\n`,
+    );
+    checkpoints.push(checkpoint);
+    if (checkpoints.length > 2 * CHECKPOINTS_IN_MEMORY) checkpoints.splice(0, CHECKPOINTS_IN_MEMORY);
   }
 
   /** Rewrites the checkpoints so that the retained output begins at `start`. */
   async #restart(stream: LogStream, start: number, atMs: number): Promise<void> {
-    const rest = (await readNotes(this.#folder, stream)).filter((note) => note.offset > start);
+    const rest = (await readCheckpoints(this.#directory, stream)).filter(
+      (checkpoint) => checkpoint.offset > start,
+    );
     const kept = [{ offset: start, atMs }, ...(start === 0 ? [] : rest)];
-    const text = kept.map((note) => `${note.offset} ${note.atMs}\n`).join('');
-    await writeFileAtomically(`${logPath(this.#folder, stream)}.times`, text);
+    const text = kept.map((checkpoint) => `${checkpoint.offset} ${checkpoint.atMs}\n`).join('');
+    await writeFileAtomically(`${logPath(this.#directory, stream)}.times`, text);
     this.#starts[stream] = start;
-    const notes = this.#notes[stream];
-    notes.splice(0, notes.length, ...kept.slice(-NOTES_IN_MEMORY));
+    const checkpoints = this.#checkpoints[stream];
+    checkpoints.splice(0, checkpoints.length, ...kept.slice(-CHECKPOINTS_IN_MEMORY));
   }
 
-  async #cut(stream: LogStream, path: string, size: number): Promise<void> {
+  async #trim(stream: LogStream, path: string, size: number): Promise<void> {
     const start = await lineStart(path, size - this.#bytesMax);
-    const atMs = timeAt(this.#notes[stream], start, this.#clock.nowMs());
+    const atMs = timeAt(this.#checkpoints[stream], start, this.#clock.nowMs());
     await this.#restart(stream, start, atMs);
     try {
       await this.#punch(path, Math.floor(start / BLOCK_BYTES) * BLOCK_BYTES);
@@ -283,13 +291,13 @@ const LINE_SEARCH_BYTES = 64 * 1024;
 /** The first line start at or after `position`; `position` itself if there is none nearby. */
 export async function lineStart(path: string, position: number): Promise<number> {
   if (position <= 0) return 0;
-  const content = await readPiece(path, position - 1, LINE_SEARCH_BYTES);
+  const content = await readChunk(path, position - 1, LINE_SEARCH_BYTES);
   const newline = content.indexOf(10);
   return newline < 0 ? position : position + newline;
 }
 
 /** Reads up to `length` bytes from `position`; empty if the file does not exist. */
-export async function readPiece(path: string, position: number, length: number): Promise<Buffer> {
+export async function readChunk(path: string, position: number, length: number): Promise<Buffer> {
   try {
     const file = await open(path, 'r');
     try {

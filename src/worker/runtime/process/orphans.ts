@@ -35,18 +35,18 @@ interface Supervisor {
 /** Lists the process tasks of other nodes, as far as this process may inspect them. */
 export async function orphanedProcesses(own: Own, clock: Clock): Promise<OrphanedTask[]> {
   const ownDirectory = await realpath(own.dataDir);
-  const remnants: OrphanedTask[] = [];
+  const orphans: OrphanedTask[] = [];
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
     const found = await supervisorAt(pid).catch(() => null);
     if (found === null || found.nodeId === own.nodeId) continue;
-    remnants.push({
+    orphans.push({
       nodeId: found.nodeId,
       // A file that still exists under this path is in another mount namespace, or the runtime's own concern.
       isFromOwnDirectory: found.isDeleted && found.dataDir === ownDirectory,
       remove: (signal) => removeTask(found, own, clock, signal),
     });
   }
-  return remnants;
+  return orphans;
 }
 
 async function supervisorAt(pid: number): Promise<Supervisor | null> {

@@ -26,7 +26,7 @@ export class PortRegistry {
   }
 
   /** Registers ports that a task already has. */
-  note(taskId: TaskId, ports: readonly PortMapping[]): void {
+  register(taskId: TaskId, ports: readonly PortMapping[]): void {
     this.#ports.set(
       taskId,
       ports.map((port) => port.hostPort),
@@ -39,21 +39,21 @@ export class PortRegistry {
 
   /** Allocates ports for a new task. */
   take(task: Task): Promise<TakenPorts> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       const taken = await portsOf(task, this.#range, this.#taken(), this.#random);
-      this.note(task.id, taken.ports);
+      this.register(task.id, taken.ports);
       return taken;
     });
   }
 
   /** Reallocates the record's dynamic ports if another program has taken one of them. */
   renew(record: ProcessRecord): Promise<ProcessRecord> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       const picked = record.ports.filter((port) => !record.fixedPorts.includes(port.hostPort));
       const free = await Promise.all(picked.map((port) => isPortFree(port.hostPort, port.protocol)));
       if (free.every(Boolean)) return record;
       const next = await withPorts(record, this.#range, this.#taken(), this.#random);
-      this.note(record.taskId, next.ports);
+      this.register(record.taskId, next.ports);
       return next;
     });
   }
@@ -62,7 +62,7 @@ export class PortRegistry {
     return new Set([...this.#ports.values()].flat());
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #serialized<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#last.then(work);
     this.#last = result.catch(() => {});
     return result;

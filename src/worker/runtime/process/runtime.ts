@@ -123,7 +123,7 @@ export class ProcessRuntime implements Runtime {
   ): Promise<void> {
     signal.throwIfAborted();
     const { clock } = this.#dependencies;
-    const downloads = { folder: this.#downloads, fetches: this.#fetches, clock };
+    const downloads = { directory: this.#downloads, fetches: this.#fetches, clock };
     this.#awaited.set(task.id, downloadsOf(task.spec.container, task.id));
     try {
       await fetchArtifacts(downloads, task.spec.container, task.id, signal, onProgress);
@@ -136,7 +136,7 @@ export class ProcessRuntime implements Runtime {
   async create(task: Task, setup: TaskSetup, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     if ((await readRelocatedRecord(taskDirectory(this.#root, task.id))) !== null) return;
-    const facts = await this.#begin();
+    const facts = await this.#initialize();
     const hasNode = setup.networking.namespace === undefined;
     const { ports, fixed } = hasNode ? await this.#ports.take(task) : { ports: [], fixed: [] };
     try {
@@ -164,46 +164,46 @@ export class ProcessRuntime implements Runtime {
 
   async start(taskId: TaskId, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
-    const folder = taskDirectory(this.#root, taskId);
-    const record = await readRelocatedRecord(folder);
+    const directory = taskDirectory(this.#root, taskId);
+    const record = await readRelocatedRecord(directory);
     if (record === null) {
       throw new SwarmdError('NOT_FOUND', `task ${taskId} has no folder on this node; it cannot be started`);
     }
-    if ((await readRun(folder)) !== null) return;
+    if ((await readRun(directory)) !== null) return;
     const ready = await this.#ports.renew(record);
-    if (ready !== record) await writeRecord(folder, ready);
+    if (ready !== record) await writeRecord(directory, ready);
     const { clock } = this.#dependencies;
-    const { run, shim } = await prepareLaunch(folder, ready, {
+    const { run, shim } = await prepareLaunch(directory, ready, {
       clock,
       cgroups: this.#cgroups,
       socketPath: this.#socketPath,
     });
     this.#warnOfLimits(taskId, run.note);
-    const { api } = this.#watch(taskId, folder, ready, run);
-    shim.child.once('exit', () => this.#noticeSoon(taskId));
+    const { api } = this.#watch(taskId, directory, ready, run);
+    shim.child.once('exit', () => this.#onExit(taskId));
     await api.refresh().catch((error: unknown) => this.#warn(taskId, error));
     await shim.release();
   }
 
   async stop(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const folder = taskDirectory(this.#root, taskId);
-    const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
+    const directory = taskDirectory(this.#root, taskId);
+    const [record, run] = [await readRelocatedRecord(directory), await readRun(directory)];
     if (record === null || run === null) return;
     const { clock } = this.#dependencies;
     const deadline = clock.monotonicMs() + record.stopGraceMs;
-    let isTold = false;
+    let isSignalled = false;
     while (isAlive(run) && clock.monotonicMs() < deadline) {
       // A task that has just started may have no process to signal yet.
-      isTold ||= await signalTask(run, record.stopSignal as NodeJS.Signals);
+      isSignalled ||= await signalTask(run, record.stopSignal as NodeJS.Signals);
       await sleep(clock, STOP_POLL_MS, signal);
     }
     await killSession(run, clock, signal);
-    await this.#noticeEnd(taskId);
+    await this.#handleExit(taskId);
   }
 
   async remove(taskId: TaskId, signal: AbortSignal): Promise<void> {
-    const folder = taskDirectory(this.#root, taskId);
-    const [record, run] = [await readRelocatedRecord(folder), await readRun(folder)];
+    const directory = taskDirectory(this.#root, taskId);
+    const [record, run] = [await readRelocatedRecord(directory), await readRun(directory)];
     if (run !== null) await killSession(run, this.#dependencies.clock, signal);
     const watch = this.#watches.get(taskId);
     if (watch !== undefined) await this.#unwatch(taskId, watch);
@@ -217,24 +217,26 @@ export class ProcessRuntime implements Runtime {
 
   async inspect(taskId: TaskId, signal: AbortSignal): Promise<RuntimeTaskState | null> {
     signal.throwIfAborted();
-    const folder = taskDirectory(this.#root, taskId);
-    const record = await readRelocatedRecord(folder);
+    const directory = taskDirectory(this.#root, taskId);
+    const record = await readRelocatedRecord(directory);
     if (record === null) return null;
     const base = { taskId, ports: record.ports };
-    const run = await readRun(folder);
+    const run = await readRun(directory);
     if (run === null) {
       return { ...base, phase: 'created', container: { containerId: taskId, pid: 0 }, error: '' };
     }
     const note = run.note === '' ? {} : { note: run.note };
     if (!this.#watches.has(taskId) && isAlive(run))
       this.#warnOfLimits(taskId, await this.#cgroups.restore(taskId, record.limits));
-    if ((await readExit(folder)) === null && isAlive(run)) {
-      const health = this.#closed ? undefined : this.#watch(taskId, folder, record, run).health?.state.health;
+    if ((await readExit(directory)) === null && isAlive(run)) {
+      const health = this.#closed
+        ? undefined
+        : this.#watch(taskId, directory, record, run).health?.state.health;
       const container = { containerId: taskId, pid: run.pid };
       return { ...base, ...note, phase: 'running', container, error: '', ...(health ? { health } : {}) };
     }
     // Read again: it may have exited between the two checks.
-    const exit = await readExit(folder);
+    const exit = await readExit(directory);
     const exitCode = exit?.code ?? 137;
     const isInterrupted =
       exit?.code === 0 &&
@@ -278,7 +280,7 @@ export class ProcessRuntime implements Runtime {
   }
 
   async open(taskId: TaskId, purpose: TaskPurpose, signal: AbortSignal): Promise<TaskChannel> {
-    const record = await this.#held(taskId);
+    const record = await this.#requireRecord(taskId);
     const after = await endOfLogs(taskDirectory(this.#root, taskId));
     const isRunning = (await this.inspect(taskId, signal))?.phase === 'running';
     const task = {
@@ -300,7 +302,7 @@ export class ProcessRuntime implements Runtime {
    */
   async addressOf(taskId: TaskId, port: number, signal: AbortSignal): Promise<TaskAddress> {
     signal.throwIfAborted();
-    const { ports, namespace } = await this.#held(taskId);
+    const { ports, namespace } = await this.#requireRecord(taskId);
     const own = namespace?.links[0]?.address.split('/')[0];
     if (own !== undefined) return { host: own, port };
     const mapping = ports.find(({ protocol, targetPort }) => protocol === 'tcp' && targetPort === port);
@@ -309,7 +311,7 @@ export class ProcessRuntime implements Runtime {
 
   async stats(taskId: TaskId, signal: AbortSignal): Promise<TaskStats | null> {
     signal.throwIfAborted();
-    const { limits } = await this.#held(taskId);
+    const { limits } = await this.#requireRecord(taskId);
     const run = await readRun(taskDirectory(this.#root, taskId));
     if (run === null || !isAlive(run)) return null;
     const pids = (await taskMembers(run)).map(({ pid }) => pid);
@@ -318,7 +320,7 @@ export class ProcessRuntime implements Runtime {
     return { taskId, atMs, ...(await usageOf(pids)), memoryLimitBytes, pids: pids.length };
   }
 
-  async #held(taskId: TaskId): Promise<ProcessRecord> {
+  async #requireRecord(taskId: TaskId): Promise<ProcessRecord> {
     const record = await readRelocatedRecord(taskDirectory(this.#root, taskId));
     if (record !== null) return record;
     throw new SwarmdError('NOT_FOUND', `this node holds nothing of task ${taskId}`);
@@ -347,13 +349,13 @@ export class ProcessRuntime implements Runtime {
   }
 
   /** Runs once: cleans up after the previous daemon, restores port allocations and detects capabilities. */
-  #begin(): Promise<{ readonly isolate: boolean; readonly secretsRoot: string }> {
+  #initialize(): Promise<{ readonly isolate: boolean; readonly secretsRoot: string }> {
     this.#facts ??= (async () => {
       await removePartialDirectories(this.#root);
       const ids = await listTaskDirectories(this.#root);
       for (const id of ids) {
         const record = await readRelocatedRecord(taskDirectory(this.#root, id));
-        if (record !== null) this.#ports.note(id, record.ports);
+        if (record !== null) this.#ports.register(id, record.ports);
       }
       const secrets = await secretsRoot(this.#root);
       await removeStraySecrets(secrets, ids);
@@ -374,7 +376,7 @@ export class ProcessRuntime implements Runtime {
     await removeDownloads(this.#downloads, new Set(used.flat()));
   }
 
-  #watch(taskId: TaskId, folder: string, record: ProcessRecord, run: ProcessRun): Watch {
+  #watch(taskId: TaskId, directory: string, record: ProcessRecord, run: ProcessRun): Watch {
     const known = this.#watches.get(taskId);
     if (known !== undefined) return known;
     const { clock } = this.#dependencies;
@@ -386,8 +388,8 @@ export class ProcessRuntime implements Runtime {
         ? new HealthMonitor(plan.value, task, { clock, startedAtMs: run.startedAtMs, changed })
         : null;
     const bytesMax = record.logBytesMax ?? this.#options.logBytesMax;
-    const recorder = new LogRecorder(folder, { clock, ...(bytesMax === undefined ? {} : { bytesMax }) });
-    const api = new TaskApiSocket({ directory: folder, record, run, socketPath: this.#socketPath });
+    const recorder = new LogRecorder(directory, { clock, ...(bytesMax === undefined ? {} : { bytesMax }) });
+    const api = new TaskApiSocket({ directory, record, run, socketPath: this.#socketPath });
     const watch: Watch = { recorder, health, api, run, timer: null };
     this.#watches.set(taskId, watch);
     this.#poll(taskId, watch);
@@ -397,22 +399,22 @@ export class ProcessRuntime implements Runtime {
   #poll(taskId: TaskId, watch: Watch): void {
     watch.timer = this.#dependencies.clock.setTimer(PROCESS_POLL_MS, () => {
       if (this.#watches.get(taskId) !== watch) return;
-      this.#look(taskId, watch).catch((error: unknown) => {
+      this.#check(taskId, watch).catch((error: unknown) => {
         this.#warn(taskId, error);
         if (this.#watches.get(taskId) === watch) this.#poll(taskId, watch);
       });
     });
   }
 
-  async #look(taskId: TaskId, watch: Watch): Promise<void> {
-    await watch.recorder.look();
+  async #check(taskId: TaskId, watch: Watch): Promise<void> {
+    await watch.recorder.poll();
     await watch.api.refresh().catch((error: unknown) => this.#warn(taskId, error));
-    if (!isAlive(watch.run)) await this.#noticeEnd(taskId);
+    if (!isAlive(watch.run)) await this.#handleExit(taskId);
     else if (!this.#closed && this.#watches.get(taskId) === watch) this.#poll(taskId, watch);
   }
 
-  #noticeSoon(taskId: TaskId): void {
-    this.#noticeEnd(taskId).catch((error: unknown) => this.#warn(taskId, error));
+  #onExit(taskId: TaskId): void {
+    this.#handleExit(taskId).catch((error: unknown) => this.#warn(taskId, error));
   }
 
   #warnOfLimits(taskId: TaskId, reason: string): void {
@@ -426,7 +428,7 @@ export class ProcessRuntime implements Runtime {
   }
 
   /** Handles the supervisor's exit. Kills the remaining processes of the session, as a container would. */
-  async #noticeEnd(taskId: TaskId): Promise<void> {
+  async #handleExit(taskId: TaskId): Promise<void> {
     const watch = this.#watches.get(taskId);
     if (watch === undefined || this.#closed) return;
     await killMembers(watch.run);

@@ -15,7 +15,7 @@ import { systemErrorCode } from '../../../base/errors.ts';
 import { quoted, setupScript, type Sandbox, unshareCommand } from './sandbox/namespaces.ts';
 
 /** Waits for a line on stdin, so that the task's limits can be set before it runs. */
-const GATE = 'read -r go || exit 125; unset go; exec "$@"';
+const AWAIT_RELEASE = 'read -r go || exit 125; unset go; exec "$@"';
 
 /**
  * Runs the command and writes its exit code.
@@ -36,12 +36,12 @@ const TRAPS =
   'trap : HUP INT QUIT USR1 USR2 ALRM VTALRM PROF; swarmd_end=exited; trap swarmd_end=signalled TERM\n';
 
 /** The supervisor's command line. `argv[0]` must be an absolute path, so that the shell does not run a builtin. */
-export function supervised(argv: readonly string[], surroundings: Sandbox | null, folder: string): string[] {
-  if (surroundings === null) return ['/bin/sh', '-c', TRAPS + SUPERVISE, 'swarmd-task', ...argv];
+export function supervised(argv: readonly string[], sandbox: Sandbox | null, directory: string): string[] {
+  if (sandbox === null) return ['/bin/sh', '-c', TRAPS + SUPERVISE, 'swarmd-task', ...argv];
   // Setup errors go to descriptor 5, which the daemon reads when it sees exit code 125. The `cd` is needed because a
   // new mount may cover the working directory.
-  const setup = `(\n${setupScript(surroundings)}) 2>&5 && cd ${quoted(folder)} 2>&5 || { echo 125 >&3; exit 125; }\n`;
-  return [...unshareCommand(surroundings, TRAPS + setup + SUPERVISE), ...argv];
+  const setup = `(\n${setupScript(sandbox)}) 2>&5 && cd ${quoted(directory)} 2>&5 || { echo 125 >&3; exit 125; }\n`;
+  return [...unshareCommand(sandbox, TRAPS + setup + SUPERVISE), ...argv];
 }
 
 /** Identifies a process across pid reuse and reboots. */
@@ -78,7 +78,7 @@ export interface WaitingShim {
 
 /** Spawns the supervisor; rejects with the system error if that fails. */
 export async function startShim(options: ShimOptions): Promise<WaitingShim> {
-  const child = spawn('/bin/sh', ['-c', GATE, 'swarmd-task', ...options.command], {
+  const child = spawn('/bin/sh', ['-c', AWAIT_RELEASE, 'swarmd-task', ...options.command], {
     cwd: options.cwd,
     env: { ...options.env },
     detached: true,
@@ -167,15 +167,15 @@ export function isAlive(identity: ProcessIdentity): boolean {
 type SessionTable = ReadonlyMap<number, readonly ProcessStat[]>;
 
 /** Processes to scan before yielding to the event loop. */
-const LOOK_AT_ONCE = 500;
+const SCAN_BATCH = 500;
 
 async function readSessions(): Promise<SessionTable> {
   const sessions = new Map<number, ProcessStat[]>();
-  let looked = 0;
+  let scanned = 0;
   for (const name of readdirSync('/proc')) {
     const pid = Number(name);
     const stat = Number.isInteger(pid) ? readStat(pid) : null;
-    if (++looked % LOOK_AT_ONCE === 0) await new Promise((resolve) => setImmediate(resolve));
+    if (++scanned % SCAN_BATCH === 0) await new Promise((resolve) => setImmediate(resolve));
     if (stat === null || stat.state === 'Z' || stat.state === 'X') continue;
     const members = sessions.get(stat.session);
     if (members === undefined) sessions.set(stat.session, [stat]);

@@ -96,25 +96,25 @@ export async function processFiles(root: string): Promise<string[]> {
   return ids.flatMap((id) => ['task.json', 'run.json'].map((name) => join(taskDirectory(root, id), name)));
 }
 
-export function readRecord(folder: string): Promise<ProcessRecord | null> {
-  return readJson<ProcessRecord>(join(folder, 'task.json'));
+export function readRecord(directory: string): Promise<ProcessRecord | null> {
+  return readJson<ProcessRecord>(join(directory, 'task.json'));
 }
 
-export function readRun(folder: string): Promise<ProcessRun | null> {
-  return readJson<ProcessRun>(join(folder, 'run.json'));
+export function readRun(directory: string): Promise<ProcessRun | null> {
+  return readJson<ProcessRun>(join(directory, 'run.json'));
 }
 
-export function writeRecord(folder: string, record: ProcessRecord): Promise<void> {
-  return writeFileAtomically(join(folder, 'task.json'), encodeWorkerFile(record));
+export function writeRecord(directory: string, record: ProcessRecord): Promise<void> {
+  return writeFileAtomically(join(directory, 'task.json'), encodeWorkerFile(record));
 }
 
-export function writeRun(folder: string, run: ProcessRun): Promise<void> {
-  return writeFileAtomically(join(folder, 'run.json'), encodeWorkerFile(run));
+export function writeRun(directory: string, run: ProcessRun): Promise<void> {
+  return writeFileAtomically(join(directory, 'run.json'), encodeWorkerFile(run));
 }
 
 /** The exit code that the supervisor wrote; null until it is completely written. */
-export async function readExit(folder: string): Promise<ProcessExit | null> {
-  const path = join(folder, 'exit');
+export async function readExit(directory: string): Promise<ProcessExit | null> {
+  const path = join(directory, 'exit');
   const text = await readText(path);
   if (text === null || !/^\d+\n/.test(text)) return null;
   const [, how = ''] = text.split('\n');

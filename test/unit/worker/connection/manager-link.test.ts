@@ -37,7 +37,7 @@ function startLink(
       onMessage: () => Promise.resolve(),
       nextReport: () => [],
       onAcknowledged: () => {},
-      onCutOff: () => {},
+      onPartitioned: () => {},
     },
     addresses,
   );

@@ -24,7 +24,7 @@ afterEach(async () => {
 });
 
 /** A link with its first session open, to a leader that wants a watch and then a heartbeat every eighth period. */
-async function aLink(openWatch: (token: string) => Promise<KeepaliveConnection>) {
+async function aLink(openKeepalive: (token: string) => Promise<KeepaliveConnection>) {
   const clock = new ManualClock();
   const manager = new FakeManager('m1:2377');
   Object.assign(manager, { heartbeatMs: HEARTBEAT_MS, nextMs: NEXT_MS, watch: 'secret' });
@@ -33,9 +33,9 @@ async function aLink(openWatch: (token: string) => Promise<KeepaliveConnection>)
   const link = new ManagerLink(
     {
       connect: (_address, handlers, signal) => manager.connect(handlers, signal),
-      openWatch: (address, token) => {
+      openKeepalive: (address, token) => {
         opened.push(`${address} ${token}`);
-        return openWatch(token);
+        return openKeepalive(token);
       },
       handlers: { calls: {}, streams: {}, notifications: {} },
       clock,
@@ -47,7 +47,7 @@ async function aLink(openWatch: (token: string) => Promise<KeepaliveConnection>)
       onMessage: () => Promise.resolve(),
       nextReport: () => [],
       onAcknowledged: () => {},
-      onCutOff: () => cutOffs.push(clock.monotonicMs()),
+      onPartitioned: () => cutOffs.push(clock.monotonicMs()),
     },
     [manager.address],
   );
@@ -72,7 +72,7 @@ describe('the watch of a session', () => {
     assert.equal(manager.heartbeats, 2);
     await pass(NEXT_MS - 100);
     assert.equal(manager.heartbeats, 2);
-    assert.ok(link.isHeard);
+    assert.ok(link.isResponsive);
     await pass(100);
     assert.equal(manager.heartbeats, 3);
     assert.equal(opened.length, 1);
@@ -98,7 +98,7 @@ describe('the watch of a session', () => {
     isAnswering = false;
     await pass(NEXT_MS);
     assert.deepEqual([asked.length, manager.heartbeats], [9, whole + 1]);
-    assert.ok(link.isHeard);
+    assert.ok(link.isResponsive);
     await pass(2 * HEARTBEAT_MS);
     assert.equal(
       manager.heartbeats,
@@ -124,7 +124,7 @@ describe('the watch of a session', () => {
       await pass(HEARTBEAT_MS);
       assert.equal(answers.length, period);
       answers.at(-1)?.();
-      assert.ok(link.isHeard);
+      assert.ok(link.isResponsive);
     }
     assert.equal(manager.heartbeats, whole);
     await pass(HEARTBEAT_MS);
@@ -138,9 +138,9 @@ describe('the watch of a session', () => {
     await pass(HEARTBEAT_MS);
     manager.silent = true;
     await pass(900);
-    assert.ok(link.isHeard);
+    assert.ok(link.isResponsive);
     await pass(100);
-    assert.ok(!link.isHeard);
+    assert.ok(!link.isResponsive);
   });
 
   it('is followed by a heartbeat at once when it is lost, and by a new one', async () => {
@@ -167,7 +167,7 @@ describe('the watch of a session', () => {
     await pass(2_000);
     watch.lose(2_000);
     await settle();
-    assert.ok(!link.isHeard);
+    assert.ok(!link.isResponsive);
     await pass(3_900);
     assert.deepEqual(cutOffs, []);
     await pass(100);
@@ -175,7 +175,7 @@ describe('the watch of a session', () => {
   });
 
   it('one that cannot be opened, or does not last, is left alone for a while: heartbeats stay as they are', async () => {
-    for (const openWatch of [
+    for (const openKeepalive of [
       () => Promise.reject(new Error('refused')),
       () => {
         const watch = aWatch();
@@ -183,7 +183,7 @@ describe('the watch of a session', () => {
         return Promise.resolve(watch);
       },
     ]) {
-      const { manager, opened, pass } = await aLink(openWatch);
+      const { manager, opened, pass } = await aLink(openKeepalive);
       await pass(5 * HEARTBEAT_MS);
       assert.equal(opened.length, 1);
       assert.ok(manager.heartbeats >= 5);

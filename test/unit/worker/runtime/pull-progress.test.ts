@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ManualClock } from '../../../../src/base/clock.ts';
 import {
-  atIntervals,
+  throttleProgress,
   FIRST_PROGRESS_MS,
   PROGRESS_MS,
   PullProgress,
@@ -31,7 +31,7 @@ test('progress is told of what takes longer, then at intervals, and only when th
   const clock = new ManualClock();
   const told: string[] = [];
   let text = '';
-  const telling = atIntervals(
+  const telling = throttleProgress(
     clock.setTimer.bind(clock),
     () => text,
     (line) => told.push(line),

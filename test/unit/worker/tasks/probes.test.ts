@@ -149,7 +149,7 @@ test('the worker adds to what a runtime says, and ends the probes with the task'
   const watch = new TaskProbes({ clock, probesOf: () => probes, changed: () => (changes += 1) });
   t.after(() => watch.stop());
   const look = async (): Promise<Observation | null> =>
-    watch.judge(runtime, taskId, await runtime.inspect(taskId, AbortSignal.timeout(30_000)));
+    watch.apply(runtime, taskId, await runtime.inspect(taskId, AbortSignal.timeout(30_000)));
   const nextRequest = async (): Promise<void> => {
     const before = requests;
     await waitFor('the next probe', () => {

@@ -53,7 +53,11 @@ describe('tasks through the whole chain', () => {
     });
     await net.connect(manager, asNode(await cluster.issue('w1', 'worker')), {
       limits,
-      handlers: taskStreamHandlers({ clock: systemClock(), runtimeOf, visit: () => Promise.resolve(null) }),
+      handlers: taskStreamHandlers({
+        clock: systemClock(),
+        runtimeOf,
+        connectBack: () => Promise.resolve(null),
+      }),
     });
     const signal = soon();
     await runtime.create(task, plainSetup, signal);

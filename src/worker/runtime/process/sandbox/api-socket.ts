@@ -12,7 +12,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ProcessRecord, ProcessRun } from '../task-directory.ts';
-import { coverSocket, needsSocketCover, TASK_SOCKET } from './hidden-paths.ts';
+import { maskSocket, needsSocketMask, TASK_SOCKET } from './hidden-paths.ts';
 import { firstInside, isSetUp } from '../session.ts';
 import { mountCommand } from './namespaces.ts';
 
@@ -40,7 +40,7 @@ export class TaskApiSocket {
   readonly #connections = new Set<Socket>();
   #listener: { readonly server: Server; readonly directory: FileHandle } | null = null;
   /** Inode and ctime of the socket that was last masked. */
-  #covered = '';
+  #masked = '';
   #refreshing: Promise<void> | null = null;
   #isClosed = false;
 
@@ -71,7 +71,7 @@ export class TaskApiSocket {
     const { directory, record, run, socketPath } = this.#options;
     if (this.#isClosed) return;
     if (record.apiAccess === true && this.#listener === null) await this.#listen();
-    if (run.hidesDaemon === true && needsSocketCover(record, directory, socketPath)) await this.#cover();
+    if (run.hidesDaemon === true && needsSocketMask(record, directory, socketPath)) await this.#mask();
   }
 
   async #listen(): Promise<void> {
@@ -111,15 +111,15 @@ export class TaskApiSocket {
     }
   }
 
-  async #cover(): Promise<void> {
+  async #mask(): Promise<void> {
     const { run, socketPath } = this.#options;
     const file = await stat(socketPath).catch(() => null);
     const identity = `${file?.ino}/${file?.ctimeMs}`;
-    if (file === null || identity === this.#covered) return;
+    if (file === null || identity === this.#masked) return;
     const inside = await firstInside(run);
     if (inside === null || !isSetUp(inside)) return;
-    const [program = '', ...args] = mountCommand(inside, coverSocket(socketPath));
+    const [program = '', ...args] = mountCommand(inside, maskSocket(socketPath));
     await runFile(program, args);
-    this.#covered = identity;
+    this.#masked = identity;
   }
 }

@@ -20,13 +20,13 @@ export function isWithin(directory: string, path: string): boolean {
 /**
  * Whether the API socket must be masked separately: it is outside the data directory, and the task has no access to it.
  */
-export function needsSocketCover(record: ProcessRecord, directory: string, socketPath: string): boolean {
+export function needsSocketMask(record: ProcessRecord, directory: string, socketPath: string): boolean {
   const isMounted = record.surroundings?.mounts.some(({ source }) => source === socketPath) === true;
   return record.apiAccess !== true && !isMounted && !isWithin(dataDirOf(directory), socketPath);
 }
 
 /** The shell command that masks the socket. The kernel drops the mount when a new daemon replaces the socket. */
-export function coverSocket(socketPath: string): string {
+export function maskSocket(socketPath: string): string {
   return `[ ! -S ${quoted(socketPath)} ] || mount --bind /dev/null ${quoted(socketPath)}`;
 }
 
@@ -37,7 +37,7 @@ function dataDirOf(taskDirectory: string): string {
 /**
  * A directory that is masked except for `own`, and the descriptor through which the setup still reaches its content.
  */
-interface Cover {
+interface Mask {
   readonly path: string;
   readonly own: string;
   readonly fd: number;
@@ -45,22 +45,22 @@ interface Cover {
 
 /** Adds the commands that hide the daemon's files to a sandbox. `directory` is the task's own. */
 export function withHiddenFiles(
-  surroundings: Sandbox,
+  sandbox: Sandbox,
   record: ProcessRecord,
   directory: string,
   socketPath: string,
 ): Sandbox {
   const dataDir = dataDirOf(directory);
   const { secretsFolder: secrets } = record;
-  const covers: Cover[] = [
+  const masks: Mask[] = [
     { path: dataDir, own: directory, fd: 7 },
     ...(secrets === undefined ? [] : [{ path: dirname(secrets), own: secrets, fd: 8 }]),
   ];
   const isLinked = record.apiAccess === true && isWithin(dataDir, socketPath);
   const prelude = [
     'umask 022',
-    ...covers.map(({ path, fd }) => `exec ${fd}<${quoted(path)}`),
-    ...covers.flatMap(({ path, own, fd }) => [
+    ...masks.map(({ path, fd }) => `exec ${fd}<${quoted(path)}`),
+    ...masks.flatMap(({ path, own, fd }) => [
       // Without a tmpfs, the secrets are in the data directory, which is already masked.
       ...(path !== dataDir && isWithin(dataDir, path)
         ? []
@@ -75,17 +75,17 @@ export function withHiddenFiles(
         ]
       : []),
     `mount -o remount,bind,ro ${quoted(dataDir)}`,
-    ...(needsSocketCover(record, directory, socketPath) ? [coverSocket(socketPath)] : []),
+    ...(needsSocketMask(record, directory, socketPath) ? [maskSocket(socketPath)] : []),
   ];
-  return { ...surroundings, prelude, mounts: surroundings.mounts.map((mount) => beneath(covers, mount)) };
+  return { ...sandbox, prelude, mounts: sandbox.mounts.map((mount) => beneath(masks, mount)) };
 }
 
 /** An explicit bind mount of a hidden path is allowed: its source is read from underneath the mask. */
-function beneath(covers: readonly Cover[], mount: TaskMount): TaskMount {
+function beneath(masks: readonly Mask[], mount: TaskMount): TaskMount {
   const { source } = mount;
-  const cover = covers.find(({ path }) => source !== undefined && isWithin(path, source));
-  if (source === undefined || cover === undefined) return mount;
-  const rest = relative(cover.path, source);
+  const mask = masks.find(({ path }) => source !== undefined && isWithin(path, source));
+  if (source === undefined || mask === undefined) return mount;
+  const rest = relative(mask.path, source);
   // A recursive bind of the directory itself would include the mask.
-  return { ...mount, source: `/proc/self/fd/${cover.fd}/${rest}`, recursive: mount.recursive && rest !== '' };
+  return { ...mount, source: `/proc/self/fd/${mask.fd}/${rest}`, recursive: mount.recursive && rest !== '' };
 }

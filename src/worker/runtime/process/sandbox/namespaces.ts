@@ -56,16 +56,16 @@ export function quoted(text: string): string {
 }
 
 /** The command that runs the shell script `inner` in new namespaces. Append the script's arguments to it. */
-export function unshareCommand(surroundings: Sandbox, inner: string): string[] {
+export function unshareCommand(sandbox: Sandbox, inner: string): string[] {
   return [
     UNSHARE,
     '--mount',
     '--fork',
     // Kill the task if its supervisor dies, for whatever reason.
     '--kill-child',
-    ...(surroundings.ownProcesses ? ['--pid', '--mount-proc'] : []),
-    ...(surroundings.ownIpc ? ['--ipc'] : []),
-    ...(surroundings.hostname === undefined ? [] : ['--uts']),
+    ...(sandbox.ownProcesses ? ['--pid', '--mount-proc'] : []),
+    ...(sandbox.ownIpc ? ['--ipc'] : []),
+    ...(sandbox.hostname === undefined ? [] : ['--uts']),
     '--',
     '/bin/sh',
     '-c',
@@ -148,12 +148,12 @@ export function mountCommand(pid: number, script: string): string[] {
 /** The command that joins the given cgroups, enters the namespaces of process `pid` and runs `argv` in `directory`. */
 export function enterCommand(
   pid: number,
-  folder: string,
+  directory: string,
   groupFiles: readonly string[],
   argv: readonly string[],
 ): string[] {
   // Ignore errors: if a cgroup is gone, so is the task, and nsenter fails next.
   const joins = groupFiles.map((file) => `echo 0 >${quoted(file)} 2>/dev/null; `).join('');
-  const enter = `exec ${NSENTER} --target ${pid} --all -- /bin/sh -c 'cd "$0" && exec "$@"' ${quoted(folder)} "$@"`;
+  const enter = `exec ${NSENTER} --target ${pid} --all -- /bin/sh -c 'cd "$0" && exec "$@"' ${quoted(directory)} "$@"`;
   return ['/bin/sh', '-c', joins + enter, 'swarmd-exec', ...argv];
 }

@@ -20,8 +20,8 @@ const LEGACY_RESOLVERS = '/etc/netns';
 
 /** The absolute path of a system tool, since the task controls PATH. */
 function tool(name: string): string {
-  const folders = ['/usr/sbin', '/sbin', '/usr/bin', '/bin'];
-  return folders.map((folder) => join(folder, name)).find((path) => existsSync(path)) ?? name;
+  const directories = ['/usr/sbin', '/sbin', '/usr/bin', '/bin'];
+  return directories.map((directory) => join(directory, name)).find((path) => existsSync(path)) ?? name;
 }
 
 function nameOf(taskId: string): string {

@@ -73,9 +73,9 @@ test("a label of the container or the service keeps the engine's socket, and an 
 test('mounts stay as written once the engine has shown that it cannot see the socket', async () => {
   const mounts = apiMounts();
   const unseen = new Error(`bind source path does not exist: ${TASK_SOCKET}`);
-  assert.equal(mounts.giveUpAfter(new Error('bind source path does not exist: /other')), false);
-  assert.equal(mounts.giveUpAfter(unseen), true);
-  assert.equal(mounts.giveUpAfter(unseen), false, 'one retry');
+  assert.equal(mounts.disableAfter(new Error('bind source path does not exist: /other')), false);
+  assert.equal(mounts.disableAfter(unseen), true);
+  assert.equal(mounts.disableAfter(unseen), false, 'one retry');
   assert.equal((await redirected(mounts, { source: '/run/docker.sock' }))?.source, '/run/docker.sock');
 });
 

@@ -27,7 +27,7 @@ const volume = (name: string, serviceId: string): Leftover => ({
 });
 
 test('an image is over some time after nothing needs it, rollbacks included', () => {
-  const { kept, over } = sweep(
+  const { kept, expired: over } = sweep(
     [image('now', 0), image('recent', 950), image('old', 899)],
     needs,
     keep,
@@ -40,14 +40,14 @@ test('an image is over some time after nothing needs it, rollbacks included', ()
 test('volumes are kept unless a time is set, and while their service is there', () => {
   const volumes = [volume('a', 'alive'), volume('b', 'gone')];
   const names = (volumeMs: number | null) =>
-    sweep(volumes, needs, { ...keep, volumeMs }, 1_000).over.map(({ name }) => name);
+    sweep(volumes, needs, { ...keep, volumeMs }, 1_000).expired.map(({ name }) => name);
   assert.deepEqual(names(null), []);
   assert.deepEqual(names(500), ['b']);
 });
 
 test('a volume that two services share stays while one of them is there', () => {
   const volumes = [volume('a', 'alive'), volume('a', 'gone')];
-  assert.deepEqual(sweep(volumes, needs, { ...keep, volumeMs: 500 }, 1_000).over, []);
+  assert.deepEqual(sweep(volumes, needs, { ...keep, volumeMs: 500 }, 1_000).expired, []);
 });
 
 test('a clock that was set back keeps nothing for ever', () => {
@@ -63,8 +63,8 @@ test('tasks that start concurrently all get into the file', async (t) => {
   const log = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
   const garbage = new GarbageCollector({} as DockerEngine, path, keep, log);
   const volumes = Array.from({ length: 30 }, (_, index) => volume(`v${index}`, 'alive'));
-  await garbage.note([]);
-  await Promise.all(volumes.map((one) => garbage.note([one])));
+  await garbage.track([]);
+  await Promise.all(volumes.map((one) => garbage.track([one])));
   assert.deepEqual(warnings, []);
   assert.deepEqual(JSON.parse(await readFile(path, 'utf8')), volumes);
 });

@@ -1,10 +1,6 @@
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
@@ -107,17 +103,17 @@ test('an engine that hangs is noticed by its pings, and noticed again when it an
     });
   await facts('1');
   const beforeMs = clock.nowMs();
-  assert.equal(engine.wasAwayAt(beforeMs), false);
+  assert.equal(engine.wasDownAt(beforeMs), false);
   clock.advance(60_000);
   hangs = true;
   await facts(undefined);
   const awayMs = clock.nowMs();
-  assert.equal(engine.wasAwayAt(awayMs), true);
+  assert.equal(engine.wasDownAt(awayMs), true);
   hangs = false;
   await facts('1');
   assert.equal(connections, 2);
   assert.deepEqual(
-    [beforeMs, awayMs, clock.nowMs() + 1].map((atMs) => engine.wasAwayAt(atMs)),
+    [beforeMs, awayMs, clock.nowMs() + 1].map((atMs) => engine.wasDownAt(atMs)),
     [false, true, false],
   );
 });

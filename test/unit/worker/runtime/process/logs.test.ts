@@ -19,12 +19,12 @@ it('followers are woken by growth alone, and miss none', async (t) => {
   const request = { follow: true, tail: null, sinceMs: null };
   const follow = (): AsyncGenerator<{ readonly records: readonly { readonly line: string }[] }> =>
     readLogs(folder, recorder, request, { clock, signal: stop.signal });
-  await recorder.look();
+  await recorder.poll();
   let woken = 0;
   const release = recorder.onGrowth(() => woken++);
   const followers = Array.from({ length: 20 }, follow);
   const first = followers.map((follower) => follower.next());
-  await recorder.look();
+  await recorder.poll();
   assert.equal(woken, 0);
   await appendFile(join(folder, 'stdout.log'), 'one\n');
   for (const step of await Promise.all(first)) assert.equal(step.value?.records[0]?.line, 'one');
