@@ -48,7 +48,7 @@ it('waits grow with each failure, and end early when the peer is known to be up'
   await last;
 });
 
-it('a wait ends with its caller', async () => {
+it('a wait ends when its signal aborts', async () => {
   const backoff = new Backoff({ clock: new ManualClock(), random: seededRandom(1) });
   await backoff.wait(AbortSignal.abort());
   assert.equal(backoff.failures, 1);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { Slab } from '../../../src/base/slab.ts';
 
-test('a slot names its item until it is removed, and is then used again', () => {
+test('a key refers to its item until it is removed, and is then reused', () => {
   fc.assert(
     fc.property(fc.array(fc.nat({ max: 20 })), (steps) => {
       const slots = new Slab<string>();

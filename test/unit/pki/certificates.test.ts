@@ -54,7 +54,7 @@ describe('certificates', () => {
     foreign = await createCertificateAuthority({ clusterId: 'cluster1', nowMs });
   });
 
-  it('makes a root of P-256 for 20 years that is a certificate authority', () => {
+  it('creates a P-256 CA root that is valid for 20 years', () => {
     const root = new X509Certificate(authority.certificatePem);
     assert.equal(root.ca, true);
     assert.equal(root.publicKey.asymmetricKeyDetails?.namedCurve, 'prime256v1');
@@ -64,7 +64,7 @@ describe('certificates', () => {
     assert.equal(root.validFromDate.getTime(), nowMs - backdateMs);
   });
 
-  it('issues a certificate whose verified identity is what was asked for', async () => {
+  it('issues a certificate that verifies to the requested identity', async () => {
     for (const role of ['manager', 'worker'] as const) {
       const pem = await issue(authority, { role, nodeId: 'a1b2c3' });
       const verified = verifyNodeCertificate(pem, authority.certificatePem, nowMs);
@@ -110,7 +110,7 @@ describe('certificates', () => {
     assert.equal(refusalKind(pem, authority.certificatePem, nowMs), 'other-cluster');
   });
 
-  it('believes the next root by the word of the present one, and only then', async () => {
+  it('trusts the next root only if the current one has cross-signed it', async () => {
     const next = await createCertificateAuthority({ clusterId: 'cluster1', nowMs });
     const crossSignedPem = await crossSign(authority, next, nowMs, 'cluster1');
     const pem = await issue({ ...next, crossSignedPem });
@@ -137,7 +137,7 @@ describe('certificates', () => {
     assert.equal(refusalKind(leafOnly, authority.certificatePem, nowMs), 'foreign-root');
   });
 
-  it('takes as the next root only a valid one of this cluster, with its key', async () => {
+  it('accepts as the next root only a valid one of this cluster, with its key', async () => {
     const next = await createCertificateAuthority({ clusterId: 'cluster1', nowMs });
     const elsewhere = await createCertificateAuthority({ clusterId: 'cluster2', nowMs });
     const old = await createCertificateAuthority({ clusterId: 'cluster1', nowMs: nowMs - 20 * 365 * dayMs });
@@ -154,7 +154,7 @@ describe('certificates', () => {
     }
   });
 
-  it('refuses a root as a node certificate, and what is no certificate', () => {
+  it('refuses a root as a node certificate, and text that is not a certificate', () => {
     assert.equal(refusalKind(authority.certificatePem, authority.certificatePem, nowMs), 'foreign-root');
     assert.equal(refusalKind('nonsense', authority.certificatePem, nowMs), 'unreadable');
     const parsed = parseNodeCertificate(authority.certificatePem);
@@ -179,11 +179,11 @@ describe('certificates', () => {
     await assert.rejects(createCertificateAuthority({ clusterId: '', nowMs }), /cluster id in a certificate/);
   });
 
-  it('refuses a private key that is none', async () => {
+  it('refuses an invalid private key', async () => {
     await assert.rejects(importKeyPair('nonsense'), { code: 'INVALID_ARGUMENT' });
   });
 
-  it('renews at a moment between 50 and 80 % of the life', () => {
+  it('renews between 50 and 80 % of the lifetime', () => {
     const life = { notBeforeMs: 1000, notAfterMs: 11_000 };
     fc.assert(
       fc.property(fc.integer(), (seed) => {

@@ -40,7 +40,7 @@ describe('join tokens', () => {
     assert.equal(rootDigest(der), text, 'PEM and DER give the same digest');
   });
 
-  it('are read as they were made, white space around them ignored', () => {
+  it('parse back to their parts, ignoring surrounding whitespace', () => {
     fc.assert(
       fc.property(digits(50), digits(25), (someDigest, someSecret) => {
         const token = { digest: someDigest, secret: someSecret };
@@ -58,7 +58,7 @@ describe('join tokens', () => {
     );
   });
 
-  it('are refused with what is wrong', () => {
+  it('are refused with a specific reason', () => {
     assert.deepEqual(refusal('  '), { kind: 'empty' });
     assert.deepEqual(refusal('hello'), { kind: 'not-a-token' });
     assert.deepEqual(refusal('SWMKEY-1-abc'), { kind: 'unlock-key' });
@@ -85,7 +85,7 @@ describe('join tokens', () => {
     assert.ok(!describeJoinTokenRefusal(reason).includes(hidden));
   });
 
-  it('have secrets of 25 digits that say the role', () => {
+  it('have secrets of 25 digits that determine the role', () => {
     const random = seededRandom(7);
     const secrets = { manager: createJoinSecret(random), worker: createJoinSecret(random) };
     assert.match(secrets.manager, /^[0-9a-z]{25}$/);

@@ -101,7 +101,7 @@ describe('calls and notifications', () => {
     await assert.rejects(client.call('', null, { signal: soon() }), { code: 'INVALID_ARGUMENT' });
   });
 
-  it('cancel the handler when the caller gives up or runs out of time', async () => {
+  it('cancel the handler when the caller aborts or times out', async () => {
     const seen: RpcContext[] = [];
     const server = await net.listen(manager, calls({ hang: hang(seen) }));
     const client = await net.connect(server, asNode(worker));
@@ -112,7 +112,7 @@ describe('calls and notifications', () => {
     await assert.rejects(call, { code: 'CANCELLED' });
     await assert.rejects(client.call('hang', null, { signal: soon(), timeoutMs: 20 }), {
       code: 'TIMEOUT',
-      message: /"hang".*w1|"hang" to manager m1 at .* within 20 ms/,
+      message: /"hang".*w1|"hang" to manager m1 at .* timed out after 20 ms/,
     });
     await until(() => seen.length === 2 && seen.every((context) => context.signal.aborted), 'both were told');
     await assert.rejects(client.call('hang', null, { signal: AbortSignal.abort() }), { code: 'CANCELLED' });
@@ -136,7 +136,7 @@ describe('calls and notifications', () => {
     client.close('again');
   });
 
-  it('are bounded in number, on the side that makes and on the side that serves them', async () => {
+  it('are limited in number, at the caller and at the server', async () => {
     const seen: RpcContext[] = [];
     const server = await net.listen(manager, {
       ...calls({ hang: hang(seen) }),
@@ -195,7 +195,7 @@ describe('calls and notifications', () => {
     assert.equal(await client.call('size', new Uint8Array(bytes), { signal: soon() }), bytes);
   });
 
-  it('give a client without a certificate little', async () => {
+  it('apply tight limits to a client without a certificate', async () => {
     const seen: RpcContext[] = [];
     const server = await net.listen(manager, calls({ hang: hang(seen), echo: async (params) => params }));
     const client = await net.connect(server, { kind: 'pinned-root', digest: rootDigest(cluster.rootPem) });
@@ -235,7 +235,7 @@ describe('calls and notifications', () => {
     );
   });
 
-  it('drop and count notifications over the send bound, of no handler, and of one that throws', async () => {
+  it('drop and count notifications over the send limit, without a handler, or whose handler throws', async () => {
     const atServer = createRpcCounters();
     const counters = createRpcCounters();
     const server = await net.listen(manager, {

@@ -42,7 +42,7 @@ describe('the connection pool', () => {
   const addressOf = (server: { address: { host: string; port: number } }): string =>
     `${server.address.host}:${server.address.port}`;
 
-  it('hands out one connection per address', async () => {
+  it('returns one connection per address', async () => {
     const server = await net.listen(peer);
     const pool = createPool();
     const [first, second] = await Promise.all([
@@ -77,7 +77,7 @@ describe('the connection pool', () => {
     await until(() => received.includes(3), 'delivered again');
   });
 
-  it('says why a peer cannot be reached, at once and again', async () => {
+  it('reports why a peer is unreachable, on the first and later attempts', async () => {
     const server = await net.listen(peer);
     const address = addressOf(server);
     await server.close();
@@ -93,7 +93,7 @@ describe('the connection pool', () => {
     assert.equal(pool.notify('no address', 'raft', Uint8Array.of(1)), false);
   });
 
-  it('does not hand out another node than the one expected', async () => {
+  it('does not return a connection to an unexpected node', async () => {
     const server = await net.listen(peer);
     const pool = createPool();
     await assert.rejects(pool.get(addressOf(server), 'm3'), {
@@ -106,7 +106,7 @@ describe('the connection pool', () => {
     assert.match(await connection.closed, /node m3 is expected/);
   });
 
-  it('lets go of a released peer and of all when it closes', async () => {
+  it('closes the connection of a released peer, and all connections on close', async () => {
     const server = await net.listen(peer);
     const pool = createPool();
     const address = addressOf(server);

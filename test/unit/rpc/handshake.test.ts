@@ -43,7 +43,7 @@ describe('handshake', () => {
     notifications: {},
   };
 
-  it('tells both ends who the other is', async () => {
+  it('gives both ends the identity of the peer', async () => {
     const server = await net.listen(manager, { handlers: whoHandlers });
     const connection = await net.connect(
       server,
@@ -67,7 +67,7 @@ describe('handshake', () => {
     });
   });
 
-  it('refuses a client of another root at the server, and the client is told', async () => {
+  it('refuses a client of another root at the server, and sends it the reason', async () => {
     const counters = createRpcCounters();
     const server = await net.listen(manager, { counters });
     const impostor = { ...stranger, rootPem: cluster.rootPem };
@@ -80,7 +80,7 @@ describe('handshake', () => {
     assert.equal([...server.connections()].length, 0);
   });
 
-  it('refuses a member that may not come in any more, and the client is told', async () => {
+  it('refuses a member that is no longer admitted, and sends it the reason', async () => {
     const server = await net.listen(manager, {
       admit: (peer) => (peer.nodeId === 'w1' ? refuse('node w1 was removed') : ok(peer)),
     });
@@ -121,7 +121,7 @@ describe('handshake', () => {
     });
   });
 
-  it('lets a joiner with the right digest in, without identity', async () => {
+  it('admits a joining node with the right digest, without an identity', async () => {
     const server = await net.listen(manager, { handlers: whoHandlers });
     const joiner = await net.connect(server, { kind: 'pinned-root', digest: rootDigest(cluster.rootPem) });
     assert.equal(joiner.peer?.nodeId, 'm1');
@@ -147,7 +147,7 @@ describe('handshake', () => {
     assert.deepEqual(seen, [], 'no byte of the application reached the wrong server');
   });
 
-  it('refuses a server that shows the pinned root but has no certificate of it', async () => {
+  it('refuses a server that presents the pinned root but has no certificate issued by it', async () => {
     const server = createTlsServer({ cert: stranger.certificatePem + cluster.rootPem, key: stranger.keyPem });
     server.on('tlsClientError', () => {});
     server.on('secureConnection', (socket) => socket.on('error', () => {}));
@@ -167,7 +167,7 @@ describe('handshake', () => {
     });
   });
 
-  it('says what to check when nobody answers', async () => {
+  it('advises what to check when the address is unreachable', async () => {
     const closed = createServer();
     const port = await listening(closed);
     await stopped(closed);
@@ -181,7 +181,7 @@ describe('handshake', () => {
     );
   });
 
-  it('gives up on what accepts and stays silent, and on what speaks no TLS', async () => {
+  it('fails on a server that accepts and stays silent, or does not speak TLS', async () => {
     const silent = createServer((socket) => socket.on('error', () => {}).resume());
     const port = await listening(silent);
     const address = { host: '127.0.0.1', port };
@@ -201,7 +201,7 @@ describe('handshake', () => {
     await stopped(plain);
   });
 
-  it('stops an attempt when asked to', async () => {
+  it('stops an attempt when its signal aborts', async () => {
     const silent = createServer((socket) => socket.on('error', () => {}).resume());
     const address = { host: '127.0.0.1', port: await listening(silent) };
     const controller = new AbortController();
@@ -242,12 +242,12 @@ describe('handshake', () => {
     assert.equal(connection.peer?.nodeId, 'x1');
   });
 
-  it('cuts clients that do not finish their handshake', async () => {
+  it('drops clients that do not finish their handshake', async () => {
     const counters = createRpcCounters();
     const clock = new ManualClock(Date.now());
     const limits = { pingIntervalMs: 2 ** 40 };
     const server = await net.listen(manager, { counters, clock, limits });
-    // Its handshake began first: were its timer not stopped, it would be cut before the other two.
+    // Its handshake began first: if its timer were still running, it would be dropped before the other two.
     await net.connect(server, asNode(worker));
     const tcp = connectTcp(server.address.port, '127.0.0.1');
     const tls = connectTls({ ...server.address, rejectUnauthorized: false });
@@ -261,7 +261,7 @@ describe('handshake', () => {
     assert.equal([...server.connections()].length, 1);
   });
 
-  it('bounds the clients without a certificate, and lets members in again after', async () => {
+  it('limits the clients without a certificate, and admits members again afterwards', async () => {
     const counters = createRpcCounters();
     const server = await net.listen(manager, { counters, serverLimits: { unauthenticatedMax: 2 } });
     const pinned = { kind: 'pinned-root', digest: rootDigest(cluster.rootPem) } as const;
@@ -276,7 +276,7 @@ describe('handshake', () => {
     await net.connect(server, asNode(worker));
   });
 
-  it('answers a browser and an unknown version in plain words', async () => {
+  it('responds to a browser and an unknown version in plain text', async () => {
     const server = await net.listen(manager);
     const ask = async (request: string): Promise<string> => {
       const socket = connectTls({ ...server.address, rejectUnauthorized: false });
@@ -316,7 +316,7 @@ describe('handshake', () => {
     assert.match(await connection.closed, /certificate expired/);
   });
 
-  it('does so too where the peer may be silent for longer than its certificate lasts', async () => {
+  it('does so even if pings are suspended beyond the expiry', async () => {
     const shift = { ms: 0 };
     const clock = { ...systemClock(), nowMs: () => Date.now() + shift.ms };
     const server = await net.listen(manager, {});

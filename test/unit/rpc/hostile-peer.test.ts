@@ -140,7 +140,7 @@ describe('a hostile or dead peer', () => {
     assert.equal(opened, 1);
   });
 
-  it('is cut when it floods with calls and never reads the answers', async () => {
+  it('is dropped when it floods calls and never reads the responses', async () => {
     const counters = createRpcCounters();
     const limits = { sendBytesMax: 200_000, sendBytesCut: 400_000, pingIntervalMs: 60_000 };
     const server = await net.listen(manager, { handlers, counters, limits });
@@ -175,7 +175,7 @@ describe('a hostile or dead peer', () => {
     await proxy.close();
   });
 
-  it('is not taken for dead while it is only idle', async () => {
+  it('is not considered dead while it is only idle', async () => {
     const accepted: RpcConnection[] = [];
     const limits = { pingIntervalMs: 5, pingTimeoutMs: 15 };
     const server = await net.listen(manager, {
@@ -194,7 +194,7 @@ describe('a hostile or dead peer', () => {
     assert.equal(await client.call('echo', 1, { signal: soon() }), 1);
   });
 
-  it('is not pinged while something else shows whether it is there, but is again after that', async () => {
+  it('is not pinged while pings are suspended, and is pinged again afterwards', async () => {
     const server = await net.listen(manager, { handlers });
     const proxy = await createProxy(server.address.port);
     const limits = { pingIntervalMs: 10, pingTimeoutMs: 30 };

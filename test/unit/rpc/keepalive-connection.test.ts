@@ -15,7 +15,7 @@ import {
 import { waitFor } from '../../support/wait.ts';
 import { asNode, createCluster, soon, TestNet } from './cluster.ts';
 
-describe('watches', () => {
+describe('keepalive connections', () => {
   let credentials: ServerCredentials;
   let net = new TestNet();
 
@@ -30,7 +30,7 @@ describe('watches', () => {
   const open = ({ address }: RpcServer, token: string): Promise<KeepaliveConnection> =>
     openKeepalive(`${address.host}:${address.port}`, token, systemClock(), soon());
 
-  /** A server that knows one token; `taken` resolves with the watch that was opened with it. */
+  /** A server that knows one token; `taken` resolves with the keepalive connection opened with it. */
   async function aServer() {
     const { promise: taken, resolve } = Promise.withResolvers<KeepaliveConnection>();
     const onWatch = (token: string, watch: KeepaliveConnection): boolean => {
@@ -43,7 +43,7 @@ describe('watches', () => {
     return { server, taken, counters };
   }
 
-  it('share the port with connections, outlast the time of a handshake, and end at both ends', async () => {
+  it('share the RPC port, outlive the handshake timeout, and close at both ends', async () => {
     const { server, taken, counters } = await aServer();
     const near = await open(server, 'n1.secret');
     const far = await taken;
@@ -64,14 +64,14 @@ describe('watches', () => {
     assert.equal(await near.lost, 0);
   });
 
-  it('are refused with a token that nobody gave, and where nobody takes any', async () => {
+  it('are refused with an unknown token, and by a server that accepts none', async () => {
     const { server, counters } = await aServer();
     await (await open(server, 'n1.other')).lost;
     assert.equal(counters.clientsRefused, 1);
     await (await open(await net.listen(credentials), 'n1.secret')).lost;
   });
 
-  it('tell the end that opened them whether the daemon at the other answers, which is woken by no question', async () => {
+  it('echo pings when polled, without a ping waking the accepting process', async () => {
     const { server, taken } = await aServer();
     const near = await open(server, 'n1.secret');
     const { answer } = await taken;
@@ -102,7 +102,7 @@ describe('watches', () => {
     await Promise.all([far.lost, once(socket, 'close')]);
   });
 
-  it('say when they cannot be opened', async () => {
+  it('report why they cannot be opened', async () => {
     const { server } = await aServer();
     await server.close();
     await assert.rejects(open(server, 'n1.secret'), { code: 'UNAVAILABLE' });

@@ -6,7 +6,7 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { isPortClosed } from '../../../src/rpc/port-probe.ts';
 import { soon } from './cluster.ts';
 
-it('a port is deserted when its machine says so, and not while somebody listens or nothing is known', async () => {
+it('a port counts as closed when connections are refused, not while it listens or on a timeout', async () => {
   const server = createServer((socket) => socket.on('error', () => {}));
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -4,7 +4,7 @@ import { ManualClock } from '../../../src/base/clock.ts';
 import { SharedTimer } from '../../../src/rpc/shared-timer.ts';
 
 describe('ticks', () => {
-  it('reach all who follow, and keep no timer once nobody does', () => {
+  it('reach all subscribers, and keep no timer once there are none', () => {
     const clock = new ManualClock(0);
     const ticks = new SharedTimer(clock, 1_000);
     const seen: string[] = [];
@@ -24,7 +24,7 @@ describe('ticks', () => {
     assert.equal(seen.at(-1), 'third');
   });
 
-  it('leave out one who rests, and do not come back to one who left meanwhile', () => {
+  it('skip a paused subscriber, and do not resume one that unsubscribed meanwhile', () => {
     const clock = new ManualClock(0);
     const ticks = new SharedTimer(clock, 1_000);
     const seen: number[] = [];

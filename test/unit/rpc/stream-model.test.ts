@@ -35,7 +35,7 @@ class StreamPair {
     });
   }
 
-  /** Delivers one record to a side; false when none is on its way. */
+  /** Delivers one record to a side; false if none is in flight. */
   deliver(to: 'left' | 'right'): boolean {
     const record = this.#queues[to].shift();
     const end = this[to];

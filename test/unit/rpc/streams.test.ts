@@ -70,7 +70,7 @@ describe('streams', () => {
     assert.deepEqual(await collect(stream), ['line']);
   });
 
-  it('hold a fast writer back while the reader is slow', async () => {
+  it('apply backpressure to a fast writer while the reader is slow', async () => {
     let written = 0;
     const client = await serve(
       {
@@ -95,7 +95,7 @@ describe('streams', () => {
     assert.ok(mostAhead <= 11, `at most the window of 10 messages and one more is unread, was ${mostAhead}`);
   });
 
-  it('hold a fast client back too, and not the other streams and calls of the connection', async () => {
+  it('apply backpressure to a fast client too, without blocking other streams and calls', async () => {
     const readers: RpcStream[] = [];
     const server = await net.listen(manager, {
       handlers: {
@@ -173,7 +173,7 @@ describe('streams', () => {
     await stream.closed;
   });
 
-  it('tell the handler when the opener gives up, leaves its loop or aborts', async () => {
+  it('notify the handler when the opener destroys the stream, leaves its loop or aborts', async () => {
     const contexts: RpcContext[] = [];
     const failures: unknown[] = [];
     const client = await serve({

@@ -56,7 +56,7 @@ function cutAll(frame: Buffer): RpcRecord[] {
 }
 
 describe('the wire format', () => {
-  it('gives back every record of a frame in order', () => {
+  it('round-trips every record of a frame in order', () => {
     fc.assert(
       fc.property(fc.array(anyRecord, { maxLength: 8 }), (records) => {
         const frame = joinRecords(records.map(encodeRecord));
@@ -65,7 +65,7 @@ describe('the wire format', () => {
     );
   });
 
-  it('never throws on any bytes, and never believes a cut frame whole', () => {
+  it('never throws on any bytes, and never accepts a truncated frame as complete', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(12), (body, kind) => {
         const head = Buffer.from([0, 0, 0, body.byteLength, kind]);
@@ -127,7 +127,7 @@ describe('the wire format', () => {
     assert.ok(!decodeValue(Buffer.concat([Buffer.alloc(messageDepthMax + 1, 0x91), Buffer.from([1])])).ok);
   });
 
-  it('holds method names to 1 to 255 bytes', () => {
+  it('limits method names to 1 to 255 bytes', () => {
     assert.equal(isMethodName('a'), true);
     assert.equal(isMethodName(''), false);
     assert.equal(isMethodName('x'.repeat(255)), true);
@@ -135,7 +135,7 @@ describe('the wire format', () => {
     assert.equal(isMethodName(7), false);
   });
 
-  it('carries errors, and keeps odd ones harmless', () => {
+  it('carries errors, and sanitizes malformed ones', () => {
     const sent = new SwarmdError('CONFLICT', 'm'.repeat(20_000), { details: { version: 1 } });
     const got = fromWireError(toWireError(sent));
     assert.equal(got.code, 'CONFLICT');
@@ -149,8 +149,8 @@ describe('the wire format', () => {
   });
 });
 
-describe('the outbox', () => {
-  it('packs a turn into one frame, and cuts at the batch size', async () => {
+describe('the send queue', () => {
+  it('batches one event-loop iteration into one frame, and splits at the batch size', async () => {
     const frames: { bytes: number; done: () => void }[] = [];
     const outbox = new SendQueue(
       (frame, done) => frames.push({ bytes: frame.byteLength, done }),
@@ -178,7 +178,7 @@ describe('the outbox', () => {
 });
 
 describe('addresses', () => {
-  it('are read and written', () => {
+  it('are parsed and formatted', () => {
     assert.deepEqual(parseAddress('10.0.0.1:99'), { ok: true, value: { host: '10.0.0.1', port: 99 } });
     assert.deepEqual(parseAddress('node-1.example'), {
       ok: true,

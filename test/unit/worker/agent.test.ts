@@ -25,11 +25,11 @@ interface World {
   readonly managers: FakeManager[];
   readonly routing: RoutingState[];
   readonly learned: (readonly ManagerPeer[])[];
-  /** When this node's routes follow what it is told. */
+  /** Resolves when this node has applied the routing state. */
   follows: Promise<void>;
   description: NodeDescription;
   agent: Agent;
-  /** A new life of the worker on the same disk and runtime. */
+  /** A new worker process on the same disk and runtime. */
   restart(): Promise<void>;
 }
 
@@ -118,7 +118,7 @@ test('an assigned task is brought to running and its states are reported in orde
   assert.deepEqual(world.runtime.held('running'), [task.id]);
 });
 
-test('a task that should wait is made but not started until it is told to run', async (t) => {
+test('a task whose desired state is ready is created, but not started until that changes', async (t) => {
   const task = makeTask({ desiredState: 'ready' });
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(task)) });
   await waitFor('ready', () => leaderOf(world).status(task.id)?.state === 'ready');
@@ -141,7 +141,7 @@ test('a shut down task is stopped, and removed when it leaves the assignments', 
   assert.deepEqual(world.agent.tasks(), []);
 });
 
-test('withdrawn routes are confirmed at once, once the node follows them; the task stops when all nodes do', async (t) => {
+test('route withdrawals are confirmed as soon as they are applied; the task stops when all nodes have confirmed', async (t) => {
   const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' } as const;
   const task = makeTask({ endpointPorts: [port] });
   const follow = Promise.withResolvers<void>();
@@ -166,7 +166,7 @@ test('withdrawn routes are confirmed at once, once the node follows them; the ta
   await waitFor('shutdown', () => leader.status(task.id)?.state === 'shutdown');
 });
 
-test('tasks run on while the leader is away, and what happened meanwhile is reported afterwards', async (t) => {
+test('tasks keep running while the leader is down, and changes are reported afterwards', async (t) => {
   const [one, two] = [makeTask(), makeTask({ slot: 2 })];
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(one, two)) });
   const leader = leaderOf(world);
@@ -205,7 +205,7 @@ test('a restarted worker adopts what runs before any manager answers', async (t)
   await waitFor('the report', () => leader.status(ended.id)?.state === 'failed');
 });
 
-test('strays stay until a complete set came, then go', async (t) => {
+test('strays are removed only after a complete set has arrived', async (t) => {
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).down = true) });
   const stray = makeTask();
   const { signal } = new AbortController();
@@ -226,7 +226,7 @@ async function setupOf(): Promise<{
   return { networking: await noTaskNetworks.prepare(), secrets: new Map(), configs: new Map() };
 }
 
-test('a follower sends the worker on to the leader; a dead leader is replaced by the next manager', async (t) => {
+test('a follower redirects the worker to the leader; a dead leader is replaced by the next manager', async (t) => {
   const world = await makeWorld(t, {
     managers: 3,
     prepare: (w) => {
@@ -260,7 +260,7 @@ test('heartbeats keep coming, and a lost session is replaced', async (t) => {
   await waitFor('a second session', () => leader.requests.length >= 2 && leader.hasSession);
 });
 
-test('the next heartbeat comes when the leader wants it', async (t) => {
+test('the next heartbeat is sent at the interval that the leader requests', async (t) => {
   const world = await makeWorld(t, {
     prepare: (w) => {
       leaderOf(w).heartbeatMs = 600_000;
@@ -269,7 +269,7 @@ test('the next heartbeat comes when the leader wants it', async (t) => {
   });
   const leader = leaderOf(world);
   await waitFor('a session', () => leader.hasSession);
-  // The first one is brought forward by something to confirm.
+  // A pending confirmation makes the first one early.
   leader.assign('complete', [], [], { withdrawal: 1 });
   await waitFor('heartbeats', () => leader.heartbeats >= 3);
 });
@@ -282,7 +282,7 @@ test('a changed description opens a new session at once', async (t) => {
   await waitFor('a session', () => leaderOf(world).hasSession);
 });
 
-test('an incremental set out of order ends the session, and the next complete set mends it', async (t) => {
+test('an out-of-order incremental set ends the session, and the next complete set repairs the state', async (t) => {
   const task = makeTask();
   const world = await makeWorld(t);
   const leader = leaderOf(world);
@@ -293,7 +293,7 @@ test('an incremental set out of order ends the session, and the next complete se
   assert.equal(leader.requests.length, 2);
 });
 
-test('an engine that is gone fails nothing, and work goes on when it is back', async (t) => {
+test('an engine outage fails no task, and work resumes afterwards', async (t) => {
   const [running, waiting] = [makeTask(), makeTask({ slot: 2 })];
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(running)) });
   const leader = leaderOf(world);
@@ -309,7 +309,7 @@ test('an engine that is gone fails nothing, and work goes on when it is back', a
   assert.equal(leader.status(running.id)?.state, 'running');
 });
 
-test('reports that were not taken are sent again', async (t) => {
+test('unacknowledged reports are sent again', async (t) => {
   const task = makeTask();
   const world = await makeWorld(t, {
     prepare: (w) => {
@@ -323,7 +323,7 @@ test('reports that were not taken are sent again', async (t) => {
   await waitFor('the report', () => leaderOf(world).status(task.id)?.state === 'running');
 });
 
-test('secrets are given to the task and never written to the worker folder', async (t) => {
+test('secrets are given to the task and never written to the worker directory', async (t) => {
   const id = 'abcdefghijklmnopqrstuvwxy' as SecretId;
   const file = { name: 'key', uid: '0', gid: '0', mode: 0o400 };
   const task = makeTask({ container: { secrets: [{ id, name: 'key', file }] } });
@@ -381,7 +381,7 @@ test('routing that changed just before a stop is stored', async (t) => {
   assert.equal(world.routing[0]?.services.get(service.id)?.name, 'web');
 });
 
-test('leaving stops and removes every task and forgets the folder', async (t) => {
+test('leaving stops and removes every task and deletes the worker directory', async (t) => {
   const tasks = [makeTask(), makeTask({ slot: 2 })];
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(...tasks)) });
   await waitFor('running', () => world.runtime.held('running').length === 2);
@@ -390,7 +390,7 @@ test('leaving stops and removes every task and forgets the folder', async (t) =>
   await assert.rejects(readFile(join(world.dataDir, 'worker', 'managers.json')), { code: 'ENOENT' });
 });
 
-test('a hung call of a runtime does not hold up other tasks', async (t) => {
+test('a hung runtime call does not block other tasks', async (t) => {
   const [stuck, free] = [makeTask(), makeTask({ slot: 2 })];
   const world = await makeWorld(t, { prepare: (w) => (leaderOf(w).onSession = assigning(stuck)) });
   const leader = leaderOf(world);

@@ -38,7 +38,7 @@ describe('assignments', () => {
   const task = makeTask();
   const put = [{ kind: 'task' as const, id: task.id, value: task }];
 
-  test('a set in pieces takes effect with its last piece', () => {
+  test('a set in several messages takes effect with the last one', () => {
     const first = receive(noAssignments(), set({ put, more: true }), 'n1');
     assert.ok(first.ok);
     assert.equal(first.value.change, null);
@@ -73,7 +73,7 @@ describe('assignments', () => {
     assert.equal(fresh.value.assignments.tables.task.size, 0);
   });
 
-  test('an object that is sent again as it was stays the same one, in a complete set too', () => {
+  test('an unchanged object keeps its identity, in a complete set too', () => {
     const whole = receive(noAssignments(), set({ put }), 'n1');
     assert.ok(whole.ok);
     const again = structuredClone(put);
@@ -90,14 +90,14 @@ describe('assignments', () => {
     assert.equal(next.value.assignments.tables.task.get(task.id)?.slot, task.slot + 1);
   });
 
-  test('a piece of another set is refused', () => {
+  test('a message of another set is refused', () => {
     const first = receive(noAssignments(), set({ put, more: true }), 'n1');
     assert.ok(first.ok);
     assert.equal(receive(first.value.assignments, set({ sequence: 1 }), 'n1').ok, false);
   });
 });
 
-test('outbox: the newest status of a task, until that one is acknowledged', () => {
+test('the status queue keeps the latest status of a task until that one is acknowledged', () => {
   const id = freshTaskId();
   const status = (message: string): TaskStatus => ({ state: 'running', at: 0, message, error: '' });
   let outbox = post(new Map(), id, status('one'));
@@ -131,7 +131,7 @@ describe('health checks', () => {
       assert.equal(healthPlan({ test: bad }).ok, false);
   });
 
-  test('failures of the start period do not count; after it, so many in a row do', () => {
+  test('failures in the start period do not count; consecutive ones after it do', () => {
     let state = initialHealth(plan, 0, 0);
     for (const at of [100, 500, 900]) state = afterCheck(plan, state, failed, at);
     assert.deepEqual([state.health, state.failures], ['starting', 0]);
@@ -153,7 +153,7 @@ describe('health checks', () => {
 });
 
 describe('session messages', () => {
-  test('what is well formed passes', () => {
+  test('well-formed messages are accepted', () => {
     for (const message of [
       { kind: 'welcome', sessionId: 's', heartbeatMs: 1_000, managers: [] },
       { kind: 'managers', managers: [{ nodeId: 'n', address: 'a:1' }] },
@@ -163,7 +163,7 @@ describe('session messages', () => {
     }
   });
 
-  test('tasks get back what they have in common', () => {
+  test('shared parts are restored in each task', () => {
     const tasks = [makeTask(), makeTask()];
     const writer = new PartsWriter();
     const put = tasks.map((task) => ({ kind: 'task', id: task.id, value: writer.write(task) }));
@@ -177,7 +177,7 @@ describe('session messages', () => {
     assert.equal(parseSessionMessage({ ...set, parts: [] }).ok, false);
   });
 
-  test('what is not is refused', () => {
+  test('malformed messages are refused', () => {
     const task = makeTask();
     const item = { kind: 'task', id: 'another', value: task };
     for (const message of [
@@ -196,7 +196,7 @@ describe('session messages', () => {
 });
 
 describe('worker store', () => {
-  test('what was put is loaded; damaged files are set aside', async (t) => {
+  test('stored state is loaded; corrupt files are renamed', async (t) => {
     const dataDir = await mkdtemp(join(tmpdir(), 'swarmd-store-'));
     t.after(() => rm(dataDir, { recursive: true, force: true }));
     const [task, gone] = [makeTask(), makeTask()];
@@ -220,7 +220,7 @@ describe('worker store', () => {
     assert.equal(await readFile(join(folder, `${broken}.corrupt`), 'utf8'), '{"task":');
   });
 
-  test('what could not be written is written with what comes next, and leaves nothing behind', async (t) => {
+  test('a failed write is retried with the next one, and leaves no temporary file', async (t) => {
     const dataDir = await mkdtemp(join(tmpdir(), 'swarmd-store-'));
     t.after(() => rm(dataDir, { recursive: true, force: true }));
     const task = makeTask();
@@ -264,7 +264,7 @@ test('stop signals by any of their names', () => {
   assert.throws(() => signalName('SIGNOPE'), { code: 'INVALID_ARGUMENT' });
 });
 
-test('limits as control groups write them', () => {
+test('limits become cgroup writes', () => {
   const limits = { memoryBytes: 1_048_576, nanoCpus: 5e8, pids: 10 };
   assert.deepEqual(
     limitWrites(limits, 2).map(({ file, value }) => `${file}=${value}`),
@@ -278,7 +278,7 @@ test('limits as control groups write them', () => {
 });
 
 describe('output of processes', () => {
-  test('a line has the time of the first note past its start', () => {
+  test('a line has the time of the first checkpoint past its start', () => {
     const notes = [
       { offset: 10, atMs: 100 },
       { offset: 20, atMs: 200 },
@@ -289,7 +289,7 @@ describe('output of processes', () => {
     );
   });
 
-  test('lines are whole until the end, and long ones come in pieces', () => {
+  test('lines stay whole until the end, and long ones are split', () => {
     const text = Buffer.from('one\n\nthree');
     const texts = (atEnd: boolean): string[] =>
       splitLines(text, atEnd).lines.map(({ start, end }) => text.toString('utf8', start, end));

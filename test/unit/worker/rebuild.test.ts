@@ -8,7 +8,7 @@ import { failureCode, REBUILDS_MAX } from '../../../src/worker/core/rebuild.ts';
 import { initialWorkerState, reconcile } from '../../../src/worker/core/reconcile.ts';
 import { makeTask } from '../../support/fixtures/worker.ts';
 
-/** One task in the reconcile machine; waits pass at once. */
+/** One task in the reconciler; delays elapse at once. */
 class Worker {
   readonly task = makeTask();
   #state = initialWorkerState();
@@ -138,7 +138,7 @@ test('a pod that is pruned while an init container runs lets it finish, then beg
   worker.rebuildsAndRuns();
 });
 
-test('what stays missing fails the task in the end', () => {
+test('a resource that stays missing eventually fails the task', () => {
   const worker = built('running');
   for (let i = 0; i < REBUILDS_MAX; i++) {
     worker.fails('start', 'NOT_FOUND');

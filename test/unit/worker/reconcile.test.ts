@@ -19,7 +19,7 @@ import { makeTask } from '../../support/fixtures/worker.ts';
 
 type Run = Extract<WorkerEffect, { kind: 'run' }>;
 
-/** A runtime and a disk around the machine; tests decide when and how operations end. */
+/** A fake runtime and disk around the reconciler; tests decide when and how operations end. */
 class Bench {
   state: WorkerState = initialWorkerState();
   nowMs = 1_000;
@@ -75,7 +75,7 @@ class Bench {
     }
   }
 
-  /** Does an operation in the runtime. */
+  /** Runs an operation in the runtime. */
   perform(id: TaskId, operation: Operation): void {
     const held = this.held.get(id);
     const put = (phase: Observation['phase'], exitCode?: number): void => {
@@ -160,7 +160,7 @@ const done = (bench: Bench, id: TaskId, ...operations: Operation[]): void => {
   }
 };
 
-test('accepted, prepared, made, started: one operation after the other', () => {
+test('a task is accepted, prepared, created and started, one operation at a time', () => {
   const bench = new Bench();
   const task = makeTask();
   bench.complete();
@@ -173,7 +173,7 @@ test('accepted, prepared, made, started: one operation after the other', () => {
   assert.equal(bench.pending.size, 0);
 });
 
-test('a final error before STARTING rejects, from there on it fails the task', () => {
+test('a fatal error rejects a task before STARTING, and fails it afterwards', () => {
   const failure: OperationFailure = { code: 'INVALID_ARGUMENT', message: 'no such thing', waits: false };
   for (const [steps, state] of [
     [0, 'rejected'],
@@ -190,7 +190,7 @@ test('a final error before STARTING rejects, from there on it fails the task', (
   }
 });
 
-test('a failing pull is tried again with growing waits, then given up', () => {
+test('a failing pull is retried with backoff, then rejected', () => {
   const bench = new Bench();
   const task = makeTask();
   bench.assign(task);
@@ -206,7 +206,7 @@ test('a failing pull is tried again with growing waits, then given up', () => {
   assert.deepEqual(waits, [500, 1_000, 2_000, 4_000, 8_000]);
 });
 
-test('an outage is waited out without limit, and its end is acted on at once', () => {
+test('an outage is retried without limit, and work resumes as soon as it ends', () => {
   const bench = new Bench();
   const task = makeTask();
   bench.assign(task);
@@ -223,7 +223,7 @@ test('an outage is waited out without limit, and its end is acted on at once', (
   assert.equal(bench.last(task.id)?.state, 'running');
 });
 
-test('a task that others reach is stopped a moment after no node routes to it, one that nobody reaches at once', () => {
+test('a routed task is stopped shortly after its routes are withdrawn, an unrouted one at once', () => {
   const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' } as const;
   for (const [endpointPorts, told] of [
     [[port], 'in time'],
@@ -241,7 +241,7 @@ test('a task that others reach is stopped a moment after no node routes to it, o
       'start',
       ...(endpointPorts.length > 0 ? (['listen'] as const) : []),
     );
-    // What happens meanwhile does not cut the wait short.
+    // Events in between do not shorten the wait.
     bench.feed({ kind: 'changed', taskId: task.id });
     bench.assign({ ...task, desiredState: 'shutdown' });
     bench.succeed(task.id);
@@ -261,7 +261,7 @@ test('a task that others reach is stopped a moment after no node routes to it, o
   }
 });
 
-test('a task that ends by itself while it drains, or that runs on a node that leaves, is not waited for', () => {
+test('a task that exits while it drains, or whose node leaves, is not waited for', () => {
   const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' } as const;
   for (const ends of ['itself', 'with its node']) {
     const bench = new Bench();
@@ -283,7 +283,7 @@ test('a task that ends by itself while it drains, or that runs on a node that le
   }
 });
 
-test('a worker that starts again while a task drains still waits for the routes', () => {
+test('a worker that restarts while a task drains still waits for the route withdrawal', () => {
   const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' } as const;
   const bench = new Bench();
   const task = makeTask({ endpointPorts: [port] });
@@ -297,7 +297,7 @@ test('a worker that starts again while a task drains still waits for the routes'
   assert.equal(bench.wakeAt, bench.nowMs + UNROUTED_WAIT_MS);
 });
 
-test('a task without a health check is RUNNING once it listens on its published ports, and may be given up before', () => {
+test('a task without a health check is RUNNING once it listens on its published ports, and can be stopped earlier', () => {
   const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' } as const;
   const bench = new Bench();
   const task = makeTask({ endpointPorts: [port] });
@@ -309,7 +309,7 @@ test('a task without a health check is RUNNING once it listens on its published 
   assert.equal(bench.aborted.has(task.id), true);
 });
 
-test('a task with a health check is RUNNING only when healthy, and is ended when unhealthy', () => {
+test('a task with a health check is RUNNING only when healthy, and is stopped when unhealthy', () => {
   const bench = new Bench();
   const task = makeTask({ container: { healthCheck: { test: ['CMD', 'true'] } } });
   const health = (value: 'starting' | 'healthy' | 'unhealthy'): void => {
@@ -337,7 +337,7 @@ test('a task with a health check is RUNNING only when healthy, and is ended when
   assert.equal(bench.last(task.id)?.healthy, undefined);
 });
 
-test('a task whose probes say that it is not ready starts, runs on, and says why', () => {
+test('a task that fails its readiness probe starts, keeps running, and reports the reason', () => {
   const bench = new Bench();
   const task = makeTask();
   const probes = (health: 'starting' | 'healthy' | 'unready' | 'unhealthy', reason?: string): unknown[] => {
@@ -364,7 +364,7 @@ test('a task whose probes say that it is not ready starts, runs on, and says why
   assert.equal(bench.last(task.id)?.error, 'task: non-zero exit (143): liveness probe failed: no answer');
 });
 
-test('a pull for a task that is no longer wanted is given up', () => {
+test('the pull for a task that is shut down is aborted', () => {
   const bench = new Bench();
   const task = makeTask();
   bench.assign(task);
@@ -375,7 +375,7 @@ test('a pull for a task that is no longer wanted is given up', () => {
   assert.equal(bench.pending.size, 0);
 });
 
-test('a list that began before an operation says nothing about its outcome', () => {
+test('a listing that began before an operation does not override its result', () => {
   const bench = new Bench();
   const task = makeTask();
   bench.assign(task);
@@ -385,7 +385,7 @@ test('a list that began before an operation says nothing about its outcome', () 
   assert.equal(bench.last(task.id)?.state, 'running');
 });
 
-test('what vanished from the runtime fails, but is never made and started twice', () => {
+test('a task that vanished from the runtime fails, and is never created and started twice', () => {
   const bench = new Bench();
   const task = makeTask();
   bench.assign(task);
@@ -428,7 +428,7 @@ const command = fc.oneof(
   fc.constant({ kind: 'wake' as const }),
 );
 
-test('whatever happens: states rise, nothing starts twice, and in the end all is as assigned', () => {
+test('for any events: states only advance, nothing starts twice, and tasks converge to their assignments', () => {
   fc.assert(
     fc.property(fc.array(command, { maxLength: 60 }), (commands) => {
       const bench = new Bench();
@@ -513,7 +513,7 @@ function obey(bench: Bench, step: Command, task: Task | undefined, over: Set<Tas
   }
 }
 
-test('a node that lost all managers ends the tasks that ask for it, and only those', () => {
+test('a partitioned node stops the tasks that are configured for that, and only those', () => {
   const bench = new Bench();
   const fenced = makeTask({ spec: { whenCutOff: 'stop' } });
   const kept = makeTask();

@@ -93,7 +93,7 @@ test('a manager with two addresses gets one request, since a second session woul
   assert.equal(leader.requests.length, 1);
 });
 
-test('a follower is asked again over the same connection, and to relay once its leader cannot be dialed', async (t) => {
+test('a follower is retried over the same connection, and asked to relay once its leader cannot be dialed', async (t) => {
   const follower = new FakeManager('m2');
   follower.notLeader = { leaderAddress: 'm1' };
   let dials = 0;
@@ -112,7 +112,7 @@ test('a follower is asked again over the same connection, and to relay once its 
   assert.equal(dials, 1);
 });
 
-test('a heartbeat that times out while this process is stalled is repeated once before the session is given up', async (t) => {
+test('a heartbeat that times out while this process is stalled is retried once before the session is closed', async (t) => {
   const leader = new FakeManager('m1');
   let heartbeats = 0;
   const { link, clock } = startLink(t, ['m1'], async (_address, handlers, signal) => ({

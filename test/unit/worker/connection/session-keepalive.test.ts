@@ -23,7 +23,7 @@ afterEach(async () => {
   links = [];
 });
 
-/** A link with its first session open, to a leader that wants a watch and then a heartbeat every eighth period. */
+/** A link with its first session open, to a leader that requests a keepalive and then a heartbeat every eighth period. */
 async function aLink(openKeepalive: (token: string) => Promise<KeepaliveConnection>) {
   const clock = new ManualClock();
   const manager = new FakeManager('m1:2377');
@@ -63,8 +63,8 @@ async function aLink(openKeepalive: (token: string) => Promise<KeepaliveConnecti
   return { link, manager, opened, cutOffs, pass };
 }
 
-describe('the watch of a session', () => {
-  it('lets heartbeats be further apart, while the leader counts as heard', async () => {
+describe('the keepalive connection of a session', () => {
+  it('allows longer heartbeat intervals, while the leader counts as responsive', async () => {
     const { link, manager, opened, cutOffs, pass } = await aLink(() => Promise.resolve(aWatch()));
     await pass(HEARTBEAT_MS);
     assert.deepEqual(opened, ['m1:2377 secret']);
@@ -79,15 +79,15 @@ describe('the watch of a session', () => {
     assert.deepEqual(cutOffs, []);
   });
 
-  it('carries eight heartbeats of nine where the leader answers there, and none while a whole one is needed', async () => {
+  it('carries eight of nine heartbeats if the leader echoes pings, and none while a full one is needed', async () => {
     const asked: (() => void)[] = [];
     let isAnswering = true;
-    const ask = (): Promise<void> =>
+    const ping = (): Promise<void> =>
       new Promise((resolve) => {
         asked.push(resolve);
         if (isAnswering) resolve();
       });
-    const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ask }));
+    const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ping }));
     manager.shortBeats = 8;
     await pass(2 * HEARTBEAT_MS);
     const whole = manager.heartbeats;
@@ -115,8 +115,8 @@ describe('the watch of a session', () => {
 
   it('carries those of managers in a large cluster, which are a period apart', async () => {
     const answers: (() => void)[] = [];
-    const ask = (): Promise<void> => new Promise((resolve) => answers.push(resolve));
-    const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ask }));
+    const ping = (): Promise<void> => new Promise((resolve) => answers.push(resolve));
+    const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve({ ...aWatch(), ping }));
     Object.assign(manager, { shortBeats: 8, nextMs: HEARTBEAT_MS });
     await pass(2 * HEARTBEAT_MS);
     const whole = manager.heartbeats;
@@ -132,7 +132,7 @@ describe('the watch of a session', () => {
     assert.deepEqual(cutOffs, []);
   });
 
-  it('is not needed in a small cluster: a node that is cut off knows that it hears nothing within a second', async () => {
+  it('is not needed in a small cluster: a partitioned node notices the silence within a second', async () => {
     const { link, manager, pass } = await aLink(() => Promise.reject(new Error('there are none here')));
     Object.assign(manager, { nextMs: 650, watch: undefined });
     await pass(HEARTBEAT_MS);
@@ -159,7 +159,7 @@ describe('the watch of a session', () => {
     assert.ok(manager.hasSession);
   });
 
-  it('a node whose leader is gone with it is cut off six periods after the last answer of its machine', async () => {
+  it('a node that loses it and the leader counts as partitioned six periods after the last response', async () => {
     const watch = aWatch();
     const { link, manager, cutOffs, pass } = await aLink(() => Promise.resolve(watch));
     await pass(6 * HEARTBEAT_MS);
@@ -174,7 +174,7 @@ describe('the watch of a session', () => {
     assert.deepEqual(cutOffs, [12_000]);
   });
 
-  it('one that cannot be opened, or does not last, is left alone for a while: heartbeats stay as they are', async () => {
+  it('is not retried for a while if it fails to open or closes at once; heartbeats are unchanged', async () => {
     for (const openKeepalive of [
       () => Promise.reject(new Error('refused')),
       () => {

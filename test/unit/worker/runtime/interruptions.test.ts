@@ -49,7 +49,7 @@ function verdict(exits: DockerExits, FinishedAt: string, StopSignal?: string): P
   return exits.interruption(TASK, info as unknown as Dockerode.ContainerInspectInfo, signal);
 }
 
-test('a container was interrupted if somebody else sent it its stop signal', async () => {
+test('a container was interrupted if another program sent it its stop signal', async () => {
   assert.equal(await verdict(exitsWith(['kill 15', 'die 0']), AFTER), STOPPED_FROM_OUTSIDE);
   assert.equal(await verdict(exitsWith(['kill 3', 'die 0']), AFTER, 'SIGQUIT'), STOPPED_FROM_OUTSIDE);
   assert.equal(await verdict(exitsWith(['kill 1', 'die 0']), AFTER), '');

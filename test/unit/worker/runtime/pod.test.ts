@@ -1,4 +1,4 @@
-/** What the containers of a pod say of it, in every combination of their states. */
+/** The state of a pod, for every combination of the states of its containers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TaskId } from '../../../../src/model/ids.ts';
@@ -51,7 +51,7 @@ test('a pod runs exactly while a container does, and starts nothing twice or too
     for (const name of due) assert.equal(states.get(name)?.phase, 'created', what);
     if (due.includes('second')) assert.equal(first, 'done', what);
     if (due.includes('')) assert.deepEqual([first, second], ['done', 'done'], what);
-    // Else the worker would ask for a start again and again.
+    // Otherwise the worker would request a start forever.
     if (
       state?.needs === 'start' ||
       (state?.phase === 'created' && state.needs === undefined && proxy === 'created')
@@ -62,7 +62,7 @@ test('a pod runs exactly while a container does, and starts nothing twice or too
   }
 });
 
-test('its state says what is left to do, or which container is at fault', () => {
+test('the state of a pod names the pending operation, or the container at fault', () => {
   const cases: [Word[], Partial<RuntimeTaskState>][] = [
     [['created', 'gone', 'created', 'gone'], { phase: 'created', needs: 'create' }],
     [['done', 'running', 'created', 'created'], { waitsFor: 'init container second' }],
@@ -86,7 +86,7 @@ test('a label makes a container part of no pod but its own', () => {
     assert.equal(parseShape(forged, 't2' as TaskId), null);
 });
 
-test('a pod that has ended did so well unless a sidecar failed first', () => {
+test('an exited pod succeeded unless a sidecar failed first', () => {
   const errors = [1, 3].map((sidecarMs) => {
     const states = new Map(statesOf('done', 'done', 'done', 'failed'));
     for (const [name, state] of states)
@@ -126,7 +126,7 @@ test('with an early sidecar too, a pod runs exactly while a container does, and 
   }
 });
 
-test('an early sidecar is waited for, and its end or that of an init container after it ends the pod', () => {
+test('an early sidecar is waited for, and its exit or the failure of a later init container ends the pod', () => {
   const cases: [Word[], Partial<RuntimeTaskState>][] = [
     [['created', 'gone', 'gone', 'gone'], { phase: 'created', needs: 'create' }],
     [['starting', 'created', 'created', 'created'], { waitsFor: 'sidecar first' }],
@@ -150,7 +150,7 @@ test('an early sidecar is waited for, and its end or that of an init container a
     assert.partialDeepStrictEqual(podState(early, statesOf(...words)), expected, words.join());
 });
 
-test('of an early sidecar and an init container that both ended badly, the first to end is at fault', () => {
+test('if an early sidecar and an init container both failed, the first to exit is at fault', () => {
   const errors = [1, 3].map((sidecarMs) => {
     const states = new Map(statesOf('failed', 'failed', 'created', 'created'));
     for (const [name, state] of states)

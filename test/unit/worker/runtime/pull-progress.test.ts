@@ -27,7 +27,7 @@ test('the lines of an engine add up to layers and megabytes', () => {
   assert.equal(progress.text, 'pulling app:1: 2 of 3 layers, 21 of 21 MB');
 });
 
-test('progress is told of what takes longer, then at intervals, and only when there is some', () => {
+test('progress is reported only for slow fetches, then at intervals, and only when it changes', () => {
   const clock = new ManualClock();
   const told: string[] = [];
   let text = '';

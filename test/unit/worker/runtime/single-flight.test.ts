@@ -4,7 +4,7 @@ import { type OnProgress, SingleFlight } from '../../../../src/worker/runtime/si
 
 const forever = new AbortController().signal;
 
-/** A fetch that goes on until the test ends it. */
+/** A fetch that runs until the test finishes it. */
 class Fetch {
   readonly outcome = Promise.withResolvers<string>();
   abort: AbortController | null = null;
@@ -16,7 +16,7 @@ class Fetch {
   };
 }
 
-test('one fetch serves all who wait, and each hears how far it is', async () => {
+test('one fetch serves all waiters, and each receives its progress', async () => {
   const fetches = new SingleFlight<string>();
   const [one, unused] = [new Fetch(), new Fetch()];
   const heard: string[] = [];
@@ -35,7 +35,7 @@ test('one fetch serves all who wait, and each hears how far it is', async () => 
   await assert.rejects(third, /gone/);
 });
 
-test('it goes on while one waits, ends with the last, and begins anew for the next', async () => {
+test('a fetch continues while it has a waiter, is aborted with the last, and restarts for the next', async () => {
   const fetches = new SingleFlight<string>();
   const [one, two] = [new Fetch(), new Fetch()];
   const callers = [new AbortController(), new AbortController()];

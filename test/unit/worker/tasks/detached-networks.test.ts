@@ -1,4 +1,4 @@
-/** Tasks that were taken off their networks: put back, or given up where that cannot be. */
+/** Tasks that were disconnected from their networks are reconnected, or else reported as unhealthy. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SwarmdError } from '../../../../src/base/errors.ts';
@@ -24,7 +24,7 @@ const networks: TaskNetworkProvider = {
   }),
 };
 
-/** What is thought of the task that is on networks `on`, and which it was put on. */
+/** The observation of a task that is on networks `on`, and the networks it was reconnected to. */
 async function after(
   on: readonly string[] | undefined,
   failure: SwarmdError | null = null,
@@ -55,7 +55,7 @@ async function after(
   return { health, reason, joined };
 }
 
-test('a task is put on what it lacks, and on nothing else', async () => {
+test('a task is reconnected to its missing networks only', async () => {
   const fine = { health: undefined, reason: undefined };
   assert.deepEqual(await after(['sw-b', 'somebodys']), { ...fine, joined: ['sw-a'] });
   assert.deepEqual(await after([]), { ...fine, joined: ['sw-a', 'sw-b'] });
@@ -63,7 +63,7 @@ test('a task is put on what it lacks, and on nothing else', async () => {
   assert.deepEqual(await after(undefined), { ...fine, joined: [] });
 });
 
-test('one that cannot return is given up with the reason; an outage says nothing about it', async () => {
+test('a task that cannot be reconnected is unhealthy with the reason, but not because of an outage', async () => {
   const taken = new SwarmdError('RUNTIME', 'Address already in use');
   assert.deepEqual(await after(['sw-a'], taken), {
     health: 'unhealthy',

@@ -16,7 +16,7 @@ import { makeTask } from '../../../support/fixtures/worker.ts';
 
 const HEAD = '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid';
 
-test('listening sockets and what waits at them, from the kernel’s table', () => {
+test('listening sockets and their accept queues are parsed from /proc', () => {
   const text = [
     HEAD,
     '   0: 0100007F:1F90 00000000:0000 0A 00000000:00000003 00:00000000 00000000     0',
@@ -84,7 +84,7 @@ test('a task is waited for until it listens on each port, a process on the ports
   );
 });
 
-test('the waits end: in time, with the process, and where nothing can be told', async () => {
+test('the waits end on a timeout, when the process exits, and if its sockets cannot be read', async () => {
   const clock = new ManualClock();
   const { signal } = new AbortController();
   const task = makeTask({ endpointPorts: [tcp(80)] });

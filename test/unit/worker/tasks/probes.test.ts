@@ -28,7 +28,7 @@ const after = (state: ProbesState, kind: ProbeKind, passed: boolean, nowMs = 0):
   afterProbe(state, kind, { passed, output: 'port 80: refused' }, { startedAtMs: nowMs, nowMs });
 const healthOf = (state: ProbesState): string => probeHealth(state).health;
 
-test('startup holds back the other probes, and ends the task when it fails', () => {
+test('the startup probe blocks the other probes, and fails the task when it fails', () => {
   const probes: Probes = { startup: { ...tcp, failureThreshold: 2 }, readiness: tcp, liveness: tcp };
   const first = initialProbes(probes, 100);
   assert.deepEqual(dueProbes(first, 100), { due: ['startup'], nextAtMs: null });
@@ -45,7 +45,7 @@ test('startup holds back the other probes, and ends the task when it fails', () 
   assert.equal(healthOf(after(up, 'readiness', true)), 'healthy');
 });
 
-test('readiness comes and goes by its thresholds; the task runs on', () => {
+test('readiness follows its thresholds, and the task keeps running', () => {
   const readiness = { ...tcp, successThreshold: 2, initialDelayMs: 50 };
   let state = initialProbes({ readiness }, 0);
   assert.deepEqual(dueProbes(state, 0), { due: [], nextAtMs: 50 });
@@ -63,7 +63,7 @@ test('readiness comes and goes by its thresholds; the task runs on', () => {
   assert.equal(dueProbes(state, 0).nextAtMs, PROBE_INTERVAL_MS);
 });
 
-test('whatever the results, a verdict changes only after so many in a row', () => {
+test('for any results, a verdict changes only at its threshold', () => {
   fc.assert(
     fc.property(
       fc.array(fc.boolean(), { maxLength: 60 }),
@@ -107,7 +107,7 @@ async function startedTask(runtime: FakeRuntime, probes?: Probes): Promise<TaskI
   return task.id;
 }
 
-test('http, tcp and commands; what hangs is ended and said', async (t) => {
+test('http, tcp and exec probes; one that hangs is aborted and reported', async (t) => {
   const port = await listen(t, (path) => (path === '/hang' ? null : Number(path.slice(1))));
   const closed = createTcpServer();
   await new Promise<void>((resolve) => void closed.listen(0, '127.0.0.1', resolve));
@@ -134,7 +134,7 @@ test('http, tcp and commands; what hangs is ended and said', async (t) => {
   runtime.unhang();
 });
 
-test('the worker adds to what a runtime says, and ends the probes with the task', async (t) => {
+test('the worker merges probe results into observations, and stops the probes with the task', async (t) => {
   let status = 503;
   let requests = 0;
   const port = await listen(t, () => {

@@ -31,7 +31,7 @@ const use = (taskId: TaskId): TaskStats => ({
   pids: 2,
 });
 
-it('tells what running tasks use, and nothing that their runtime does not know', async () => {
+it('reports the usage of running tasks, and omits what their runtime does not measure', async () => {
   const [running, ended, failing] = [local(1, 'running'), local(2, 'failed'), local(3, 'running')];
   const runtime = runtimeWith(async (taskId) => {
     if (taskId === failing.id) throw new Error('it just ended');
@@ -63,7 +63,7 @@ it('does not wait longer than its signal for a runtime that hangs', async () => 
   assert.ok(asked < 10, 'few are asked about at once');
 });
 
-it('is bounded', async () => {
+it('limits the number of tasks', async () => {
   const tasks = Array.from({ length: MEASURED_TASKS_MAX + 2 }, (_, slot) => local(slot, 'running'));
   const figures = await taskMetrics(tasks, [runtimeWith(async (taskId) => use(taskId))], open);
   assert.equal(figures.swarmd_metrics_tasks_left_out, 2);

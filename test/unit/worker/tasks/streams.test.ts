@@ -44,7 +44,7 @@ describe('tasks through the whole chain', () => {
       taskId === task.id
         ? Promise.resolve(runtime)
         : Promise.reject(new SwarmdError('NOT_FOUND', 'nothing is held of it'));
-    // Small windows, so that every bound is met.
+    // Small windows, so that every limit is reached.
     const limits = { streamWindowBytes: 20_000, streamSendBytes: 10_000 };
     const manager = await net.listen(await cluster.issue('m1', 'manager'), {
       limits,
@@ -99,7 +99,7 @@ describe('tasks through the whole chain', () => {
     return { bytes: Buffer.concat(pieces), code };
   };
 
-  it('every byte arrives once and in order, whatever the pieces, also from a buffer that is used again', async () => {
+  it('every byte arrives once and in order, for any chunking, also from a reused buffer', async () => {
     const sizes = fc.array(fc.nat({ max: 30_000 }), { maxLength: 30 });
     await fc.assert(
       fc.asyncProperty(sizes, fc.boolean(), async (lengths, isSlow) => {
@@ -151,7 +151,7 @@ describe('tasks through the whole chain', () => {
     });
   });
 
-  it('connects to a port of the task, each direction ending by itself', async () => {
+  it('connects to a port of the task, with half-close in each direction', async () => {
     const listener = createServer({ allowHalfOpen: true }, (socket) => {
       let bytes = 0;
       socket.on('data', (data) => (bytes += data.length));
@@ -171,7 +171,7 @@ describe('tasks through the whole chain', () => {
     });
   });
 
-  it('a client that leaves takes what it opened with it', async () => {
+  it('a client that disconnects closes what it opened', async () => {
     const leaving = new AbortController();
     const channel = api.openChannel({ ref: task.id, purpose: echo }, { signal: leaving.signal });
     for await (const frame of channel) {
@@ -182,7 +182,7 @@ describe('tasks through the whole chain', () => {
     await channel.closed;
   });
 
-  it('a reader that does not read holds up nobody else, and output is read on from any position', async () => {
+  it('a stalled reader blocks no other, and logs resume from any position', async () => {
     for (let i = 0; i < 2_000; i++) runtime.print(task.id, `${i} ${'x'.repeat(100)}`);
     const openLogs = (follow: boolean, after?: string): RpcStream => {
       const selection = { follow, tail: null, sinceMs: null };
@@ -203,7 +203,7 @@ describe('tasks through the whole chain', () => {
     for (const one of stuck) one.destroy();
   });
 
-  it('tells all lines of a task that began while it was followed, whatever the tail', async () => {
+  it('sends all lines of a task that started while it was followed, whatever the tail', async () => {
     runtime.print(task.id, 'its first words');
     for (const isNew of [false, true]) {
       const selection = { follow: false, tail: 0, sinceMs: null };
@@ -216,7 +216,7 @@ describe('tasks through the whole chain', () => {
     }
   });
 
-  it('says what tasks use, and nothing of those that are gone', async () => {
+  it('reports the usage of tasks, and omits those that are gone', async () => {
     const options = { signal: soon(), timeoutMs: 20_000 };
     const stats = (await worker.call('worker.stats', [task.id, makeTask().id], options)) as {
       taskId: string;

@@ -1,4 +1,4 @@
-/** A daemon's worth of process runtime for process/daemon.test.ts: starts the tasks it is given, says so, and waits. */
+/** A minimal daemon for process/daemon.test.ts: starts the given tasks, reports that, and waits. */
 import { readFileSync } from 'node:fs';
 import { systemClock } from '../../../../src/base/clock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';

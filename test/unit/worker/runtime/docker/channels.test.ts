@@ -1,4 +1,4 @@
-/** Commands beside a task, on an engine that answers as scripted. */
+/** Exec in a task, against a scripted engine. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,13 +10,13 @@ import type { TaskChannel } from '../../../../../src/model/task-io.ts';
 import { DockerChannels } from '../../../../../src/worker/runtime/docker/channels.ts';
 import type { DockerEngine } from '../../../../../src/worker/runtime/docker/engine.ts';
 
-/** A command about which the engine tells `states`, one for each question. */
+/** A command for which the engine returns `states`, one per inspection. */
 function command(...states: object[]): Promise<TaskChannel> {
   const engine = {
     json: (method: string) => Promise.resolve(method === 'GET' ? states.shift() : { Id: 'e1' }),
     stream: () => Promise.resolve(new PassThrough()),
   } as unknown as DockerEngine;
-  // Every control group has this in its name: all processes count as the container's.
+  // Every cgroup path contains this, so all processes count as belonging to the container.
   const container = { Id: '/' } as Dockerode.ContainerInspectInfo;
   const purpose = {
     kind: 'exec',
@@ -42,7 +42,7 @@ test('a signal waits until the engine knows the process of the command', async (
   assert.deepEqual(await ended, [null, 'SIGTERM']);
 });
 
-test('the number of a process that has ended is not signalled: another may have it now', async () => {
+test('the pid of an exited process is not signalled: it may have been reused', async () => {
   const channel = await command({ Running: false, ExitCode: 0, Pid: process.pid });
   await assert.rejects(channel.write({ kind: 'signal', name: 'CONT' }), /it has ended/);
 });

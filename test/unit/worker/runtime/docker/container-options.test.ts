@@ -44,7 +44,7 @@ test('labels: the user’s, the stack, and those that tools look for', () => {
   });
 });
 
-test('the command, its surroundings and its end', () => {
+test('command, environment and stop settings', () => {
   const { body } = plan({
     container: {
       image: 'nginx:1',
@@ -69,7 +69,7 @@ test('the command, its surroundings and its end', () => {
   assert.deepEqual([body.StopSignal, (body as { StopTimeout?: number }).StopTimeout], ['SIGQUIT', 2]);
 });
 
-test('what the spec leaves out is left to the image', () => {
+test('settings that the spec omits keep the defaults of the image', () => {
   const { body } = plan({ container: { image: 'nginx' } });
   for (const key of [
     'Entrypoint',
@@ -213,7 +213,7 @@ test('networks: the first at create with the highest gateway priority, the other
   assert.deepEqual(body.HostConfig?.Dns, ['10.0.1.1']);
 });
 
-test('the host’s own network has no addresses to give', () => {
+test('the host network gets no addresses', () => {
   const { body } = plan({}, { attachments: [{ engineNetwork: 'host', address: '', aliases: [] }] });
   assert.equal(body.HostConfig?.NetworkMode, 'host');
   assert.equal(body.NetworkingConfig, undefined);
@@ -228,7 +228,7 @@ test('the user’s resolvers come after the node’s', () => {
   );
 });
 
-test('ports: host mode always, ingress ports only on the host-ports rung', () => {
+test('ports: host mode always, ingress ports only in the host-ports network mode', () => {
   const endpointPorts: Task['endpointPorts'] = [
     { protocol: 'tcp', targetPort: 80, publishedPort: 30_000, publishMode: 'ingress' },
     { protocol: 'udp', targetPort: 53, publishedPort: 5_353, publishMode: 'host' },
@@ -299,7 +299,7 @@ test('privileges become security options', () => {
   ]);
 });
 
-test('devices, namespaces, and what a host gives', () => {
+test('devices, namespaces and host resources', () => {
   const { HostConfig } = plan({
     spec: { resources: { limits: { memoryBytes: 64e6, swapBytes: 32e6, swappiness: 0 } } },
     container: {
@@ -330,7 +330,7 @@ test('devices, namespaces, and what a host gives', () => {
   assert.equal(unlimited?.MemorySwap, -1);
 });
 
-test('mounts in detail; a folder to be made is asked for in the form that every engine honours', () => {
+test('mount options; a missing source directory is requested in the form that every engine honours', () => {
   const folder = { type: 'bind' as const, source: '/a', target: '/b', readOnly: true };
   const settings = host({
     mounts: [

@@ -26,7 +26,7 @@ const volume = (name: string, serviceId: string): Leftover => ({
   neededAt: 0,
 });
 
-test('an image is over some time after nothing needs it, rollbacks included', () => {
+test('an image expires some time after its last use, rollbacks included', () => {
   const { kept, expired: over } = sweep(
     [image('now', 0), image('recent', 950), image('old', 899)],
     needs,
@@ -37,7 +37,7 @@ test('an image is over some time after nothing needs it, rollbacks included', ()
   assert.deepEqual(over, [image('old', 899)]);
 });
 
-test('volumes are kept unless a time is set, and while their service is there', () => {
+test('volumes are kept unless a retention period is set, and while their service exists', () => {
   const volumes = [volume('a', 'alive'), volume('b', 'gone')];
   const names = (volumeMs: number | null) =>
     sweep(volumes, needs, { ...keep, volumeMs }, 1_000).expired.map(({ name }) => name);
@@ -45,12 +45,12 @@ test('volumes are kept unless a time is set, and while their service is there', 
   assert.deepEqual(names(500), ['b']);
 });
 
-test('a volume that two services share stays while one of them is there', () => {
+test('a volume that two services share stays while one of them exists', () => {
   const volumes = [volume('a', 'alive'), volume('a', 'gone')];
   assert.deepEqual(sweep(volumes, needs, { ...keep, volumeMs: 500 }, 1_000).expired, []);
 });
 
-test('a clock that was set back keeps nothing for ever', () => {
+test('a clock that was set back keeps nothing forever', () => {
   const [one] = sweep([image('x', 9_000)], needs, keep, 1_000).kept;
   assert.equal(one?.neededAt, 1_000);
 });

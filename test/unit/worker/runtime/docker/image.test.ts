@@ -20,7 +20,7 @@ const CONTAINERD = { Id: ID, RepoDigests: [`r.example/app@${ID}`] };
 
 type Response = readonly [status: number, body: object] | 'silence';
 
-/** An engine that has one image, or none, and counts what it is asked to pass on to the registry. */
+/** An engine that has one image, or none, and counts its requests to the registry. */
 async function engineWith(t: TestContext, image: object | null) {
   const registry = {
     pull: [200, { status: 'Downloaded' }] as Response,
@@ -65,7 +65,7 @@ test('an image that was built or tagged on the node is not replaced', async (t) 
   }
 });
 
-test('with the containerd store, the registry says whether the image is a local build', async (t) => {
+test('with the containerd store, the registry decides whether the image is a local build', async (t) => {
   const { registry, ensure } = await engineWith(t, CONTAINERD);
   assert.match((await ensure()).note ?? '', /its registry does not have that image/);
   registry.manifest = [200, { Descriptor: { digest: ID } }];

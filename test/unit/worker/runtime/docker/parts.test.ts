@@ -33,7 +33,7 @@ test('engine addresses', () => {
   assert.throws(() => engineAddress('npipe:x'), { code: 'INVALID_ARGUMENT' });
 });
 
-test('an engine that accepts and never answers ends each call in its time, as an outage', async (t) => {
+test('calls to an engine that accepts and never responds time out, as an outage', async (t) => {
   const server = createServer(() => {});
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.after(() => {
@@ -60,7 +60,7 @@ test('an engine that accepts and never answers ends each call in its time, as an
   });
 });
 
-test('the address given counts, not one of the environment', (t) => {
+test('the configured address is used, not one from the environment', (t) => {
   process.env['DOCKER_HOST'] = 'tcp://192.0.2.1:2376';
   t.after(() => delete process.env['DOCKER_HOST']);
   const engine = new DockerEngine('unix:///run/own.sock', {
@@ -74,7 +74,7 @@ test('the address given counts, not one of the environment', (t) => {
   assert.deepEqual([modem.host, modem.socketPath], [undefined, '/run/own.sock']);
 });
 
-test('an engine that hangs is noticed by its pings, and noticed again when it answers', async (t) => {
+test('pings detect an engine that hangs, and its recovery', async (t) => {
   let hangs = false;
   const server = createServer((request, response) => {
     if (hangs) return;
@@ -118,7 +118,7 @@ test('an engine that hangs is noticed by its pings, and noticed again when it an
   );
 });
 
-test('failures of the engine: outages wait, refusals say why, and then what was tried', () => {
+test('engine errors: outages are retried; rejections give the reason, then the operation', () => {
   const refused = engineError(
     Object.assign(new Error('x'), { code: 'ECONNREFUSED' }),
     'unix:///s',
@@ -144,7 +144,7 @@ test('failures of the engine: outages wait, refusals say why, and then what was 
   );
 });
 
-test('a container that does not start is told by the cause, without the layers that passed it on', () => {
+test('a failed container start reports its cause, without the prefixes of shim and runtime', () => {
   const cause = 'exec: "nosuch": executable file not found in $PATH';
   for (const layers of [
     'failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process: ',
@@ -157,7 +157,7 @@ test('a container that does not start is told by the cause, without the layers t
   }
 });
 
-test('a registry’s words tell missing, forbidden and unreachable apart', () => {
+test('registry errors are classified as missing, forbidden or unreachable', () => {
   for (const [text, code] of [
     ['manifest for nginx:nope not found: manifest unknown: manifest unknown', 'NOT_FOUND'],
     [
@@ -242,7 +242,7 @@ async function recordsOf(batches: AsyncIterable<LogBatch>): Promise<readonly Log
   return records;
 }
 
-test('log frames are put together whatever the pieces they come in', async () => {
+test('log frames are reassembled from arbitrary chunks', async () => {
   const stamp = '2026-01-02T03:04:05.678901234Z';
   const bytes = Buffer.concat([
     frame(1, `${stamp} über\n`),
@@ -267,7 +267,7 @@ test('log frames are put together whatever the pieces they come in', async () =>
   );
 });
 
-test('reading goes on behind a position, also among lines of one time', async () => {
+test('reading resumes after a position, also among lines with one timestamp', async () => {
   const stamps = [5, 5, 5, 6, 6, 7].map((second) => `2026-01-02T03:04:0${second}.000000001Z`);
   const all = stamps.map((stamp, index) => frame(1 + (index % 2), `${stamp} ${index}\n`));
   const positions: string[] = [];
@@ -277,7 +277,7 @@ test('reading goes on behind a position, also among lines of one time', async ()
     const after = parsePosition(position);
     assert.ok(after !== null);
     assert.equal(sinceOf(after), `${Date.parse(after.stamp) / 1_000}.000000001`);
-    // The engine gives every line of that time again.
+    // The engine resends every line with that timestamp.
     const again = all.filter((_, other) => (stamps[other] ?? '') >= after.stamp);
     const rest = await recordsOf(logBatches(Readable.from(again), false, after));
     assert.deepEqual(
@@ -288,7 +288,7 @@ test('reading goes on behind a position, also among lines of one time', async ()
   assert.equal(parsePosition('10:20'), null);
 });
 
-test('a registry may take its time before a pull begins, and for ever with progress, but not be silent', async (t) => {
+test('a pull may start slowly and run indefinitely with progress, but fails on silence', async (t) => {
   const fake = new FakeEngine();
   await fake.start();
   t.after(() => fake.kill());
@@ -305,7 +305,7 @@ test('a registry may take its time before a pull begins, and for ever with progr
   const images = new DockerImages(engine, {
     monotonicMs: () => clock.monotonicMs(),
     setTimer: (delayMs, callback) => {
-      // Set anew whenever something came.
+      // Reset whenever data arrives.
       if (delayMs === PULL_SILENCE_MS) heard += 1;
       return clock.setTimer(delayMs, callback);
     },
@@ -337,7 +337,7 @@ test('a registry may take its time before a pull begins, and for ever with progr
   assert.match(await failure, /no progress|no answer/);
 });
 
-test('a copy into the memory of a task is refused: the engine would lose it', () => {
+test('a copy into a tmpfs of a task is refused: the engine would lose it', () => {
   const mount = (
     type: 'tmpfs' | 'volume',
     target: string,
@@ -355,7 +355,7 @@ test('a copy into the memory of a task is refused: the engine would lose it', ()
   for (const path of ['/scratch2', '/', '/scratch/kept/x']) rejectTmpfsPath(info, path);
 });
 
-test('the library, which prints its agent with every request, has next to nothing to print', () => {
+test('the HTTP agent, which the library inspects on every request, is cheap to inspect', () => {
   for (const use of ['reads', 'changes'] as const) {
     const { agent } = engineClient({ socketPath: '/none' }, use).modem as { agent?: unknown };
     assert.match(inspect(agent, { showHidden: true, depth: null }), /^\w+$/);

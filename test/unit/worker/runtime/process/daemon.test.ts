@@ -69,7 +69,7 @@ test('tasks outlive a daemon that is killed; their codes and output are found', 
   for (const { id } of [keeps, ends]) await runtime.remove(id, signal());
 });
 
-test('a supervisor killed from outside takes the task with it, and that is said', async (t) => {
+test('a supervisor killed externally takes the task with it, and that is reported', async (t) => {
   const runtime = open(await folderFor(t));
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sleep', '60'] } });
@@ -86,7 +86,7 @@ test('a supervisor killed from outside takes the task with it, and that is said'
   await runtime.remove(task.id, signal());
 });
 
-test('a pid that belongs to another process now is never taken for the task', async (t) => {
+test('a reused pid is never mistaken for the task', async (t) => {
   const dataDir = await folderFor(t);
   const runtime = open(dataDir);
   t.after(() => runtime.close());
@@ -110,7 +110,7 @@ test('a pid that belongs to another process now is never taken for the task', as
   assert.equal(isAlive({ pid, startTicks: stat?.startTicks ?? 0, bootId: 'another boot' }), false);
 });
 
-test('what a task leaves in its session goes when its command ends', async (t) => {
+test('the remaining processes of a session are killed when its command exits', async (t) => {
   const runtime = open(await folderFor(t), { isolate: false });
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sh', '-c', 'sleep 60 & echo $!; exit 0'] } });
@@ -131,7 +131,7 @@ test('what a task leaves in its session goes when its command ends', async (t) =
   await runtime.remove(task.id, signal());
 });
 
-test('a program that a signal ends leaves no more output than its own', async (t) => {
+test('a program killed by a signal logs only its own output', async (t) => {
   const runtime = open(await folderFor(t));
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sh', '-c', 'echo own; kill -9 $$'] } });
@@ -145,7 +145,7 @@ test('a program that a signal ends leaves no more output than its own', async (t
   await runtime.remove(task.id, signal());
 });
 
-test('output is bounded: the file is cut, and the last lines stay', async (t) => {
+test('output is limited: the file is trimmed, and the last lines stay', async (t) => {
   const dataDir = await folderFor(t);
   const runtime = open(dataDir, { logBytesMax: 20_000 });
   t.after(() => runtime.close());
@@ -174,7 +174,7 @@ test('output is bounded: the file is cut, and the last lines stay', async (t) =>
   await runtime.remove(task.id, signal());
 });
 
-test('what a command printed is there for a reader who comes after its end', async (t) => {
+test('the output of a command is available to a reader that arrives after it exits', async (t) => {
   const runtime = open(await folderFor(t));
   t.after(() => runtime.close());
   const task = makeTask({ container: { command: ['sleep', '60'] } });
@@ -186,7 +186,7 @@ test('what a command printed is there for a reader who comes after its end', asy
   ] as const) {
     const before = new Set(childrenOf(process.pid));
     const channel = await runtime.open(task.id, purpose, signal());
-    // Its process was waited for by Node: no more of it is to come.
+    // Node has reaped the process, so there will be no more output.
     await waitFor('its end', () => childrenOf(process.pid).every((pid) => before.has(pid)));
     let bytes = 0;
     for await (const frame of channel) if (frame.kind === 'data') bytes += frame.bytes.length;
@@ -212,7 +212,7 @@ test('a task of another user runs as that user', {
   await runtime.remove(task.id, signal());
 });
 
-test('what a process cannot have is refused with the way out', async (t) => {
+test('a setting that a process task cannot have is refused with advice', async (t) => {
   const runtime = open(await folderFor(t));
   t.after(() => runtime.close());
   const mounts = [{ type: 'volume' as const, source: 'data', target: '/data', readOnly: false }];
@@ -231,7 +231,7 @@ test('what a process cannot have is refused with the way out', async (t) => {
   }
 });
 
-test('published ports: each task its own, in the environment, and picked anew when taken', async (t) => {
+test('published ports: unique per task, set in the environment, and reallocated when taken', async (t) => {
   const dataDir = await folderFor(t);
   const runtime = open(dataDir);
   t.after(() => runtime.close());
@@ -266,7 +266,7 @@ test('published ports: each task its own, in the environment, and picked anew wh
   for (const { id } of [one, two]) await runtime.remove(id, signal());
 });
 
-test('the line of /proc/PID/stat, whatever the name of the command', () => {
+test('/proc/PID/stat is parsed for any command name', () => {
   const tail = 'S 1 42 43 0 -1 4194304 1 0 0 0 0 0 0 0 20 0 1 0 987654 1 1';
   assert.deepEqual(parseStat(`42 (a) b) (c) ${tail}`), {
     pid: 42,

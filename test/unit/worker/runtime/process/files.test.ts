@@ -1,4 +1,4 @@
-/** Secrets of process tasks: nothing of them is left in memory, not even an empty folder. */
+/** Secrets of process tasks leave nothing on the tmpfs, not even an empty directory. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ import {
 } from '../../../../../src/worker/runtime/process/files.ts';
 import { makeTask } from '../../../../support/fixtures/worker.ts';
 
-test('the folder for secrets is there only while a task has some', async (t) => {
+test('the secrets directory exists only while a task has secrets', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'swarmd-files-'));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const secrets = await secretsRoot(join(root, 'tasks'));

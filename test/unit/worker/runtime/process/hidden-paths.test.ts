@@ -150,7 +150,7 @@ describe('the files of the daemon', { skip: process.getuid?.() !== 0 && 'needs r
     assert.deepEqual(await run(ping(socketPath), {}, { apiAccess: true }), ['pong']);
   });
 
-  test('without mount namespaces tasks run, and the log says once what they can see', async () => {
+  test('without mount namespaces tasks still run, and a warning is logged once', async () => {
     const lines: string[] = [];
     const write = (line: string): void => void lines.push(line);
     await startDaemon(

@@ -1,4 +1,4 @@
-/** Many may follow the output of one task: what nobody wrote wakes nobody, and costs no look at the disk. */
+/** Many clients may follow one task: without new output, none is woken and the disk is not read. */
 import assert from 'node:assert/strict';
 import { appendFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { systemClock } from '../../../../../src/base/clock.ts';
 import { readLogs } from '../../../../../src/worker/runtime/process/log-reader.ts';
 import { LogRecorder } from '../../../../../src/worker/runtime/process/logs.ts';
 
-it('followers are woken by growth alone, and miss none', async (t) => {
+it('followers are woken only by new output, and miss none', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'swarmd-logs-'));
   t.after(() => rm(folder, { recursive: true }));
   for (const stream of ['stdout', 'stderr']) await writeFile(join(folder, `${stream}.log`), '');

@@ -1,4 +1,4 @@
-/** What a process task has of its own, what it is made of, and what it is held to. */
+/** The isolation, artifacts and limits of a process task. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -27,9 +27,9 @@ describe('a process task', () => {
   let runtime: ProcessRuntime;
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'swarmd-own-'));
-    // Users other than root pass through.
+    // Users other than root must be able to traverse it.
     await chmod(folder, 0o755);
-    // As a daemon makes it.
+    // The same as a daemon creates.
     await mkdir(join(folder, 'data'), { mode: 0o700 });
     runtime = new ProcessRuntime(
       { dataDir: join(folder, 'data'), nodeId: 'n1' },
@@ -42,7 +42,7 @@ describe('a process task', () => {
     await rm(folder, { recursive: true, force: true });
   });
 
-  /** Runs a script to its end and gives its lines. */
+  /** Runs a script to completion and returns its lines. */
   const linesOf = async (script: string, container: Partial<ContainerSpec>, spec: Partial<TaskSpec> = {}) => {
     const task = makeTask({ spec, container: { command: ['sh', '-c', script], ...container } });
     const setup = {
@@ -85,7 +85,7 @@ describe('a process task', () => {
     );
   });
 
-  test('leaves nothing behind when it cannot be made: it is tried again and again', async () => {
+  test('leaves nothing behind when its creation fails, which is retried repeatedly', async () => {
     const source = join(folder, 'large');
     await writeFile(source, 'x'.repeat(100_000));
     const task = makeTask({ container: { command: ['no-such-program'], artifacts: [{ source }] } });
@@ -151,7 +151,7 @@ describe('a process task', () => {
     assert.notEqual(hostname(), 'own-name');
   });
 
-  test('is refused what this node does not have, by name', async () => {
+  test('is refused if this node lacks something, which the error names', async () => {
     const refused = async (container: Partial<ContainerSpec>, message: RegExp): Promise<void> => {
       await assert.rejects(linesOf('true', container), (error: { code?: string; message: string }) => {
         assert.equal(error.code, 'INVALID_ARGUMENT');
@@ -175,7 +175,7 @@ describe('a process task', () => {
     await refused({ artifacts: [{ source: '/no-such' }] }, /\/no-such is not on this node/);
   });
 
-  test('is made of archives, folders and files, each with the digest it must have', async (t) => {
+  test('unpacks archives, directories and files, and verifies their digests', async (t) => {
     const source = join(folder, 'source');
     await mkdir(join(source, 'bin'), { recursive: true });
     await writeFile(join(source, 'bin/app'), '#!/bin/sh\necho running $(ls | tr "\\n" " ")\n', {
@@ -229,7 +229,7 @@ describe('a process task', () => {
     const shared = { artifacts: [{ source: `${at}/app.tgz`, sha256 }] };
     const tasks = [1, 2, 3].map(() => makeTask({ container: { command: ['true'], ...shared } }));
     await Promise.all(tasks.map((task) => runtime.prepare(task, signal())));
-    // One after the other comes and goes: the others still have what they are made of.
+    // Tasks come and go one after another; the others must keep their artifacts.
     for (const task of tasks) {
       await runtime.create(task, plainSetup, signal());
       await runtime.remove(task.id, signal());
@@ -252,7 +252,7 @@ describe('a process task', () => {
   });
 });
 
-test('what a process can never have is refused with its service', () => {
+test('a setting that no process task supports is refused when the service is created', () => {
   const reasonOf = (container: object, task: object = {}): string => {
     const parsed = parseServiceSpec({
       name: 'web',
