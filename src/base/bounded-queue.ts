@@ -1,4 +1,3 @@
-
 /** A FIFO queue of at most `capacity` items, with one asynchronous consumer. */
 export class BoundedQueue<T> {
   readonly #capacity: number;

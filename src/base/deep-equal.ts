@@ -1,4 +1,3 @@
-
 /** Deep equality of plain data. A missing property equals one that is undefined. */
 export function deepEqual(a: unknown, b: unknown): boolean {
   if (a === b) return true;

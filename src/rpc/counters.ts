@@ -1,4 +1,3 @@
-
 /** Metrics of the RPC layer since the process started. All connections of a node share one record. */
 export interface RpcCounters {
   /** Outgoing notifications dropped: connection closed, send buffer full or message too large. */

@@ -329,7 +329,10 @@ function engineTests(): void {
         await registry.stop();
         rmSync(folder, { recursive: true });
       });
-      const [kept, dropped] = [(await registry.add('kept', '1')).image, (await registry.add('dropped', '1')).image];
+      const [kept, dropped] = [
+        (await registry.add('kept', '1')).image,
+        (await registry.add('dropped', '1')).image,
+      ];
       for (const image of [kept, dropped]) {
         await collecting.prepare(makeTask({ spec: { runtime: 'docker' }, container: { image } }), signal());
       }

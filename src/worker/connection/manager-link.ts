@@ -182,7 +182,9 @@ export class ManagerLink {
       ...(relayTo === null ? {} : { relayTo }),
     };
     const onLiveness = (liveness: Liveness, heartbeatMs: number): void =>
-      this.#resetPartitionTimer(aliveUntil(liveness) + PARTITIONED_HEARTBEATS * heartbeatMs - clock.monotonicMs());
+      this.#resetPartitionTimer(
+        aliveUntil(liveness) + PARTITIONED_HEARTBEATS * heartbeatMs - clock.monotonicMs(),
+      );
     const notices = new LivenessNotices({
       addresses: () => this.#addresses.filter((other) => other !== address),
       dial: (other) => this.#dial(other, signal),

@@ -43,7 +43,11 @@ export class Registry {
   }
 
   /** Adds an image of one file; `credentials` are `user:password`. Returns its whole reference and its digest. */
-  async add(name: string, tag: string, credentials?: string): Promise<{ readonly image: string; readonly digest: string }> {
+  async add(
+    name: string,
+    tag: string,
+    credentials?: string,
+  ): Promise<{ readonly image: string; readonly digest: string }> {
     const file = { path: '/name', uid: 0, gid: 0, mode: 0o644, content: Buffer.from(`${name}:${tag}`) };
     const layer = await tarArchive([file]);
     const config = {

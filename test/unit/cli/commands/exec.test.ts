@@ -120,7 +120,7 @@ describe('access to a running task', () => {
     assert.equal(await readFile(join(folder, 'page'), 'utf8'), 'hello');
     assert.equal(await readFile(join(folder, 'deep/page'), 'utf8'), 'hello');
     for (const [args, message] of [
-      [['web.1:none', '.'], /none is not there/],
+      [['web.1:none', '.'], /none does not exist in the task/],
       [['none', 'web.1:.'], /no such file or directory on this machine: none/],
       [['web.1:copy', 'page'], /cannot overwrite file page with a directory/],
       [['site', 'copy'], /in a task/],

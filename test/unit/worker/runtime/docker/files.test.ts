@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type ArchiveFile, configPath, secretPath, tarArchive } from '../../../../../src/worker/runtime/docker/files.ts';
+import {
+  type ArchiveFile,
+  configPath,
+  secretPath,
+  tarArchive,
+} from '../../../../../src/worker/runtime/docker/files.ts';
 import { projectRoot } from '../../../../../tools/imports/check.ts';
 
 function file(path: string, fields: Partial<ArchiveFile> = {}): ArchiveFile {
