@@ -202,7 +202,11 @@ export function listAutoscaling(
 }
 
 export function listTasks(view: StateView, params: ApiParams<'task.list'>): TaskView[] {
-  return selectTasks(view, params).map((task) => taskView(view, task));
+  // Few tasks are ever displaced, and finding them by their records is cheaper than examining every task's mounts.
+  const displaced = new Set(Array.from(view.all('volume'), (record) => record.displaced?.taskId));
+  return selectTasks(view, params).map((task) =>
+    displaced.has(task.id) ? taskView(view, task) : withConditions(task),
+  );
 }
 
 function selectTasks(view: StateView, params: ApiParams<'task.list'>): Task[] {
@@ -248,8 +252,8 @@ function viewOf(
   service: Service,
   nodes = service.endpoint.ports.length === 0 ? [] : nodesWithWarnings(context.view),
 ): ServiceView {
-  const counted = { ...service, taskCounts: taskCountsOf(context.view, service) };
   const tasks = [...context.view.tasksOfService(service.id)];
+  const counted = { ...service, taskCounts: taskCountsOf(context.view, service, tasks) };
   return { ...counted, conditions: serviceConditions(counted, tasks, nodes, context.nowMs()) };
 }
 
@@ -258,13 +262,17 @@ function nodesWithWarnings(view: StateView): ClusterNode[] {
 }
 
 /** Counts a service's running, desired and completed tasks. */
-export function taskCountsOf(view: StateView, service: Service): ServiceView['taskCounts'] {
+export function taskCountsOf(
+  view: StateView,
+  service: Service,
+  tasks: Iterable<Task> = view.tasksOfService(service.id),
+): ServiceView['taskCounts'] {
   let running = 0;
   let wanted = 0;
   let completed = 0;
   // The desired state of a started task. A job's tasks count until they are replaced.
   const goal = runningState(service);
-  for (const task of view.tasksOfService(service.id)) {
+  for (const task of tasks) {
     if (task.jobIteration !== service.jobIteration) continue;
     const alive = taskStateRank[task.desiredState] <= taskStateRank[goal];
     if (alive && task.status.state === 'running') running += 1;

@@ -787,7 +787,7 @@ describe('API: nodes', () => {
     };
     await refused({ subnetSize: 26 }, /the address pool is chosen when a cluster is created/);
     await refused({ defaultAddressPool: ['10.0.0.0/28'] }, /smaller than one/);
-    await refused({ defaultAddressPool: ['fd00::/8'] }, /no IPv4 subnet/);
+    await refused({ defaultAddressPool: ['fd00::/8'] }, /invalid IPv4 subnet/);
     await refused({ certificateLifeMs: 1 }, /certificateLifeMs/);
     await refused({ logDriver: { name: 'x' } }, /no default log driver/);
   });
