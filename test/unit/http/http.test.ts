@@ -431,6 +431,6 @@ describe('HTTP API: the socket file', () => {
     socketPath = join(folder, 'x'.repeat(120));
     await assert.rejects(serve({}), { code: 'INVALID_ARGUMENT', message: /longer than 107 bytes.*--socket/ });
     socketPath = join(folder, 'missing', 's.sock');
-    await assert.rejects(serve({}), { code: 'UNAVAILABLE', message: /cannot be made/ });
+    await assert.rejects(serve({}), { code: 'UNAVAILABLE', message: /cannot be created/ });
   });
 });
