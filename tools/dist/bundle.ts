@@ -1,5 +1,6 @@
 /** Bundles the source and its dependencies into CommonJS chunks, split where the source imports lazily. */
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { type Plugin, rolldown, type RolldownOptions } from 'rolldown';
 import { threadModules } from '../../src/system/program.ts';
 import { unusedPackages } from '../../src/worker/runtime/docker/dockerode.ts';
@@ -21,12 +22,17 @@ export interface Bundle {
 const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate'];
 const EMPTY = '\0empty';
 const LAZY_REQUIRE = 'createRequire(import.meta.url)(';
+/** A lazily required package stays in its importer's chunk. For re2js that is the main one, which every command loads. */
+const RE2_CHUNK = './re2js.js';
 
 const runtime = (file: string): string => join(import.meta.dirname, 'runtime', file);
 
 const singleExecutable: Plugin = {
   name: 'single-executable',
-  resolveId: (id) => (unusedPackages.includes(id) ? EMPTY : null),
+  resolveId: (id) => {
+    if (id === 're2js') return { id: RE2_CHUNK, external: true };
+    return unusedPackages.includes(id) ? EMPTY : null;
+  },
   load(path) {
     if (path === EMPTY) return 'module.exports = {};';
     const addon = addons.find(({ loader }) => path.endsWith(`/node_modules/${loader}`));
@@ -87,6 +93,7 @@ export async function bundle(): Promise<Bundle> {
   const { chunks, inputs } = await generate({
     [MAIN_CHUNK.replace(/\.js$/, '')]: runtime('main.ts'),
     [DATA_PLANE_CHUNK.replace(/\.js$/, '')]: runtime('data-plane.ts'),
+    re2js: fileURLToPath(import.meta.resolve('re2js')),
     ...(Object.fromEntries(threads) as Record<string, string>),
   });
   const [loader = ''] = (await generate([runtime('loader.ts')])).chunks.values();
