@@ -96,7 +96,7 @@ function mismatch(expected: string, value: unknown): string {
 function describe(value: unknown): string {
   if (value === null) return 'null';
   if (typeof value === 'object') return Array.isArray(value) ? 'a list' : 'an object';
-  return `${typeof value} ${typeof value === 'string' ? JSON.stringify(value) : String(value)}`;
+  return `${typeof value} ${typeof value === 'number' || typeof value === 'bigint' ? value : JSON.stringify(value)}`;
 }
 
 /** A string without NUL characters. */

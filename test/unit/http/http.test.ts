@@ -85,7 +85,7 @@ function send(
 }
 
 describe('HTTP API: calls', () => {
-  it('carries parameters and answers', async () => {
+  it('carries parameters and results', async () => {
     await serve({ call: (method, params) => Promise.resolve({ method, params }) });
     for (const host of [socketPath, `unix://${socketPath}`]) {
       const answer: unknown = await connectApi(host).call('service.inspect', { ref: 'web' }, soon());
@@ -94,7 +94,7 @@ describe('HTTP API: calls', () => {
     assert.equal((await stat(socketPath)).mode & 0o777, 0o660);
   });
 
-  it('writes a snapshot piece by piece, whatever their lengths, and breaks off where one fails', async () => {
+  it('streams a snapshot in chunks of any length, and aborts if one fails', async () => {
     const pieces = [0, 1, 2, 3, 4, 100_000, 5].map((length, i) => Buffer.alloc(length, i + 1));
     const place = { clusterId: 'c1', index: 7, term: 2, members: [] };
     await serve({ call: () => Promise.resolve({ ...place, state: pieces }) });
@@ -180,7 +180,7 @@ describe('HTTP API: calls', () => {
     assert.equal(((await aborted) as SwarmdError).code, 'CANCELLED');
   });
 
-  it('stopping ends what is under way with UNAVAILABLE, and an answered request is not aborted', async () => {
+  it('stopping aborts in-flight requests with UNAVAILABLE, and a completed request is not aborted', async () => {
     const signals: AbortSignal[] = [];
     await serve({
       call: (method, _params, signal) => {
@@ -221,7 +221,7 @@ describe('HTTP API: calls', () => {
 });
 
 describe('HTTP API: the client and its host', () => {
-  it('says what to do when nobody is there', async () => {
+  it('gives advice when no daemon is listening', async () => {
     await assert.rejects(connectApi(socketPath).call('node.list', {}, soon()), {
       code: 'UNAVAILABLE',
       message: /cannot connect .* Is it running\? Start it with "swarmd init"/,
@@ -251,7 +251,7 @@ describe('HTTP API: the client and its host', () => {
     assert.deepEqual(counts, [1, 1, 2]);
   });
 
-  it('does not fail on what is not a daemon, nor when it breaks off', async () => {
+  it('reports a server that is not a daemon, and a lost connection', async () => {
     const answers = [
       'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 5\r\n\r\n<htm>',
       'HTTP/1.1 200 OK\r\nContent-Length: 500\r\n\r\n{"half":',
@@ -420,14 +420,14 @@ describe('HTTP API: the socket file', () => {
     assert.deepEqual(await connectApi(socketPath).call('node.list', {}, soon()), [], 'it still serves');
   });
 
-  it('never removes a file that is no socket', async () => {
+  it('never removes a file that is not a socket', async () => {
     await writeFile(socketPath, 'precious');
     await assert.rejects(serve({}), { code: 'INVALID_ARGUMENT', message: /is not a socket; choose another/ });
     assert.equal(await readFile(socketPath, 'utf8'), 'precious');
     await chmod(socketPath, 0o600);
   });
 
-  it('refuses a path that is too long, and one in no folder', async () => {
+  it('refuses a path that is too long, and one in a missing directory', async () => {
     socketPath = join(folder, 'x'.repeat(120));
     await assert.rejects(serve({}), { code: 'INVALID_ARGUMENT', message: /longer than 107 bytes.*--socket/ });
     socketPath = join(folder, 'missing', 's.sock');

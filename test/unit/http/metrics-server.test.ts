@@ -54,7 +54,7 @@ describe('the port of metrics', () => {
     assert.match(head, /^HTTP\/1\.1 200 [^]*\r\n\r\n$/);
   });
 
-  it('has nothing else, and takes nothing', async () => {
+  it('rejects other paths and methods', async () => {
     for (const path of ['/', '/swarmd/v1/info', '/services', '/metrics/', '//metrics', '/metrics/../info']) {
       assert.match(await answerTo(`GET ${path} HTTP/1.1\r\nHost: a\r\n\r\n`), /^HTTP\/1\.1 404 /, path);
     }
@@ -66,14 +66,14 @@ describe('the port of metrics', () => {
     );
   });
 
-  it('says no more than that it failed', async () => {
+  it('does not reveal why reading failed', async () => {
     fails = true;
     const answer = await answerTo('GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n');
     assert.match(answer, /^HTTP\/1\.1 503 /);
     assert.doesNotMatch(answer, /secret/);
   });
 
-  it('lets go of a client that takes its time', async () => {
+  it('disconnects a slow client', async () => {
     const slow = await connected();
     slow.write('GET /metrics HTTP/1.1\r\n');
     // The server has it once it answers a later one.

@@ -1,4 +1,4 @@
-/** The description of swarmd's own API says what its parameters are checked by. */
+/** The OpenAPI document matches the schemas that validate parameters. */
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { openApi } from '../../../src/http/openapi.ts';
@@ -49,7 +49,7 @@ describe("swarmd's own API: its description", () => {
     );
   });
 
-  it('tells fields, defaults and ranges of specs', () => {
+  it('lists the fields, defaults and ranges of specs', () => {
     const { schemas } = openApi('1').components as unknown as Document['components'];
     const service = schemas['ServiceSpec'] as {
       readonly required: readonly string[];

@@ -69,14 +69,14 @@ describe('slow clients', () => {
     assert.equal(taken, batches);
   });
 
-  it('followers of events that do not read are broken off; the others hear everything', async () => {
+  it('event subscribers that do not read are disconnected; the others get everything', async () => {
     node = await startApiNode();
     const stalled = await open('/events');
     const reading = await open('/events');
     let heard = '';
     reading.on('data', (chunk: Buffer) => (heard += chunk.toString()));
     const broken = once(stalled.socket, 'close');
-    // Those who read have all of one event before the next is told.
+    // The readers get each event completely before the next is published.
     for (let i = 0; i < 16; i++) {
       node.events.publish([anEvent(`c${i}`)]);
       await waitFor('the event', () => heard.includes(`"name":"c${i}"`) && heard.endsWith('\n'), {

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { SwarmdError } from '../../../src/base/errors.ts';
 import { SocketChannel } from '../../../src/http/socket-channel.ts';
 
-test('who still writes when a channel is refused reads why', async (t) => {
+test('a client that is still writing when its channel is rejected can read the error', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'swarmd-channel-'));
   const server = createServer({ allowHalfOpen: true }).listen(join(folder, 'socket'));
   await once(server, 'listening');

@@ -28,7 +28,7 @@ test('a mistyped key is refused and the valid ones are named', () => {
   }
 });
 
-test('each refusal is typed and quotes the constraint', () => {
+test('each error is typed and quotes the constraint', () => {
   const kinds = {
     'node.role': 'no-operator',
     'node.role=manager': 'no-operator',
@@ -145,7 +145,7 @@ test('sets, patterns, presence and numbers', () => {
   for (const [text, isTrue] of Object.entries(expected)) assert.equal(holds(text, machine), isTrue, text);
 });
 
-test('operators that say nothing about a key are refused', () => {
+test('operators that do not apply to a key are rejected', () => {
   const kinds = {
     'node.hostname exists': 'bad-operator',
     'node.id > 3': 'bad-operator',

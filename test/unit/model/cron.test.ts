@@ -1,4 +1,4 @@
-/** Cron expressions: what they mean, by the clocks of any zone, and what is said of those that mean nothing. */
+/** Cron expressions: due times in any time zone, and the errors for invalid ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -49,7 +49,7 @@ test('the time after a time is later, also to the millisecond', () => {
   assert.equal(nextTime(hourly, 'UTC', at), at + HOUR_MS);
 });
 
-test('clocks that are set forward lose no run, and clocks that are set back double none', () => {
+test('daylight saving changes neither skip nor repeat a run', () => {
   const paris = 'Europe/Paris';
   // 2:00 becomes 3:00.
   assert.deepEqual(next('30 2 * * *', paris, '2027-03-27T12:00', 2), [
@@ -197,18 +197,18 @@ test('in UTC every minute that matches is a time, and no other', () => {
   );
 });
 
-test('what is no expression is refused by the field that is wrong, with what it takes', () => {
+test('an error names the invalid field and its valid values', () => {
   const cases: readonly [string, RegExp][] = [
     ['60 3 * * *', /^invalid minute "60": use 0-59,/],
-    ['0 24 * * *', /^the hour "24" .* 0-23,/],
-    ['0 0 0 * *', /^the day of month "0" .* 1-31,/],
-    ['0 0 * FOO *', /^the month "FOO" .* 1-12 \(JAN-DEC\),/],
-    ['0 0 * * 8', /^the day of week "8" .* 0-7 \(SUN-SAT\),/],
-    ['9-5 * * * *', /^the minute "9-5" .* ranges from low to high/],
-    ['*/0 * * * *', /^the minute "\*\/0" .* steps of up to 59/],
-    ['*/60 * * * *', /^the minute "\*\/60" .* steps of up to 59/],
-    ['1,,2 * * * *', /^the minute "1,,2"/],
-    ['* * * * * *', /has 6 fields.*minute, hour, day of month, month, day of week.*none for seconds/],
+    ['0 24 * * *', /^invalid hour "24": .* 0-23,/],
+    ['0 0 0 * *', /^invalid day of month "0": .* 1-31,/],
+    ['0 0 * FOO *', /^invalid month "FOO": .* 1-12 \(JAN-DEC\),/],
+    ['0 0 * * 8', /^invalid day of week "8": .* 0-7 \(SUN-SAT\),/],
+    ['9-5 * * * *', /^invalid minute "9-5": .* ranges from low to high/],
+    ['*/0 * * * *', /^invalid minute "\*\/0": .* steps of up to 59/],
+    ['*/60 * * * *', /^invalid minute "\*\/60": .* steps of up to 59/],
+    ['1,,2 * * * *', /^invalid minute "1,,2"/],
+    ['* * * * * *', /has 6 fields.*minute, hour, day of month, month, day of week.*seconds and years are not supported/],
     ['0 3 * *', /has 4 fields/],
     ['', /has 0 fields/],
     ['@reboot', /invalid schedule "@reboot": must be five fields or one of @hourly, @daily/],

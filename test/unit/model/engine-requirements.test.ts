@@ -7,7 +7,7 @@ import type { ContainerSpec } from '../../../src/model/spec.ts';
 const needs = (container: Partial<ContainerSpec>) =>
   engineRequirements({ ...defaultTaskSpec, container: { ...defaultContainerSpec, ...container } });
 
-test('settings that older engines would pass over name the version that honours them', () => {
+test('settings that older engines would ignore name the version that honours them', () => {
   const at = { target: '/x', readOnly: true };
   for (const [container, major] of [
     [{ healthCheck: { test: [], startIntervalMs: 5 } }, 25],

@@ -12,7 +12,7 @@ const node = (nodeId: string, host: number, down?: true) =>
     ...(down ? { down } : {}),
   }) as unknown as PeerRecord;
 
-test('a node whose machine joined again is no peer of its successor or of any other node', () => {
+test('a node whose machine joined again is not a peer of its successor or of any other node', () => {
   const nodes = [node('former', 1, true), node('successor', 1), node('other', 2), node('lost', 3, true)];
   const peersOf = (own: string) => withPeers(network, nodes, own).peers.map(({ nodeId }) => nodeId);
   assert.deepEqual(peersOf('successor'), ['lost', 'other']);

@@ -53,7 +53,7 @@ test('patterns match as JavaScript does, without regard to case', () => {
   );
 });
 
-test('patterns that take others forever are answered by a number of steps that text and pattern bound', () => {
+test('patterns that cause catastrophic backtracking elsewhere terminate', () => {
   const long = `${'a'.repeat(5_000)}!`;
   for (const pattern of ['^(a+)+$', '^(a|a)*$', '^(a*)*b$', '(a|aa)+$', '(.*)*=', '^((a*)*)*$']) {
     assert.equal(matches(pattern, long), false, pattern);

@@ -14,7 +14,7 @@ function refused(result: Result<unknown>, reason: RegExp): void {
   assert.match(result.reason, reason);
 }
 
-test('nodes: defaults, and refusals', () => {
+test('nodes: defaults and errors', () => {
   assert.deepEqual(parseNodeSpec({}), {
     ok: true,
     value: { labels: {}, role: 'worker', availability: 'active' },
@@ -25,7 +25,7 @@ test('nodes: defaults, and refusals', () => {
   refused(parseNodeSpec({ labels: { a: 1 } }), /labels\.a: expected a string/);
 });
 
-test('networks: defaults, and refusals', () => {
+test('networks: defaults and errors', () => {
   const parsed = parseNetworkSpec({ name: 'stack_app' });
   assert.ok(parsed.ok);
   assert.equal(parsed.value.driver, 'overlay');
@@ -38,7 +38,7 @@ test('networks: defaults, and refusals', () => {
   );
   refused(parseNetworkSpec({ name: 'a', subnet: '10.1.0.1/16' }), /first address/);
   refused(parseNetworkSpec({ name: 'a', subnet: '10.1.0.0/30' }), /use \/8 to \/29/);
-  refused(parseNetworkSpec({ name: 'a', subnet: '2001:db8::/64' }), /no IPv4 subnet/);
+  refused(parseNetworkSpec({ name: 'a', subnet: '2001:db8::/64' }), /invalid IPv4 subnet/);
   refused(parseNetworkSpec({ name: 'a', driver: 'host', subnet: '10.1.0.0/24' }), /no addresses of its own/);
   refused(
     parseNetworkSpec({ name: 'a', ingress: true, attachable: true }),

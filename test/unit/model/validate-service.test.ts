@@ -49,7 +49,7 @@ test('members that are undefined count as absent', () => {
   assert.ok(!Object.hasOwn(parsed.value.task.container, 'hostname'));
 });
 
-test('a number of tasks is found within bounds, by targets that can be reached', () => {
+test('autoscaling needs valid bounds and reachable targets', () => {
   const refusals: [Json, RegExp][] = [
     [withAutoscale({ min: 6 }), /^autoscale\.min: 6 is more than max, which is 5/],
     [withAutoscale({ max: 0 }), /autoscale\.max: expected a whole number from 1/],
@@ -88,7 +88,7 @@ test('a number of tasks is found within bounds, by targets that can be reached',
   }
 });
 
-test('every refusal names the field and what to do', () => {
+test('every error names the field and what to do', () => {
   const refusals: [unknown, RegExp][] = [
     [null, /expected an object, not null/],
     [[], /expected an object, not a list/],
@@ -179,7 +179,7 @@ test('every refusal names the field and what to do', () => {
       withContainer({ secrets: [{ name: 'a', file: { name: 'f', uid: 'me' } }] }),
       /secrets\[0\]\.file\.uid: 'me' must be a number/,
     ],
-    [withTask({ resources: { limits: { swapBytes: 5 } } }), /swapBytes: goes with a limit of memory/],
+    [withTask({ resources: { limits: { swapBytes: 5 } } }), /swapBytes: requires a memory limit/],
     [withTask({ resources: { reservations: { swappiness: 5 } } }), /swap is limited, not reserved/],
     [
       withTask({ networks: [{ target: 'n', ipv4Address: 'fd00::1' }] }),

@@ -1,4 +1,4 @@
-/** What programs ask of Docker's API, as they ask it: dockerode, Traefik, Portainer, swarm-cronjob. */
+/** The requests that real clients send to the Docker API: dockerode, Traefik, Portainer, swarm-cronjob. */
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import Docker from 'dockerode';
@@ -53,7 +53,7 @@ describe('programs that speak Docker', () => {
     return body as T;
   }
 
-  it('dockerode makes, reads, changes and removes objects', async () => {
+  it('dockerode creates, reads, updates and removes objects', async () => {
     const network = await docker.createNetwork({ Name: 'net-app', Driver: 'overlay', Attachable: true });
     const secret = (await docker.createSecret({ Name: 'key-one', Data: 'aGlkZGVu' })) as unknown as {
       id: string;
@@ -132,7 +132,7 @@ describe('programs that speak Docker', () => {
     const { status, body } = await api.send('POST', path, JSON.stringify(next));
     assert.equal(status, 200, JSON.stringify(body));
     assert.equal((await get<Service>(`/services/${ID}`)).Spec.TaskTemplate.ForceUpdate, 1);
-    // Based on the old version, a second one is refused as Docker refuses it.
+    // A second update based on the old version is rejected, as in Docker.
     assert.equal((await api.send('POST', path, JSON.stringify(next))).status, 500);
   });
 });

@@ -1,4 +1,4 @@
-/** Docker's JSON and swarmd's specs say the same, both ways. */
+/** Round trips between Docker's JSON and swarmd's specs. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -116,7 +116,7 @@ function file<Id extends SecretId | ConfigId>() {
   });
 }
 
-/** Every member that Docker has words for. */
+/** Every field that Docker's API can express. */
 const dockerContainer = {
   image: word,
   command: words,
@@ -148,7 +148,7 @@ const dockerContainer = {
   oomScoreAdj: count,
 } satisfies { readonly [K in keyof ContainerSpec]?: fc.Arbitrary<ContainerSpec[K]> };
 
-/** Members that are swarmd's alone. */
+/** Fields that only swarmd has. */
 const ownContainer = {
   shmSizeBytes: count,
   devices: fc.constant([{ source: '/dev/a', target: '/dev/b', permissions: 'rwm' }]),
@@ -265,7 +265,7 @@ function throughClient(value: ServiceSpec, stored?: ServiceSpec): ServiceSpec {
 }
 
 describe('Docker API: service specs', () => {
-  it('come back as they went out', () => {
+  it('survive a round trip', () => {
     fc.assert(fc.property(dockerSpec, (value) => assert.deepEqual(throughClient(value), value)));
   });
 
@@ -305,7 +305,7 @@ describe('Docker API: service specs', () => {
     );
   });
 
-  it('that say no number of tasks leave it to a service that finds its own', () => {
+  it('without a replica count keep that of an autoscaled service', () => {
     const parsed = parseServiceSpec({
       name: 'web',
       task: { container: { image: 'web:1' } },
@@ -318,7 +318,7 @@ describe('Docker API: service specs', () => {
     assert.deepEqual(serviceSpecFromDocker(spec).mode, { kind: 'replicated', replicas: 1 });
   });
 
-  it('that say a default in other words are left as they are', () => {
+  it('that spell out a default are left unchanged', () => {
     const parsed = parseServiceSpec({
       name: 'web',
       task: { container: { image: 'web:1', isolation: 'default', tty: false, command: [] } },

@@ -1,4 +1,4 @@
-/** What the cluster does not serve goes to the node's engine as it came, and its answer comes back as it was. */
+/** Requests that swarmd does not serve are proxied to the node's engine unchanged. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { type ApiNode, startApiNode } from '../../../support/api-node.ts';
 import { aNetwork } from '../../../support/fixtures/builders.ts';
 import { waitFor } from '../../../support/wait.ts';
 
-/** What the engine was asked. */
+/** The requests that the engine received. */
 interface Asked {
   readonly method: string;
   readonly url: string;
@@ -28,7 +28,7 @@ let sharedId = 'n1';
 const JOINED = String.raw`{"Id":"c0ffee","Memory":9223372036854775807,"Labels":{"a":"\"NetworkID\":\"e1\""},"NetworkSettings":{"Networks":{"bridge":{"NetworkID":"e0"},"sw-shared-0a1b2c3d":{"NetworkID":"e1"}}}}`;
 const sockets = new Set<Socket>();
 
-/** An engine of API 1.41 that tells what it was asked, and echoes on upgraded connections until they end. */
+/** An engine of API 1.41 that reports its requests, and echoes on upgraded connections until they end. */
 function fakeEngine(): Server {
   const server = createServer((from, to) => {
     if (from.url === '/_ping') {
@@ -96,7 +96,7 @@ function fakeEngine(): Server {
     socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
     from.on('data', (chunk: Buffer) => socket.write(chunk));
     socket.on('data', (chunk: Buffer) => socket.write(chunk));
-    // The client said all it has: what is left to say comes after.
+    // The client has half-closed; the remaining output follows.
     socket.on('end', () => socket.end('the end'));
   });
   server.on('connection', (socket) => {
@@ -121,13 +121,13 @@ afterEach(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-describe('Docker API: the door to the engine', () => {
+describe('Docker API: the engine proxy', () => {
   it("finds the host's network in the swarm's scope, as `docker service create --network host` asks", async () => {
     const { body } = await node.send('GET', '/v1.41/networks/host?scope=swarm');
     assert.deepEqual(body, { Name: 'host', Id: 'f00d', Scope: 'swarm' });
   });
 
-  it('passes requests on and answers back, in a version the engine knows', async () => {
+  it('proxies requests and responses, in a version that the engine supports', async () => {
     const body = Buffer.from([1, 0, 2, 255]);
     const answer = await node.send(
       'PUT',
@@ -152,7 +152,7 @@ describe('Docker API: the door to the engine', () => {
     await waitFor('the connection to end', () => sockets.size === 0);
   });
 
-  it("asks registries for docker's client, which pins images by what they answer", async () => {
+  it("proxies the registry queries with which docker's client pins images", async () => {
     await node.send('GET', '/v1.41/distribution/registry:5000/app:1/json');
     assert.equal(asked[0]?.url, '/v1.41/distribution/registry:5000/app:1/json');
   });
@@ -220,7 +220,7 @@ describe('Docker API: the door to the engine', () => {
     assert.equal((await connect()).status, 200);
   });
 
-  it('makes new containers on attachable networks of the cluster, and leaves none that cannot join', async () => {
+  it('creates containers on attachable networks of the cluster, and leaves none that cannot join', async () => {
     for (const [name, Attachable] of [
       ['shared', true],
       ['nowhere', false],
@@ -314,7 +314,7 @@ describe('Docker API: the door to the engine', () => {
     assert.equal(asked.at(-1)?.url, '/v1.41/networks/local/connect', 'its own');
   });
 
-  it('joins upgraded connections both ways; each side ends by itself', async () => {
+  it('proxies upgraded connections both ways, with half-close', async () => {
     const client = createConnection({ path: node.socketPath, allowHalfOpen: true });
     let told = '';
     client.setEncoding('latin1').on('data', (text: string) => (told += text));
@@ -341,7 +341,7 @@ describe('Docker API: the door to the engine', () => {
     assert.deepEqual(asked, []);
   });
 
-  it('says so when the engine is gone, also to those who want to upgrade', async () => {
+  it('reports an unreachable engine, also on upgrade requests', async () => {
     engine.close();
     for (const socket of sockets) socket.destroy();
     await waitFor('the engine to be left', () => sockets.size === 0);

@@ -1,4 +1,4 @@
-/** Whatever is asked, the answer is the caller's fault or an answer: never a crash, a hang or a defect. */
+/** Any request gets a success or a client error, never a crash, a hang or an internal error. */
 import assert from 'node:assert/strict';
 import { createConnection } from 'node:net';
 import { request } from 'node:http';
@@ -110,7 +110,7 @@ const query = fc
   )
   .map((members) => new URLSearchParams(members).toString());
 const routes = [
-  // What makes the node leave or wait for others is no question.
+  // Skip requests that make the node leave or wait for other nodes.
   ...jsonRoutes.filter(([, url]) => url !== '/swarm/leave').map(([method, url]) => [method, url] as const),
   ...listRoutes.map(([url]) => ['GET', url] as const),
   ['GET', '/networks'],
@@ -119,7 +119,7 @@ const routes = [
 ] as const;
 
 describe('Docker API: odd requests', () => {
-  it('are answered, and never as a defect', { timeout: 120_000 }, async () => {
+  it('get a response, and never an internal error', { timeout: 120_000 }, async () => {
     node = await startApiNode();
     const anyRequest = fc.record({ route: fc.constantFrom(...routes), id: text, query, body });
     await fc.assert(
@@ -155,7 +155,7 @@ describe('Docker API: odd requests', () => {
     assert.equal(answer.statusCode, 413);
   });
 
-  it('a client that says half a request and leaves costs nothing', async () => {
+  it('a client that sends half a request and leaves costs nothing', async () => {
     node = await startApiNode();
     for (const part of [
       'GET /serv',

@@ -1,4 +1,4 @@
-/** Long lists are written as text, piece by piece: the text must be the JSON it stands for. */
+/** Long lists are serialized by hand and in chunks; the result must be the expected JSON. */
 import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { Readable } from 'node:stream';
@@ -25,7 +25,7 @@ describe('Docker API: long lists', () => {
     assert.throws(() => timestamp(Number.NaN), RangeError);
   });
 
-  it('a task says everything there is of it, whatever its messages hold', () => {
+  it('a task has all its fields, whatever its messages contain', () => {
     fc.assert(
       fc.property(text, text, (message, error) => {
         const task = aTask('t1', 's1', 'failed', {
@@ -81,7 +81,7 @@ describe('Docker API: long lists', () => {
     );
   });
 
-  it('come whole, in one piece or many, and are made only as they are read', async () => {
+  it('are complete in one chunk or many, and are serialized lazily', async () => {
     assert.deepEqual(jsonList([]), Buffer.from('[]\n'));
     assert.deepEqual(jsonList(['{"a":1}', { b: '🐳' }]), Buffer.from('[{"a":1},{"b":"🐳"}]\n'));
     let made = 0;
@@ -94,7 +94,7 @@ describe('Docker API: long lists', () => {
     assert.deepEqual(JSON.parse((await buffer(list)).toString()), items);
   });
 
-  it('whose items come later are refused when the first do not come, and break off when others do not', async () => {
+  it('that arrive in batches reject if the first batch fails, and abort the stream if a later one does', async () => {
     async function* failingAt(at: number): AsyncGenerator<readonly object[]> {
       for (let i = 0; i < 5; i++) {
         if (i === at) throw new Error('no more');

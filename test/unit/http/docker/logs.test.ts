@@ -27,7 +27,7 @@ function framesOf(body: string): (readonly [number, string])[] {
   return frames;
 }
 
-it('logs: what cannot be read says whose it is, where docker’s command needs it to read on', async () => {
+it('logs: a notice about unreadable logs names its task if the docker CLI needs that to continue', async () => {
   node = await startApiNode();
   node.log.apply([{ kind: 'create', table: 'service', object: aService('s1') }]);
   node.logBatches.push(notice('', 'node h1 cannot be read'), notice('t1', 'gone'));

@@ -28,7 +28,7 @@ interface Listed {
 }
 
 describe('Docker API: routes', () => {
-  it('makes, lists, updates, rolls back and removes a service', async () => {
+  it('creates, lists, updates, rolls back and removes a service', async () => {
     node = await startApiNode();
     const { ID } = await ok<Listed>(node.send('POST', '/v1.41/services/create', JSON.stringify(web)), 201);
     node.plan();
@@ -81,7 +81,7 @@ describe('Docker API: routes', () => {
     ]);
   });
 
-  it('answers the versions it speaks, and says which when asked for others', async () => {
+  it('serves the supported versions, and names them when rejecting others', async () => {
     node = await startApiNode();
     const ping = await node.send('HEAD', '/_ping');
     assert.deepEqual(
@@ -100,7 +100,7 @@ describe('Docker API: routes', () => {
     assert.deepEqual(await ok(node.send('GET', '/services/'), 404), { message: 'page not found' });
   });
 
-  it('a worker refuses what is the managers to tell, and says what it is', async () => {
+  it('a worker rejects manager requests and reports its role', async () => {
     node = await startApiNode({ isWorker: true });
     const refused = await ok(node.send('GET', '/services'), 503);
     assert.match(
@@ -114,7 +114,7 @@ describe('Docker API: routes', () => {
     assert.deepEqual(await ok(node.send('GET', '/networks')), []);
   });
 
-  it('without an engine says so, but lets clients go on looking', async () => {
+  it('reports a missing engine, but returns 404 so that inspect tries other kinds', async () => {
     node = await startApiNode();
     assert.match(
       String((await ok(node.send('GET', '/containers/json'), 503))['message']),

@@ -1,4 +1,4 @@
-/** Joined streams, as `docker exec` asks for them: settings in the request's body, then both ways. */
+/** Upgraded connections as `docker exec` uses them: settings in the request's body, then both ways. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { startApiNode } from '../../../support/api-node.ts';
 
 const SETTINGS = '{"Detach":false}';
 
-/** An engine that wants the settings before it answers, says back what it hears, and ends when told "bye". */
+/** An engine that reads the body before it responds, echoes its input, and closes on "bye". */
 function serve(socket: Socket): void {
   let heard = '';
   let joined = false;
