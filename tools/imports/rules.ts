@@ -38,6 +38,7 @@ export const importRules: readonly ImportRule[] = [
   // The clock, random and log adapters, and the asynchronous queues and channels.
   { files: ['base/{backoff,clock,random,log,bounded-queue,channel,fan-in}.ts'], mayImport: [] },
   { files: ['model/**'], mayImport: ['base/**'], pure: true },
+  { files: ['model/validation/**'], mayImport: LEAVES, pure: true },
   { files: ['system/**'], mayImport: ['base/**'] },
   { files: ['pki/**'], mayImport: ['base/**'] },
   { files: ['rpc/**'], mayImport: [...LEAVES, 'pki/**', 'system/libc.ts'] },

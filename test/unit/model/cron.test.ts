@@ -208,7 +208,10 @@ test('an error names the invalid field and its valid values', () => {
     ['*/0 * * * *', /^invalid minute "\*\/0": .* steps of up to 59/],
     ['*/60 * * * *', /^invalid minute "\*\/60": .* steps of up to 59/],
     ['1,,2 * * * *', /^invalid minute "1,,2"/],
-    ['* * * * * *', /has 6 fields.*minute, hour, day of month, month, day of week.*seconds and years are not supported/],
+    [
+      '* * * * * *',
+      /has 6 fields.*minute, hour, day of month, month, day of week.*seconds and years are not supported/,
+    ],
     ['0 3 * *', /has 4 fields/],
     ['', /has 0 fields/],
     ['@reboot', /invalid schedule "@reboot": must be five fields or one of @hourly, @daily/],
