@@ -1,7 +1,6 @@
 /**
- * Defects put in on purpose, to see that the checks find them: each within so many seeds of so many events.
- *
- * Invariant: a defect is in force while one run lasts; `restore` takes it out again.
+ * Mutants: deliberate defects that the checks must find within a given number of seeds and events. Each is patched in
+ * for one run and then restored.
  */
 import { planners } from '../../src/manager/forecast/planner-chain.ts';
 import { DispatcherServer } from '../../src/manager/dispatcher/server.ts';
@@ -17,13 +16,13 @@ import { message } from '../../src/raft/core/types.ts';
 import { RaftNode } from '../../src/raft/node.ts';
 import type { Draws, FaultKind } from './draws.ts';
 
-/** How a defect is looked for. */
+/** The search parameters for one defect. */
 export interface Hunt {
   /** What is wrong. */
   readonly defect: string;
   readonly draws: Partial<Pick<Draws, 'managers' | 'workers' | 'faults'>>;
   readonly events: number;
-  /** Seeds, from 1 on, within which it must be found. */
+  /** The defect must be found with one of the seeds 1 to `seedsMax`. */
   readonly seedsMax: number;
 }
 
@@ -39,27 +38,26 @@ function hunt(
   return { defect, draws: { managers, workers, faults: new Set(faults) }, events, seedsMax };
 }
 
-/** Every defect. */
 export const hunts = {
-  'vote-before-durable': hunt('a vote is told before it is on disk', crashes, 40),
+  'vote-before-durable': hunt('a vote is sent before it is on disk', crashes, 40),
   'ack-before-durable': hunt('entries are acknowledged before they are on disk', crashes, 40),
   'commit-old-term': hunt('replicas are counted for entries of earlier terms (figure 8)', crashes, 40),
   'commit-undurable': hunt('a leader counts its own entry before it is on disk', crashes, 40),
   'vote-any-log': hunt('a vote is given to a candidate that lacks entries', [...crashes, 'partition'], 40),
-  'stale-reads': hunt('a leader answers reads without asking whether it leads', ['pause', 'isolate'], 40),
+  'stale-reads': hunt('a leader serves reads without confirming its leadership', ['pause', 'isolate'], 40),
   'two-changes': hunt(
-    'a change of the group is made while another is not committed',
+    'a membership change is proposed while another is uncommitted',
     ['change-under-fire', 'replace-manager', 'demote-manager', 'isolate'],
     40,
     { managers: 5, workers: 2 },
   ),
-  'forget-outcomes': hunt('a snapshot lacks the table of keyed changes', crashes, 40),
+  'forget-outcomes': hunt('a snapshot lacks the idempotency keys', crashes, 40),
   'old-snapshot': hunt('a snapshot holds the state of the one before it', crashes, 40),
   'trust-damaged-log': hunt('a log damaged in the middle is cut there and used', ['damage-disk'], 40),
   'over-commit': hunt('the scheduler believes every node to be twice as large', ['transfer'], 40, {
     workers: 1,
   }),
-  'update-at-once': hunt('the updater believes that every task it made runs already', ['task-dies'], 40, {
+  'update-at-once': hunt('the updater believes that every task it created is already running', ['task-dies'], 40, {
     workers: 4,
   }),
   'forget-removal': hunt('the dispatcher forgets tasks that are to stop', ['transfer'], 40, { workers: 2 }),
@@ -81,7 +79,7 @@ function patch<T extends object, K extends keyof T & string>(
   };
 }
 
-/** Puts a defect into the code under test; returns what takes it out. Defects of disks are not put in here. */
+/** Patches a defect into the code under test, and returns the undo function. Disk defects are in world/disk.ts. */
 export function breakCode(broken: BrokenVariant | null): () => void {
   switch (broken) {
     case 'commit-old-term':
@@ -181,7 +179,7 @@ function commitAnyTerm(this: RaftLog, index: number): boolean {
   return true;
 }
 
-/** Lets one planner see the objects of a table as they are not. */
+/** Gives one planner a distorted view of a table. */
 function planWith<T extends TableName>(
   name: string,
   table: T,

@@ -1,9 +1,10 @@
 /**
- * Invariants of orchestration, checked once on each committed change.
- *
- * Data owned: the last known state of every task, which node each was started on. A task never changes its node, its
- * states only rise, it starts once, where it was placed, and only while it was wanted; no node is over-committed; an
- * update keeps no more than `parallelism` slots on their way; an endpoint is only ever told of a task that ran.
+ * Orchestration invariants, checked once for each committed change:
+ * - A task never changes its node, and its states never decrease.
+ * - A task starts once, on its assigned node, and only if it was desired to run.
+ * - No node is over-committed.
+ * - An update has at most `parallelism` slots in progress.
+ * - An endpoint is published only for a task that was up.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { slotsInChange } from '../support/fakes/cluster.ts';
@@ -20,36 +21,35 @@ import { isCreatedByUpdate, isUp } from '../../src/manager/orchestrator/slots.ts
 import type { Change } from '../../src/manager/state/actions.ts';
 import type { Store } from '../../src/manager/state/store.ts';
 
-/** What is remembered of a task. */
+/** The last known state of a task. */
 interface TaskPast {
   nodeId: string;
   rank: number;
   desired: number;
-  /** It was seen running and healthy: an endpoint of it may have been told. */
+  /** It was seen running and healthy, so its endpoint may have been published. */
   wasUp: boolean;
-  /** It was wanted running while on its node. */
+  /** It was desired to run while assigned to its node. */
   wasWanted: boolean;
 }
 
-/** Everything known of the state's past. */
 export class ClusterChecks {
   readonly #violation: (what: string) => void;
   readonly #tasks = new Map<TaskId, TaskPast>();
   readonly #started = new Map<TaskId, string>();
   /** Services that may have two tasks in a slot. */
   readonly #startFirst = new Set<string>();
-  /** Register values, and keys of changes, by the index that wrote them. */
+  /** The log index that wrote each register value and each idempotency key. */
   readonly #written = new Map<string, number>();
-  /** Tasks are taken as they are found next: the state went back to an earlier one. */
+  /** The state was rewound, so the next one seen becomes the new baseline. */
   #isRewound = false;
-  /** Tasks that lost their place when the state went back: the node that may still start them. */
+  /** Tasks whose assignment was lost in a rewind, with the node that may still start them. */
   readonly #orphans = new Map<TaskId, string>();
-  /** Tasks that ran in what was lost. */
+  /** Tasks that were up in the lost part of the history. */
   readonly #wereUp = new Set<string>();
   /** The index up to which changes were checked. */
   #index = 0;
   changesChecked = 0;
-  /** How often each thing was seen to happen, to know that a run exercised it. */
+  /** Event counts, which show what a run exercised. */
   readonly seen = {
     started: 0,
     up: 0,
@@ -67,8 +67,8 @@ export class ClusterChecks {
   }
 
   /**
-   * The cluster goes on from the state after entry `index`: what came later may never have been. Tasks may have to
-   * take the steps again that were lost, on other nodes too; nothing else is forgotten.
+   * Rewinds to the state after entry `index`; later entries may be lost. Tasks may repeat the lost steps, even on other
+   * nodes. Nothing else is forgotten.
    */
   rewind(index: number): void {
     this.#index = Math.min(this.#index, index);
@@ -76,7 +76,7 @@ export class ClusterChecks {
     for (const [key, at] of this.#written) if (at > index) this.#written.delete(key);
   }
 
-  /** A manager that was left behind applied what it still knew to be committed: workers may hear of it. */
+  /** Records changes that a force-removed manager still applied, since workers may receive them. */
   leftBehind(changes: readonly Change[] | null): void {
     for (const change of changes ?? []) {
       if (change.table !== 'task' || change.after === null) continue;
@@ -90,7 +90,7 @@ export class ClusterChecks {
       const past = this.#tasks.get(task.id);
       const rank = taskStateRank[task.status.state];
       if (past !== undefined && past.nodeId !== task.nodeId) this.#orphans.set(task.id, past.nodeId);
-      // Its node may have stopped and forgotten it since, and is told to start it again.
+      // Its node may have stopped and forgotten it since, and may be asked to start it again.
       if (past !== undefined && (past.nodeId !== task.nodeId || rank < past.rank))
         this.#started.delete(task.id);
       this.#tasks.set(task.id, {
@@ -103,7 +103,7 @@ export class ClusterChecks {
     }
   }
 
-  /** A replica applied an entry (`changes`), or took over a snapshot (null). Each index is looked at once. */
+  /** Checks an applied entry, or an installed snapshot if `changes` is null. Each index is checked once. */
   applied(store: Store, changes: readonly Change[] | null): void {
     if (store.index <= this.#index) return;
     const isNext = changes !== null;
@@ -129,7 +129,7 @@ export class ClusterChecks {
         const { value, once } = change.after.spec.labels;
         if (value !== undefined && value !== change.before?.spec.labels['value'])
           this.#once(`value ${value} of ${change.id}`);
-        // The service that a change with a key made: it is made once, whatever became of it.
+        // A create with an idempotency key takes effect once, even if the service is removed afterwards.
         if (once !== undefined && change.before === null) this.#once(`what key ${once} makes`);
       }
       if (change.table !== 'task' || change.after === null) continue;
@@ -146,7 +146,7 @@ export class ClusterChecks {
     }
   }
 
-  /** A run begins for a time that was due, and the next time moves on with it. */
+  /** A scheduled run starts only for a due time, and advances the next time. */
   #run(before: Service | null, after: Service): void {
     if (before === null || before.jobIteration === after.jobIteration) return;
     const { lastRun, nextAt = Infinity } = after.scheduleStatus ?? {};
@@ -155,10 +155,10 @@ export class ClusterChecks {
     this.seen.scheduledRuns += 1;
     const isDue = dueAt >= (before.scheduleStatus?.nextAt ?? Infinity) && dueAt <= startedAt;
     if (!isDue || nextAt <= dueAt || after.jobIteration !== (before.jobIteration ?? 0) + 1)
-      this.#violation(`service ${after.spec.name}: the run due at ${dueAt} begins out of turn`);
+      this.#violation(`service ${after.spec.name}: the run due at ${dueAt} starts at the wrong time`);
   }
 
-  /** What tasks use changes nothing but their number, within its bounds, and not during an update. */
+  /** Autoscaling changes only the replica count, within its limits, and not during an update. */
   #scaled(before: Service | null, after: Service): void {
     const { autoscaleStatus: status, spec, updateStatus } = after;
     if (before === null || status === undefined || status.at === before.autoscaleStatus?.at) return;
@@ -169,7 +169,7 @@ export class ClusterChecks {
     const isUpdated = updateStatus !== undefined && !updateStatus.state.endsWith('completed');
     const isRight = before.spec.mode.kind === 'replicated' && before.spec.mode.replicas === status.from;
     if (!isWithin || isUpdated || !isRight || !isDeepStrictEqual(after, expected))
-      this.#violation(`service ${spec.name} was scaled out of turn: ${JSON.stringify(status)}`);
+      this.#violation(`service ${spec.name} was autoscaled incorrectly: ${JSON.stringify(status)}`);
   }
 
   #countUpdate(before: UpdateState | undefined, after: UpdateState | undefined): void {
@@ -201,7 +201,7 @@ export class ClusterChecks {
     past.wasWanted ||= wanted;
   }
 
-  /** No node holds more than it has. */
+  /** No node is over-committed. */
   #node(store: Store, id: string): void {
     const node = store.get('node', id);
     if (node === undefined) return;
@@ -215,7 +215,7 @@ export class ClusterChecks {
     }
   }
 
-  /** A slot is one task's, unless its service ever started new tasks beside the old. */
+  /** A slot has at most one running task, unless its service has ever used start-first. */
   #slots(store: Store, id: string): void {
     const service = store.get('service', id);
     if (service === undefined) return;
@@ -239,7 +239,7 @@ export class ClusterChecks {
     const { parallelism } =
       state === 'updating' ? service.spec.update : (service.previousSpec ?? service.spec).rollback;
     const { updateStatus } = service;
-    // One that was paused and goes on is another update: what the first left on its way is not counted.
+    // A resumed update counts as a new one; tasks that were in progress before the pause do not count.
     const made = [...store.tasksOfService(service.id)].filter(
       (task) => updateStatus !== undefined && isCreatedByUpdate(service, updateStatus, task),
     );
@@ -266,15 +266,15 @@ export class ClusterChecks {
     const past = this.#tasks.get(id);
     if (past === undefined || past.nodeId !== nodeId)
       this.#violation(`task ${id} was started on ${nodeId}, its place is ${past?.nodeId ?? 'nowhere'}`);
-    else if (!past.wasWanted) this.#violation(`task ${id} was started and never wanted running`);
+    else if (!past.wasWanted) this.#violation(`task ${id} was started but never desired to run`);
   }
 
-  /** A worker was told of endpoints. */
+  /** A worker received these endpoints. */
   endpoints(host: string, ids: Iterable<string>): void {
     for (const id of ids) {
       this.seen.endpoints += 1;
       if (this.#tasks.get(id as TaskId)?.wasUp !== true && !this.#wereUp.has(id))
-        this.#violation(`${host} was told of an endpoint of task ${id}, which never ran healthy`);
+        this.#violation(`${host} received the endpoint of task ${id}, which never ran healthy`);
     }
   }
 }

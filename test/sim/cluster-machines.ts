@@ -1,8 +1,6 @@
 /**
- * The machines of a simulated cluster: made at the beginning, and as nodes come, go and change their role.
- *
- * Data owned: the managers and workers there are now. What joining does before the node is in the state (token,
- * certificate) is not simulated.
+ * The machines of a simulated cluster, as nodes join, leave and change roles. The steps of a join before the node is in
+ * the state (token, certificate) are not simulated.
  */
 import { newId, type NodeId, type TaskId } from '../../src/model/ids.ts';
 import { encodeBatch } from '../../src/manager/state/codec.ts';
@@ -15,25 +13,24 @@ import { ManagerHost, type World } from './world/manager-host.ts';
 import { EPOCH_MS } from './world/virtual-time.ts';
 import { WorkerHost } from './world/worker-host.ts';
 
-/** Who hears of what happens to machines. */
+/** Callbacks for machine lifecycle events. */
 export interface MachineEvents {
   joined(host: ManagerHost): void;
   retired(host: ManagerHost): void;
   started(nodeId: NodeId, taskId: TaskId): void;
-  /** The cluster goes on with what the survivor holds; up to `committed` that is decided now. */
+  /** The cluster continues from the survivor's log, which now counts as committed up to `committed`. */
   rewound(survivor: ManagerHost, committed: number): void;
 }
 
-/** A new node is not in the state. */
+/** The proposal that adds a node was definitely not applied. */
 class Refused extends Error {}
 
-/** Every machine. */
 export class ClusterMachines implements Machines {
   readonly managers: ManagerHost[] = [];
   readonly workers: WorkerHost[] = [];
-  /** Managers that were left behind, and do not know it. */
+  /** Force-removed managers that are still running, unaware of their removal. */
   readonly #leftBehind: ManagerHost[] = [];
-  /** Ids of members that are none any more: a machine does not begin with one of them again. */
+  /** Ids of former members, which no machine may use again. */
   readonly #past = new Set<number>();
   readonly #world: World;
   readonly #events: MachineEvents;
@@ -44,7 +41,9 @@ export class ClusterMachines implements Machines {
     this.#events = events;
   }
 
-  /** Makes the machines; returns the first entry of the cluster's log. Managers without one of `managerIds` draw theirs. */
+  /**
+   * Creates the machines, and returns the first log entry. Managers without an entry in `managerIds` get random ids.
+   */
   build(firstServices: readonly Action[], managerIds: readonly NodeId[] = []): Action[] {
     const { dice, draws } = this.#world;
     for (let i = 1; i <= draws.managers; i++) this.#addManager(`m${++this.#names}`, managerIds[i - 1]);
@@ -102,7 +101,7 @@ export class ClusterMachines implements Machines {
     return host;
   }
 
-  /** A session tells a node its role: its daemon starts or ends its manager. */
+  /** Starts or stops a node's manager when its session announces a new role. */
   #becomes(worker: WorkerHost, role: 'manager' | 'worker', raftId: number): void {
     const present = this.managers.find(({ member }) => member.nodeId === worker.nodeId);
     if (role === 'manager' && (present?.member.id === raftId || this.#past.has(raftId))) return;
@@ -136,7 +135,7 @@ export class ClusterMachines implements Machines {
     await this.#join(`m${++this.#names}`);
   }
 
-  /** Starts a new manager, also when nobody knows whether the state has it. */
+  /** Starts a new manager, even if the outcome of adding it is unknown. */
   async #join(name: string): Promise<void> {
     const host = this.#addManager(name);
     try {
@@ -172,7 +171,7 @@ export class ClusterMachines implements Machines {
     const forced = forcedStart(memory, survivor.member.id);
     note(`${survivor.name} goes on alone after entry ${lastIndexOf(memory)}`);
     for (const host of this.managers.filter((each) => each !== survivor)) {
-      // One may still run, cut off, and think that the group is what it was; it must not be heard.
+      // One may keep running with the old membership; the new cluster must ignore it.
       const stays =
         members.has(host.member.id) &&
         this.#leftBehind.length === 0 &&
@@ -194,7 +193,7 @@ export class ClusterMachines implements Machines {
     this.managers.splice(this.managers.indexOf(host), 1);
   }
 
-  /** Who was left behind is found, and turned off. */
+  /** Shuts down the force-removed managers that are still running. */
   tidy(): void {
     for (const host of this.#leftBehind.splice(0)) host.crash();
   }

@@ -1,4 +1,4 @@
-/** PURE: what is still wrong with a healed cluster; nothing, when it did what it was asked to. */
+/** The liveness check: lists where a healed cluster still differs from its desired state. */
 import { endpointOf } from '../../src/manager/dispatcher/core/assignments.ts';
 import { isActive, isUp } from '../../src/manager/orchestrator/slots.ts';
 import type { Store } from '../../src/manager/state/store.ts';
@@ -7,18 +7,18 @@ import { isTerminalState } from '../../src/model/task-state.ts';
 import type { ManagerHost } from './world/manager-host.ts';
 import type { WorkerHost } from './world/worker-host.ts';
 
-/** Jobs run every minute; a time found by a clock that was a little ahead stands. */
+/** Jobs run every minute, and a next time computed by a clock that was slightly ahead is kept. */
 const SCHEDULE_AHEAD_MS = 120_000;
 
-/** What a cluster is looked at for. */
+/** What the cluster must have converged to. */
 export interface Expected {
   /** Services that were acknowledged and must be there. */
   readonly kept: ReadonlyMap<string, number>;
-  /** How far the leader's state was a while ago: the others have come so far by now. */
+  /** The leader's index at the previous check, which all replicas must have reached by now. */
   readonly index: number;
 }
 
-/** One line for each thing that is not as it should be. */
+/** Returns one line per problem. */
 export function convergenceProblems(
   managers: readonly ManagerHost[],
   workers: readonly WorkerHost[],
@@ -36,15 +36,15 @@ export function convergenceProblems(
     if (host === undefined) problems.push(`member ${id} is unknown`);
     else if (!voter) problems.push(`${host.name} is no voter yet`);
     else if (host.live === null) problems.push(`${host.name} is down`);
-    // That replicas are equal at an index is checked at every event.
-    // Not by the index of the store, which entries without data pass over and a snapshot does not.
+    // Replica equality is checked at every event, so only progress is checked here. The store's index is unsuitable:
+    // empty entries do not advance it, but a snapshot does.
     else if ((host.raft?.status().appliedIndex ?? 0) < index)
       problems.push(`${host.name} has not come to entry ${index}`);
   }
   for (const { id, spec, manager, description } of store.all('node')) {
     const isMember = manager !== undefined && status.members.some(({ id }) => id === manager.raftId);
     if (spec.role === 'manager' && !isMember)
-      problems.push(`${description.hostname} is not in the group yet`);
+      problems.push(`${description.hostname} is not a Raft member yet`);
     if (manager === undefined && managers.some(({ member }) => member.nodeId === id))
       problems.push(`${description.hostname} still runs a manager`);
     if (spec.role === 'worker' && manager !== undefined)
@@ -73,7 +73,7 @@ function serviceProblems(store: Store, service: Service, nowMs: number): string[
     if (slots.size !== mode.replicas && !paused)
       return [`service ${name} has ${slots.size} of ${mode.replicas} slots`];
   }
-  // A version that cannot run, and what failed updates left of it, never comes up.
+  // A spec that cannot run never comes up, nor do the tasks that its failed updates left.
   if (task.container.command?.[0] === 'exit') return [];
   return tasks.flatMap((each) => (isSettled(store, each) ? [] : [`service ${name}: ${describe(each)}`]));
 }
@@ -81,11 +81,11 @@ function serviceProblems(store: Store, service: Service, nowMs: number): string[
 function isSettled(store: Store, task: Task): boolean {
   if (isUp(task) && task.desiredState === 'running') return true;
   if (task.spec.container.command?.[0] === 'exit') return true;
-  // It waits for room, which no one will make.
+  // It waits for capacity that will never be freed.
   return task.status.state === 'pending' && (isFull(store) || task.nodeId !== '');
 }
 
-/** Whether the cluster's users left no node that takes another task, or not much of one. */
+/** Whether no available node has room for the largest reservation. */
 function isFull(store: Store): boolean {
   const free = [...store.all('node')].filter(
     (node) => node.spec.availability === 'active' && node.status.state === 'ready',
@@ -106,7 +106,7 @@ function describe(task: Task): string {
 function workerProblems(store: Store, worker: WorkerHost): string[] {
   const { name, nodeId, agent, engine } = worker;
   const node = store.get('node', nodeId);
-  // A node that was removed is told so, and left alone.
+  // A removed node is not expected to converge.
   if (node === undefined) return [];
   if (agent?.connected !== true) return [`${name} is not connected`];
   if (node.status.state !== 'ready') return [`${name} is ${node.status.state}`];
@@ -129,14 +129,14 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
   return [...problems, ...endpointProblems(store, worker)];
 }
 
-/** What the worker routes to is exactly what may be reached. */
+/** The worker must route to exactly the reachable tasks. */
 function endpointProblems(store: Store, { name, endpoints }: WorkerHost): string[] {
   const problems: string[] = [];
   const told = new Set(endpoints);
   for (const task of store.all('task')) {
     const reachable = endpointOf(store, task) !== null;
     if (reachable !== told.has(task.id))
-      problems.push(`${name}: endpoint of ${describe(task)} is ${reachable ? 'missing' : 'told'}`);
+      problems.push(`${name}: endpoint of ${describe(task)} is ${reachable ? 'missing' : 'stale'}`);
     told.delete(task.id);
   }
   return [...problems, ...[...told].map((id) => `${name}: endpoint of task ${id}, which is gone`)];

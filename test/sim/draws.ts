@@ -1,11 +1,11 @@
 /**
- * Everything one seed decides before the first event: the size of the cluster, its timing, its faults.
+ * The parameters that a seed determines before the first event: cluster size, timing and faults.
  *
  * Invariant: a run is a function of its seed, its number of events and its broken variant.
  */
 import { type Random, randomBelow, seededRandom } from '../../src/base/random.ts';
 
-/** Draws of one kind of decision, from a seed of their own. */
+/** A seeded random source with convenience methods. */
 export class Dice {
   readonly random: Random;
 
@@ -35,24 +35,24 @@ export class Dice {
     return [first, ...rest][this.below(rest.length + 1)] as T;
   }
 
-  /** Another source, independent of how often this one is asked from now on. */
+  /** Derives a source whose values do not depend on later draws from this one. */
   fork(): Dice {
     return new Dice(this.random.uint32());
   }
 }
 
-/** How bad the network is. Chances in 1,000, times in milliseconds. */
+/** Network fault rates, per 1,000 messages. */
 export interface NetworkFaults {
   loss: number;
   duplication: number;
   delayMaxMs: number;
-  /** Chance that a message takes up to a hundred times as long: reordering without bound. */
+  /** Chance that a message takes up to a hundred times as long, which reorders it. */
   straggle: number;
-  /** Chance that a frame is cut short. */
+  /** Chance that a frame is truncated. */
   truncate: number;
-  /** Chance that bytes that are no frame come along with one. */
+  /** Chance that a frame is accompanied by random bytes. */
   garbage: number;
-  /** Chance that an older frame is delivered once more along with one. */
+  /** Chance that a frame is accompanied by the replay of an older one. */
   replay: number;
   /** Chance that a connection breaks when something is sent over it. */
   reset: number;
@@ -76,7 +76,7 @@ export interface RaftDraws {
   readonly snapshotEntries: number;
   readonly snapshotKeepEntries: number;
   readonly promotionLagEntries: number;
-  /** Bounds of the core; small ones make one-entry messages, one in flight. */
+  /** Limits of the core. Small values force one entry per message and one message in flight. */
   readonly maxMessageBytes: number;
   readonly maxInflightMessages: number;
   readonly maxUncommittedBytes: number;
@@ -91,10 +91,10 @@ export interface Draws {
   readonly raft: RaftDraws;
   /** The other managers come up within this time. */
   readonly lateManagersMs: number;
-  /** Bytes of configs in the state: a large one makes snapshots of several chunks. */
+  /** Bytes of configs in the state. A large value produces snapshots with several chunks. */
   readonly ballastBytes: number;
   readonly heartbeatMs: number;
-  /** Heartbeats that a leader wants a second: with few, nodes are heard of as in a cluster of a thousand. */
+  /** The leader's heartbeat budget. A low one spaces heartbeats as in a cluster of a thousand nodes. */
   readonly beatsASecond: number;
   readonly network: NetworkFaults;
   readonly diskDelayMaxMs: number;
@@ -159,7 +159,7 @@ export const faultKinds = [
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
-/** Faults that find more together than among all others. */
+/** Groups of faults that find more bugs together than mixed with all the others. */
 const themes: readonly (readonly FaultKind[])[] = [
   ['partition', 'asymmetric', 'bridge', 'isolate', 'clog', 'break-connections'],
   ['pause', 'isolate', 'starve-ticks', 'clock-jump'],
@@ -174,7 +174,7 @@ const themes: readonly (readonly FaultKind[])[] = [
   ['runtime-hangs', 'runtime-outage', 'crash-worker', 'restart-worker', 'break-connections', 'transfer'],
 ];
 
-/** One theme, or from one kind of fault to half of all. */
+/** Picks one theme, or a random subset of up to about half of all faults. */
 function someFaults(dice: Dice): readonly FaultKind[] {
   const theme = dice.pick(themes) ?? [];
   if (dice.chance(500)) return theme;
@@ -182,7 +182,7 @@ function someFaults(dice: Dice): readonly FaultKind[] {
   return faultKinds.filter(() => dice.chance(chance));
 }
 
-/** Faults in which managers are removed: that is refused unless the others' nodes are ready, so they need workers. */
+/** Faults that remove managers. A removal needs the other managers' nodes to be ready, so those must run workers. */
 const needWorkers: ReadonlySet<FaultKind> = new Set([
   'remove-manager',
   'replace-manager',
@@ -196,14 +196,14 @@ const needWorkers: ReadonlySet<FaultKind> = new Set([
   'wipe-disk',
 ]);
 
-/** The draws of a run with what somebody chose instead. */
+/** The parameters for a seed, with overrides. */
 export function drawWith(seed: number, chosen: Partial<Draws> = {}): Draws {
   const draws = { ...draw(seed), ...chosen };
   const managersWork = draws.managersWork || [...draws.faults].some((kind) => needWorkers.has(kind));
   return { ...draws, managersWork };
 }
 
-/** Draws a run. Small groups of faults in one run find what all at once would drown. */
+/** Swarm testing: each run enables only a few kinds of fault, which finds bugs that all of them at once would mask. */
 function draw(seed: number): Draws {
   const dice = new Dice(seed);
   const calm = dice.chance(80);

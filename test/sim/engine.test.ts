@@ -1,4 +1,4 @@
-/** The simulated engine says what it did, whatever its callers went through. */
+/** The simulated engine reports each start once, whatever happens to its callers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { aTask } from '../support/fixtures/builders.ts';
@@ -7,7 +7,7 @@ import { Dice } from './draws.ts';
 import { Engine } from './world/runtime.ts';
 import { Process, VirtualTime } from './world/virtual-time.ts';
 
-test('two calls that hung and go on together start a task once', async () => {
+test('two hung calls that resume together start a task once', async () => {
   const time = new VirtualTime();
   const started: string[] = [];
   const engine = new Engine(time, new Dice(1), (id) => started.push(id));

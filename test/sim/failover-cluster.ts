@@ -26,14 +26,14 @@ export interface FailoverOptions extends Pick<World, 'Link' | 'skipsProbes'> {
   readonly ranks: readonly number[];
   /** Heartbeats are eight periods apart, as in a cluster of a thousand nodes. */
   readonly isLarge?: boolean;
-  /** Heartbeats a second that the leader wants, for the sizes in between. */
+  /** The leader's heartbeat budget, to simulate intermediate cluster sizes. */
   readonly beatsASecond?: number;
-  /** The tasks stop by themselves when their node hears of no leader (`--when-cut-off stop`). */
+  /** The tasks stop themselves when their node loses contact with the leader (`--when-cut-off stop`). */
   readonly isFenced?: boolean;
 }
 
 const WORKERS = 2;
-/** Until every session has its keepalive connection and its final pace. */
+/** Time until every session has its keepalive connection and its final heartbeat interval. */
 const WARM_UP_MS = 3_000;
 const WAIT_MS = 90_000;
 const ignore = (): void => {};

@@ -29,7 +29,7 @@ function start(cluster: FailoverCluster, host: ManagerHost): void {
   cluster.workerOf(host.name).start();
 }
 
-/** SIGSTOP for so long. */
+/** Simulates SIGSTOP for `durationMs`. */
 function stall(cluster: FailoverCluster, host: ManagerHost, durationMs: number): void {
   for (const { process } of [host, cluster.workerOf(host.name)])
     if (process !== null) process.pausedUntilMs = cluster.time.nowMs + durationMs;
@@ -74,7 +74,9 @@ function anyFollower(cluster: FailoverCluster): ManagerHost {
   return cluster.dice.pick(cluster.followers) as ManagerHost;
 }
 
-/** Loses the leader's machine, and so many followers with it. A write through a follower must survive that. */
+/**
+ * Loses the machines of the leader and of `followers` followers. A write through another follower must survive that.
+ */
 async function loseLeader(cluster: FailoverCluster, followers = 0): Promise<void> {
   const { leader } = cluster;
   for (let i = 0; i < followers; i++) lose(cluster, anyFollower(cluster));
@@ -267,7 +269,7 @@ export async function runScript(name: ScriptName, options: FailoverOptions): Pro
   });
 }
 
-/** Every order of the ids of so many managers. */
+/** All permutations of the managers' id ranks. */
 export function idOrders(managers: number): number[][] {
   if (managers === 0) return [[]];
   return idOrders(managers - 1).flatMap((rest) =>

@@ -10,7 +10,7 @@ import type { Draws } from './draws.ts';
 import { CLUSTER_ID, type ManagerHost } from './world/manager-host.ts';
 
 const NEW_META = { version: 0, createdAt: 0, updatedAt: 0 };
-/** Configs the ballast is cut into: one object must fit into one entry. */
+/** The ballast is split into this many configs, because each object must fit into one entry. */
 const BALLAST_CONFIGS = 3;
 
 /** Cluster, first manager and ingress network. */
@@ -34,7 +34,7 @@ export function clusterActions(first: ManagerHost, draws: Draws, random: Random)
   );
 }
 
-/** A node as joining writes it; a manager when it is a member of the consensus group. */
+/** Creates a node as a join would. It is a manager if `member` is given. */
 export function createNode(id: string, hostname: string, member: RaftMember | null): Action {
   return {
     kind: 'create',

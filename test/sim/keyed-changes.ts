@@ -1,6 +1,6 @@
 /**
- * Clients that make a change with a key again until they know what became of it: through any manager, twice at once,
- * and again when what it made is gone already. That the change took place at most once is checked where it is applied.
+ * Clients that retry a change with an idempotency key until they know its outcome: through any manager, twice at once,
+ * and again after the created object is gone. cluster-checks.ts verifies that it applied at most once.
  */
 import { SwarmdError } from '../../src/base/errors.ts';
 import type { ServiceView } from '../../src/model/api.ts';
@@ -18,7 +18,7 @@ const ATTEMPTS_MAX = 6;
 const KEY_CHARACTERS = '0123456789abcdefghijklmnopqrstuvwxyz';
 const KEY_LENGTH = 20;
 
-/** Creates a service at most once; null when nobody said so in the end. */
+/** Creates a service at most once; null if no attempt was acknowledged. */
 export async function createOnce(client: Client, spec: ServiceSpec): Promise<ServiceView | null> {
   const { dice } = client;
   const key = Array.from(
@@ -39,7 +39,7 @@ export async function createOnce(client: Client, spec: ServiceSpec): Promise<Ser
   return made;
 }
 
-/** Makes the change of `made` again, whose object may be gone by now: it must not come back. */
+/** Repeats the request that created `created`. If that service was removed since, it must not come back. */
 export async function createAgain(client: Client, made: ServiceView): Promise<void> {
   const { spec } = made;
   await client.call('service.create', { spec, once: spec.labels['once'] });

@@ -1,12 +1,13 @@
 /**
- * Invariants of consensus, checked at every event from what is durable, sent and applied.
+ * Raft invariants, checked at every event from what is durable, sent and applied:
+ * - election safety, leader append-only, log matching and leader completeness;
+ * - a committed entry is durable on a quorum and is never replaced;
+ * - the term, commit index and applied index are monotonic;
+ * - no vote or acknowledgement is sent before it is durable;
+ * - all replicas and snapshots have the same state digest at an index;
+ * - at most one membership change is uncommitted, and the uncommitted log is bounded.
  *
- * Data owned: what was ever seen of each term and index. Election safety, leader append-only, log matching, leader
- * completeness, a committed entry on a durable quorum and never replaced, monotonic term, commit and applied, no
- * promise before it is durable, one digest of the state an index, snapshots that equal it, one uncommitted change of
- * the group, a bounded uncommitted log.
- * A cluster that was forced to go on without its majority forgets what its survivor did not know to be committed, and
- * nothing else: see `rewind`.
+ * A forced new cluster may lose only what its survivor did not know to be committed; see `rewind`.
  * @see Raft §5, figure 3
  */
 import { silentLogger } from '../../src/base/log.ts';
@@ -35,11 +36,10 @@ function entryAt(disk: MemoryDisk, index: number): Entry | undefined {
 /** A committed entry. */
 interface Committed {
   readonly term: number;
-  /** Whoever told of it was in this term: leaders of later ones have the entry. */
+  /** The term in which it was known to be committed. Leaders of later terms must have it. */
   readonly knownIn: number;
 }
 
-/** Everything known of the group's past. */
 export class RaftChecks {
   readonly #violation: (what: string) => void;
   readonly #note: (what: string) => void;
@@ -48,13 +48,13 @@ export class RaftChecks {
   /** Leaders whose log was compared with what was committed before their term. */
   readonly #complete = new Map<number, ManagerHost>();
   readonly #uncommittedBytesMax: number;
-  /** By `term/index`: what the entry is, and the term of the one before it. */
+  /** By `term/index`: the entry's fingerprint, and the term of its predecessor. */
   readonly #entries = new Map<string, { readonly print: number; readonly before: number | null }>();
   readonly #committed = new Map<number, Committed>();
   readonly #digests = new Map<number, { readonly digest: string; readonly by: string }>();
   readonly #stateIndexes = new WeakMap<object, number>();
   highestCommit = 0;
-  /** Called when the commit index of a leader rose: a moment when a crash tells most. */
+  /** Called when a leader's commit index rises, which is the most revealing moment for a crash. */
   onLeaderCommit: (host: ManagerHost) => void = () => {};
   digestsCompared = 0;
   snapshotsCompared = 0;
@@ -68,7 +68,7 @@ export class RaftChecks {
     this.#hosts = options.hosts;
     this.#note = options.note;
     this.#violation = options.violation;
-    // One batch of proposals goes whatever its size, when nothing else is uncommitted.
+    // If nothing is uncommitted, one batch of any size is accepted.
     this.#uncommittedBytesMax = options.maxUncommittedBytes + 2 * proposalLimits.batchBytes;
   }
 
@@ -86,7 +86,7 @@ export class RaftChecks {
     host.disk.onSnapshot = (snapshot, state) => this.#checkSnapshot(host, snapshot, state);
   }
 
-  /** This host is a part of the group no more. */
+  /** Stops watching a host that has left the cluster. */
   unwatch({ disk }: ManagerHost): void {
     disk.onBatch = () => {};
     disk.onDurable = () => {};
@@ -105,9 +105,8 @@ export class RaftChecks {
   }
 
   /**
-   * The cluster goes on with one survivor, which has what was committed up to `index`: what came after may be
-   * lost, and other entries take those places, up to `committed` by decree. Everything up to `index`, and every term,
-   * counts as before.
+   * Rewinds for a forced new cluster whose survivor has the committed entries up to `index`. Later ones may be lost and
+   * replaced, and its log counts as committed up to `committed`. Entries up to `index`, and all terms, still count.
    */
   rewind(index: number, committed: number): void {
     for (const each of this.#committed.keys()) if (each > index) this.#committed.delete(each);
@@ -128,7 +127,7 @@ export class RaftChecks {
     }
   }
 
-  /** A leader only appends, and makes one change of the group at a time, of one voter. */
+  /** A leader only appends, and makes one membership change at a time, of a single voter. */
   #leaderWrites(host: ManagerHost, entries: readonly Entry[], { term, commit }: HardState): void {
     const status = host.raft?.status();
     const [first] = entries;
@@ -172,7 +171,7 @@ export class RaftChecks {
       );
   }
 
-  /** Log matching: an index and a term name one entry, with one before it. */
+  /** Log matching: an index and a term identify one entry and its predecessor. */
   #durable(host: ManagerHost): void {
     const { entries, compactedIndex, compactedTerm } = host.disk.memory;
     for (let at = entries.length - 1; at >= 0; at--) {
@@ -192,14 +191,14 @@ export class RaftChecks {
         this.#violation(
           `log matching: entry ${key} on ${host.name} follows term ${before}, not ${known.before}`,
         );
-      // What stands before a known entry was compared when it was written.
+      // The predecessors of a known entry were compared when it was written.
       if (known.before !== null) break;
     }
     this.#durableCommit(host);
     this.#checkDurableLeader(host);
   }
 
-  /** The log of a leader holds what was committed before its term, and little that is not committed. */
+  /** A leader's log holds everything committed before its term, and a bounded uncommitted tail. */
   #checkDurableLeader(host: ManagerHost): void {
     const disk = host.disk.memory;
     const { term } = disk.hardState;
@@ -222,12 +221,12 @@ export class RaftChecks {
         this.#violation(
           `leader completeness: ${host.name} leads term ${term} without entry ${index} of term ${committed.term}`,
         );
-      // Log matching covers what stands before.
+      // Log matching covers the earlier entries.
       return;
     }
   }
 
-  /** What a disk holds up to its own commit index is committed: there is one entry an index. */
+  /** Every entry up to a disk's own commit index is committed, and must match on all members. */
   #durableCommit(host: ManagerHost): void {
     const disk = host.disk.memory;
     for (let index = disk.hardState.commit; index > disk.compactedIndex; index--) {
@@ -243,7 +242,7 @@ export class RaftChecks {
     }
   }
 
-  /** After an event of this host. */
+  /** Runs after each event. */
   check(host: ManagerHost): void {
     const { raft } = host;
     if (raft === null) return;
@@ -274,12 +273,12 @@ export class RaftChecks {
 
   #checkCommit(host: ManagerHost, before: RaftStatus | null, status: RaftStatus): void {
     const leads = before?.role === 'leader' && status.role === 'leader' && before.term === status.term;
-    // Who hears of a commit may have applied a change of the group that its leader, who counted, has not yet.
+    // A follower may already have applied a membership change that the leader had not when it counted the quorum.
     const leader = this.#leaders.get(status.term)?.seen ?? status;
     const groups = [status.members, before?.members ?? status.members, leader.members];
     const isNew = status.commitIndex > this.highestCommit;
     this.highestCommit = Math.max(this.highestCommit, status.commitIndex);
-    // What others committed before it may learn from them, whatever the term.
+    // A leader may learn of an earlier commit, of any term, from the others.
     if (leads && isNew) this.#checkOwnTerm(host, status);
     if (isNew && !groups.some((members) => this.#isOnQuorum(members, status.commitIndex, host)))
       this.#violation(
@@ -324,7 +323,7 @@ export class RaftChecks {
       this.#violation(`state machine safety: ${host.name} and ${known.by} differ after entry ${store.index}`);
   }
 
-  /** A frame leaves a host: what it promises must be durable there. */
+  /** Checks that whatever an outgoing frame promises is durable on its sender. */
   frame(host: ManagerHost, bytes: Uint8Array): void {
     const frame = decodeFrame(bytes);
     if (frame?.kind === 'message') this.#promise(host, frame.message);
@@ -344,7 +343,7 @@ export class RaftChecks {
       const { hardState } = disk;
       const kept = hardState.term > term || (hardState.term === term && hardState.vote === to);
       if (!kept)
-        this.#violation(`durability: ${host.name} tells of a vote in term ${term} that is not on its disk`);
+        this.#violation(`durability: ${host.name} sends a vote in term ${term} that is not on its disk`);
     }
     if (type === 'append-response' && !reject && lastIndexOf(disk) < index)
       this.#violation(

@@ -1,8 +1,7 @@
-/** How a failed run is told: what was violated, the last events, and the command that repeats it. */
+/** Formats a failed run: the violations, the last events, and the command that reproduces it. */
 import type { SeedJob } from './seed-pool.ts';
 import type { SimulationResult } from './simulation.ts';
 
-/** Everything one needs to look into a failure. */
 export function describeFailure(
   result: SimulationResult,
   options: Pick<SeedJob, 'events'> & Partial<SeedJob>,

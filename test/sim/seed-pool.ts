@@ -1,6 +1,6 @@
 /**
- * Seeds spread over processes, one seed at a time each. Every seed is a run of its own, so the order in which they
- * end does not matter; a process that dies is an error of the run.
+ * Runs seeds on a pool of processes. Runs are independent, so their order does not matter; a process that dies fails
+ * the whole job.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +8,7 @@ import type { BrokenVariant } from './broken.ts';
 import type { FaultKind } from './draws.ts';
 import { simulate, type SimulationOptions, type SimulationResult } from './simulation.ts';
 
-/** What is the same for all seeds; null is what the seed draws. */
+/** The settings common to all seeds. Null leaves a choice to the seed. */
 export interface SeedJob {
   readonly events: number;
   readonly broken: BrokenVariant | null;
@@ -17,7 +17,6 @@ export interface SeedJob {
   readonly workers: number | null;
 }
 
-/** The run of one seed. */
 export function optionsOf(
   seed: number,
   { events, broken, faults, managers, workers }: SeedJob,
@@ -30,7 +29,10 @@ export function optionsOf(
   return { seed, events, broken, draws };
 }
 
-/** Runs `count` seeds from `first` on in `processes`; `take` hears of each, and says whether to go on. */
+/**
+ * Runs `count` seeds from `first` in `processes` processes. `take` receives each result, and returns whether to
+ * continue.
+ */
 export async function runSeeds(
   first: number,
   count: number,

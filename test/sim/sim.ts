@@ -1,9 +1,10 @@
 /**
  * `npm run sim -- [--from N | --seed N] [--seeds K] [--events M] [--jobs J] [--broken VARIANT] [--faults A,B]
- * [--managers N] [--workers N] [--keep-going] [--verbose] [--trace]`: simulates K seeds from N on, in J processes.
+ * [--managers N] [--workers N] [--keep-going] [--verbose] [--trace]`
  *
- * Ends with status 1 after the first failure (with `--keep-going`: after all seeds), which it describes with the
- * command that repeats it, and says in the end how many seeds were clean, how fast, and what was drawn.
+ * Simulates K seeds, starting at N, in J processes. A failure is printed with the command that reproduces it, and ends
+ * the run with status 1 (with `--keep-going`, after all seeds). The summary gives the clean seeds, the speed and the
+ * faults.
  */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -32,7 +33,7 @@ const { values } = parseArgs({
   },
 });
 
-/** Ends the process over a wrong argument. */
+/** Exits with a usage error. */
 function usage(what: string): never {
   process.stderr.write(`${what}\n`);
   process.exit(2);
@@ -63,10 +64,10 @@ const jobs = values.jobs === undefined ? availableParallelism() : Math.max(1, co
 const startedMs = performance.now();
 const totals = new Totals();
 let isInterrupted = false;
-// The seeds under way are finished, and the summary is printed.
+// Finish the seeds in progress, and print the summary.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => (isInterrupted = true));
 
-/** Tells of one seed; returns whether to go on. */
+/** Reports one seed, and returns whether to continue. */
 function take(result: SimulationResult): boolean {
   totals.add(result);
   const isClean = result.problems.length === 0;

@@ -1,8 +1,9 @@
 /**
- * One run: a whole cluster of real managers and workers in one thread, under the faults of one seed, then healed.
+ * One deterministic run: a cluster of real managers and workers in one thread, under the faults of one seed, then
+ * healed.
  *
- * Invariants: a run is repeated exactly by its seed, events and variant; every check runs after every event; after
- * healing the cluster must agree and do what it was asked to, within a bound of virtual time.
+ * Invariants: the seed, event count and variant reproduce a run exactly; every check runs after every event; after
+ * healing, the cluster must converge to its desired state within a bounded virtual time.
  */
 import { randomBase36 } from '../../src/base/random.ts';
 import type { LogFields, Logger } from '../../src/base/log.ts';
@@ -20,19 +21,17 @@ import type { Served } from './world/rpc.ts';
 import { type Process, VirtualTime } from './world/virtual-time.ts';
 import { Workload } from './workload.ts';
 
-/** What to run. */
 export interface SimulationOptions {
   readonly seed: number;
-  /** Events under faults; healing comes on top. */
+  /** The number of events under faults, not counting the healing phase. */
   readonly events: number;
   readonly broken?: BrokenVariant | null;
-  /** Instead of what the seed draws: to narrow a search. */
+  /** Overrides of the seed's parameters, to narrow a search. */
   readonly draws?: Partial<Pick<Draws, 'managers' | 'workers' | 'faults'>>;
   /** Prints every event and log line. */
   readonly trace?: (line: string) => void;
 }
 
-/** What a run came to. */
 export interface SimulationResult {
   readonly seed: number;
   readonly events: number;
@@ -40,9 +39,9 @@ export interface SimulationResult {
   readonly problems: readonly string[];
   /** The event at which the first problem was found. */
   readonly failedAt: number | null;
-  /** Names everything that happened: equal for equal runs. */
+  /** A hash of all events, equal for identical runs. */
   readonly trail: number;
-  /** The last events before it. */
+  /** The last events before the failure. */
   readonly history: readonly string[];
   readonly facts: Readonly<Record<string, unknown>>;
 }
@@ -52,7 +51,7 @@ const HISTORY_EVENTS = 50;
 const CONVERGENCE_MS = 240_000;
 const CONVERGENCE_EVERY_MS = 1_000;
 const CONVERGENCE_EVENTS_MAX = 2_000_000;
-/** Events under way at once; far more than what the bounded queues of a cluster lead to. */
+/** Limit on pending events, far above what a cluster's bounded queues can produce. */
 const PENDING_EVENTS_MAX = 100_000;
 
 class Simulation {
@@ -175,7 +174,7 @@ class Simulation {
     return new Promise((resolve, reject) => {
       const abort = new AbortController();
       const timer = this.time.after(limitMs, null, 'client timeout', () => {
-        const late = new SwarmdError('TIMEOUT', 'the client waits no longer');
+        const late = new SwarmdError('TIMEOUT', 'the client timed out');
         abort.abort(late);
         reject(late);
       });
@@ -191,7 +190,7 @@ class Simulation {
     for (const host of managers) this.#raftChecks.check(host);
     if (this.#workload.isSuspended) this.#resume();
     if (this.time.pending > PENDING_EVENTS_MAX)
-      this.#fail(`bounded queues: ${this.time.pending} events are under way`);
+      this.#fail(`bounded queues: ${this.time.pending} events are pending`);
     for (const host of workers) {
       if (!host.hasNews) continue;
       host.hasNews = false;
@@ -199,7 +198,7 @@ class Simulation {
     }
   }
 
-  /** Clients go on once the survivor of a lost cluster leads, and has applied what it kept. */
+  /** Resumes the clients once a forced new cluster's survivor leads and has applied its log. */
   #resume(): void {
     const leader = this.machines.leader();
     const status = leader?.raft?.status();
@@ -236,7 +235,7 @@ class Simulation {
     const { time } = this;
     const from = time.nowMs;
     let nextMs = from;
-    let problems: readonly string[] = ['nothing was looked at yet'];
+    let problems: readonly string[] = ['not checked yet'];
     const firstEvent = time.events;
     let index = 0;
     while (problems.length > 0 && this.failedAt === null) {
@@ -253,7 +252,7 @@ class Simulation {
       const { managers, workers } = this.machines;
       const { kept } = this.#workload;
       problems =
-        index === 0 ? ['it was looked at once'] : convergenceProblems(managers, workers, { kept, index });
+        index === 0 ? ['checked only once'] : convergenceProblems(managers, workers, { kept, index });
       index = this.machines.leader()?.state?.store.index ?? index;
     }
     this.#convergedMs = Math.round(time.nowMs - from);
@@ -275,7 +274,7 @@ class Simulation {
     if (this.#history.length > HISTORY_EVENTS) this.#history.shift();
   }
 
-  /** Errors in the log are defects: what faults cause is at most a warning. */
+  /** A logged error is a bug: injected faults may cause warnings at most. */
   #logger(host: string): Logger {
     const { trace } = this.#options;
     const write = (level: string, message: string, fields: LogFields = {}): void => {
@@ -294,10 +293,10 @@ class Simulation {
     };
   }
 
-  /** A broken invariant that nobody awaited. */
+  /** An unhandled rejection fails the run. */
   readonly onRejection = (error: unknown): void => {
     this.#fail(
-      `a promise was rejected and nobody heard: ${error instanceof Error ? error.stack : String(error)}`,
+      `unhandled rejection: ${error instanceof Error ? error.stack : String(error)}`,
     );
   };
 }

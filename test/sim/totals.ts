@@ -1,7 +1,7 @@
-/** What a number of runs came to: seeds clean, speed, faults drawn, what was exercised. */
+/** The summary of several runs: clean seeds, speed, faults and coverage. */
 import type { SimulationResult } from './simulation.ts';
 
-/** Facts that are about one run only. */
+/** Facts that make no sense as sums. */
 const SINGLE = new Set(['managers', 'workers', 'convergedMs']);
 
 /** Sums over runs. */

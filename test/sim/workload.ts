@@ -1,8 +1,6 @@
 /**
- * What users do while everything fails: services created, scaled, updated, rolled back and removed, nodes drained,
- * and registers read and written, whose history is judged in the end.
- *
- * Data owned: the history of each register, what was acknowledged of each service.
+ * The client workload: services are created, scaled, updated, rolled back and removed, and nodes are drained. Registers
+ * are read and written, and their histories are checked for linearizability at the end.
  */
 import { SwarmdError } from '../../src/base/errors.ts';
 import type { NodeView, ServiceView } from '../../src/model/api.ts';
@@ -36,15 +34,15 @@ type RegisterOperation = {
 };
 
 const REGISTERS = 3;
-/** One of so many services is a job with a schedule. */
+/** Every nth service is a scheduled job. */
 const SERVICES_A_JOB = 5;
-/** One of so many finds its number of tasks by what these use. */
+/** Every nth service is autoscaled. */
 const SERVICES_A_SCALED = 4;
 const FIRST_VALUE = 'first';
 const OPERATIONS_MAX = 400;
 const CALL_TIMEOUT_MS = 10_000;
 const SEARCH_STEPS_MAX = 1_000_000;
-/** Codes that say for sure that nothing was done. */
+/** Error codes that guarantee that nothing was done. */
 const refusals = [
   'CONFLICT',
   'NO_LEADER',
@@ -57,9 +55,9 @@ const refusals = [
 /** The clients of one run. */
 export class Workload {
   readonly counts = { calls: 0, acknowledged: 0, refused: 0, unknown: 0, reads: 0, writes: 0, keyed: 0 };
-  /** Services whose creation was acknowledged and whose removal was never asked for, and when they were created. */
+  /** The creation index of each service whose creation was acknowledged and whose removal was never requested. */
   readonly kept = new Map<string, number>();
-  /** Clients wait for the survivor of a lost cluster. */
+  /** Clients wait while a forced new cluster starts. */
   isSuspended = false;
   readonly #removed = new Set<string>();
   readonly #world: World;
@@ -67,11 +65,11 @@ export class Workload {
   #histories: RegisterOperation[][] = [];
   /** What each register held at the beginning of its history. */
   #initial: (string | null)[] = [];
-  /** Writes of the history before, whose end nobody knows. */
+  /** Writes from the previous history whose outcome is unknown. */
   #carried: RegisterOperation[][] = [];
-  /** The cluster lost what came after this entry. */
+  /** A forced new cluster may have lost the entries after this one. */
   #rewoundTo = 0;
-  /** And decided what there is up to this one. */
+  /** The forced new cluster's log counts as committed up to this entry. */
   decided = 0;
   #order = 0;
   #value = 0;
@@ -90,13 +88,13 @@ export class Workload {
   }
 
   /**
-   * The cluster lost everything after entry `index`: up to now its history must be linearizable, and from the state
-   * it goes on with it must be again.
+   * The cluster lost everything after entry `index`. The history so far must be linearizable, and so must the new one
+   * that starts from the surviving state.
    */
   rewind(index: number, decided: number): void {
     this.judge();
     this.decided = decided;
-    // A write that is under way may reach whoever leads next, and a kept end of the log may hold it.
+    // A write in flight may reach the next leader, or be in the survivor's log.
     this.#carried = this.#histories.map((history) =>
       history
         .filter(({ returnedAt }) => returnedAt === Number.POSITIVE_INFINITY)
@@ -108,7 +106,7 @@ export class Workload {
     this.isSuspended = true;
   }
 
-  /** The survivor leads: `store` is what it goes on with. */
+  /** Starts new histories from the survivor's `store`. */
   resume(store: StateView): void {
     this.isSuspended = false;
     for (let i = 0; i < REGISTERS; i++)
@@ -143,7 +141,7 @@ export class Workload {
     });
   }
 
-  /** One user does one thing. */
+  /** Performs one random user action. */
   act(): void {
     if (this.#busy > 8 || this.isSuspended) return;
     const { dice } = this.#world;
@@ -169,7 +167,7 @@ export class Workload {
     else this.#run(() => this.#readAndWrite(name, history));
   }
 
-  /** Judges the registers' histories; returns how many could not be judged. */
+  /** Checks the registers' histories for linearizability. Returns how many checks were inconclusive. */
   judge(): number {
     let unknown = 0;
     this.#histories.forEach((history, register) => {
@@ -196,7 +194,7 @@ export class Workload {
       .finally(() => (this.#busy -= 1));
   }
 
-  /** Calls through some manager; one that dies never answers, so the caller's own clock ends the wait. */
+  /** Calls a random manager. A crashed one never responds, so the client has its own timeout. */
   async #call<T>(method: string, params: unknown): Promise<T> {
     const host = this.#world.dice.pick(this.#hosts().filter((each) => each.live !== null));
     const manager = host?.live?.manager;
@@ -237,11 +235,11 @@ export class Workload {
 
   #keep({ id, meta }: ServiceView): void {
     this.counts.acknowledged += 1;
-    // Somebody else may have found and removed it before its maker heard of it.
+    // Another client may have removed it before this response arrived.
     if (!this.#removed.has(id)) this.kept.set(id, meta.version);
   }
 
-  /** A client that asks again until it is told, and perhaps once more when what it made is gone. */
+  /** Retries an idempotent create until it is acknowledged, and sometimes again after removing the service. */
   async #createOnce(): Promise<void> {
     const { dice, time } = this.#world;
     const client: Client = {
@@ -267,7 +265,7 @@ export class Workload {
 
   async #some(): Promise<ServiceView | undefined> {
     const services = await this.#call<ServiceView[]>('service.list', { stack: null });
-    // What finds its number of tasks by itself is mostly left alone: it takes minutes.
+    // Mostly leave autoscaled services alone, since scaling takes minutes.
     const isLeftAlone = this.counts.calls % 8 !== 0;
     return this.#world.dice.pick(
       services.filter(
@@ -342,7 +340,7 @@ export class Workload {
     return { ...spec, update, rollback: update, task: { ...spec.task, container, restart, resources } };
   }
 
-  /** A read of a replica's own state, after a read index. */
+  /** Reads a replica's local state after a ReadIndex. */
   async #readAtReplica(name: string, history: RegisterOperation[]): Promise<void> {
     const live = this.#world.dice.pick(this.#hosts())?.live;
     if (live === null || live === undefined) return;
@@ -366,7 +364,7 @@ export class Workload {
     const from = service.spec.labels['value'] ?? null;
     this.counts.reads += 1;
     history.push({ input: { kind: 'read' }, output: { value: from }, calledAt, returnedAt: ++this.#order });
-    // What follows would be a write of a history that is over.
+    // After a rewind, the write would belong to a finished history.
     if (!this.#histories.includes(history) || !this.#world.dice.chance(700)) return;
     const to = `v${this.#value++}`;
     const spec = { ...service.spec, labels: { value: to } };
@@ -405,7 +403,7 @@ function nightly(spec: ServiceSpec): ServiceSpec {
   return { ...spec, mode, schedule: { ...defaultScheduleConfig, cron: '* * * * *' } };
 }
 
-/** A service that needs more tasks than it may have, or fewer: each uses a mebibyte. */
+/** An autoscaled service that must scale up to its maximum, or down. Each task uses a mebibyte. */
 function selfScaled(spec: ServiceSpec, seed: number): ServiceSpec {
   const memory = { amount: seed % (2 * SERVICES_A_SCALED) === 0 ? 2 ** 19 : 2 ** 23 };
   const autoscale = { min: 1, max: 6, memory, shrinkAfterMs: SHRINK_AFTER_MS_MIN };

@@ -1,7 +1,7 @@
 /**
- * A log whose records on disk were damaged while nobody looked: the real records, and the real loading of them.
+ * Corrupts a stopped member's log, using the real record format and the real loader.
  *
- * Invariant: damage is noticed when the log is opened, or makes no difference. Nothing else is accepted.
+ * Invariant: corruption is either detected when the log is opened, or makes no difference.
  */
 import { errorMessage, SwarmdError } from '../../../src/base/errors.ts';
 import {
@@ -31,11 +31,10 @@ import {
   type StoredState,
 } from '../../../src/raft/storage/interface.ts';
 
-/** What happened to the records. */
 export interface Damage {
-  /** A bit changed; a record is gone; a record was written over another one instead of its own place. */
+  /** A flipped bit, a missing record, or a record written over another one instead of in its own place. */
   readonly kind: 'bit-flip' | 'dropped-record' | 'misdirected-write';
-  /** Which record, which other, and which bit: numbers below 1. */
+  /** Fractions in [0, 1) that select the record, the overwritten record and the bit. */
   readonly record: number;
   readonly other: number;
   readonly bit: number;
@@ -44,7 +43,7 @@ export interface Damage {
 type Row = [key: Uint8Array, value: Uint8Array];
 
 const SNAPSHOT_ID = 1;
-/** Chunks of the state are no records of the database; here they lie among them, to be damaged like them. */
+/** Snapshot chunks are not database records, but are mixed in here so that they can be damaged the same way. */
 const chunkKey = (chunk: number): Uint8Array => Uint8Array.of('S'.charCodeAt(0), chunk);
 
 /** The records of a disk, as the storage writes them, in the order of their keys. */
@@ -95,7 +94,7 @@ function inflict(rows: Row[], damage: Damage): Uint8Array {
   }
 }
 
-/** A database of rows that are there already. */
+/** An in-memory database over `rows`. */
 function databaseOf(rows: Row[]): LogDatabase {
   const within = (range: { gte?: Uint8Array; lt?: Uint8Array; limit?: number }): Row[] =>
     rows
@@ -147,7 +146,7 @@ async function loadAll(rows: Row[]): Promise<{ readonly stored: StoredState; rea
   return { stored, state };
 }
 
-/** Everything that counts, as text. A log held from its first entry on needs no snapshot. */
+/** The significant content, as comparable text. A log that starts at its first entry needs no snapshot. */
 function essence({ stored, state }: Awaited<ReturnType<typeof loadAll>>): string {
   const { memberId, hardState, compactedIndex, compactedTerm, entries, snapshot } = stored;
   const rows = entries.map(({ index, term, kind, data }) => [
@@ -162,8 +161,8 @@ function essence({ stored, state }: Awaited<ReturnType<typeof loadAll>>): string
 }
 
 /**
- * Opens a damaged log. Rejects with CORRUPT when the damage is noticed; with `trusts` the log is cut where the damage
- * is instead, as if a crash had torn it.
+ * Opens a damaged log, and rejects with CORRUPT if the damage is detected. With `trusts` (a mutant), truncates the log
+ * at the damage instead, as after a torn write.
  */
 export async function loadDamaged(disk: MemoryDisk, damage: Damage, trusts: boolean): Promise<StoredState> {
   const whole = await loadAll(recordsOf(disk));

@@ -1,13 +1,14 @@
 /**
- * Disks that lose what they confirmed: lies, earlier contents, damage, disks that are gone.
+ * Disk faults that lose acknowledged writes: lying fsyncs, rollbacks, corruption and total loss.
  *
- * Consensus cannot survive these anywhere and at any time, so they are limited, and only as far as it must be:
- * 1. Disks that lie, are damaged or gone are fewer than half of the voters at any time.
- * 2. A member whose disk lost what it confirmed starts again only where that cannot matter: its term and vote are
- *    the same, and every entry it lost is a plain one that more than half of the group has without it. Otherwise it
- *    is taken out of the group and comes back as a new member, as OPERATIONS says of a lost disk.
- * Within these limits every invariant holds for everybody, that member included, but that it may end itself when its
- * leader shows it that it forgot entries.
+ * Raft cannot survive these without limit, so they are restricted, but no more than necessary:
+ * 1. At any time, fewer than half of the voters have a lying, damaged or lost disk.
+ * 2. A member that lost acknowledged writes restarts only if that cannot matter: its term and vote are unchanged, and
+ *    every lost entry is a normal one that a majority holds without it. Otherwise it is removed and rejoins as a new
+ *    member, as an operator would do after losing a disk.
+ *
+ * Within these limits every invariant holds on every member, except that the affected one may exit when its leader
+ * reveals that it forgot entries.
  */
 import type { Entry } from '../../../src/raft/core/types.ts';
 import { type DiskImage, imageOf, lastIndexOf } from '../world/disk.ts';
@@ -24,7 +25,6 @@ function entryOf(image: DiskImage, index: number): Entry | undefined {
   return image.entries[index - image.compactedIndex - 1];
 }
 
-/** What happens to the disks of managers. */
 export class DiskFaults {
   readonly #world: World;
   readonly #group: GroupFaults;
@@ -80,7 +80,7 @@ export class DiskFaults {
     }
   }
 
-  /** The process of a manager died, and its machine with it. */
+  /** A manager's machine lost power. */
   powerLost(host: ManagerHost): void {
     const { disk } = host;
     if (!disk.lies || host.isRetired || host.isLost) return;
@@ -89,18 +89,18 @@ export class DiskFaults {
     this.#setBack(host, lied);
   }
 
-  /** Every disk keeps what it says it keeps from now on. */
+  /** Stops all disks from lying. */
   heal(): void {
     for (const { disk } of this.#managers()) disk.lied = [];
   }
 
-  /** Puts one of `images` in place of the present content of a disk whose process is down. */
+  /** Rolls a stopped member's disk back to one of `images`. */
   #setBack(host: ManagerHost, images: readonly DiskImage[]): void {
     const { dice, note } = this.#world;
     const now = imageOf(host.disk.memory);
     const harmless = images.filter((image) => this.#isHarmless(host, image, now));
     const unnoticed = dice.chance(700) ? dice.pick(harmless) : undefined;
-    // It may find out, and then it is lost.
+    // The member may detect the rollback, and is then lost.
     if (unnoticed !== undefined && this.#group.mayLose(host)) {
       note(
         `${host.name}: disk set back from entry ${lastIndexOf(now)} to ${lastIndexOf(unnoticed)}, unnoticed`,
@@ -112,7 +112,7 @@ export class DiskFaults {
       this.#group.lose(host, 'its disk lost what it confirmed');
   }
 
-  /** Whether nobody relies on what would be forgotten. */
+  /** Whether no member relies on what the rollback would lose. */
   #isHarmless(host: ManagerHost, image: DiskImage, now: DiskImage): boolean {
     if (image.memberId === null || image.memberId !== now.memberId) return false;
     if (image.hardState.term !== now.hardState.term || image.hardState.vote !== now.hardState.vote)
@@ -123,7 +123,7 @@ export class DiskFaults {
       const entry = entryOf(now, index);
       if (entry === undefined) return false;
       const isKept = entryOf(image, index)?.term === entry.term;
-      // A change of the group must not be forgotten, nor that it is committed.
+      // Neither a membership change nor its commit may be lost.
       if (entry.kind === 'config' && (!isKept || index > image.hardState.commit)) return false;
       if (!isKept && !this.#isHeldWithout(host, entry)) return false;
     }

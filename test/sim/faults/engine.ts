@@ -1,4 +1,4 @@
-/** What goes wrong with container engines and the tasks on them. */
+/** Faults of container engines and their tasks. */
 import { assertNever } from '../../../src/base/assert.ts';
 import type { Dice, FaultKind } from '../draws.ts';
 import type { WorkerHost } from '../world/worker-host.ts';

@@ -1,8 +1,4 @@
-/**
- * Faults drawn while the cluster runs, and their end.
- *
- * Invariant: every fault that does not end by itself ends with `heal`.
- */
+/** Injects random faults while the cluster runs. `heal` ends every fault that does not end by itself. */
 import { DiskFaults } from './disk.ts';
 import type { FaultKind } from '../draws.ts';
 import { healthyNetwork } from '../draws.ts';
@@ -12,7 +8,6 @@ import type { Machines } from './membership-checks.ts';
 import type { ManagerHost, World } from '../world/manager-host.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 
-/** Injects faults. */
 export class Faults {
   readonly counts = new Map<FaultKind, number>();
   readonly #world: World;
@@ -21,9 +16,9 @@ export class Faults {
   readonly #group: GroupFaults;
   readonly #disks: DiskFaults;
   #healed = false;
-  /** The leader that commits next, after so many times, crashes there; null: none does. */
+  /** The number of commits to let pass before the committing leader crashes; null if unarmed. */
   #commitTrap: number | null = null;
-  /** No faults until then: what the cluster does between storms matters as much as in them. */
+  /** No faults until this time, because recovery between faults needs testing too. */
   #lullUntilMs = 0;
 
   constructor(world: World, machines: Machines) {
@@ -34,7 +29,7 @@ export class Faults {
     this.#disks = new DiskFaults(world, this.#group, () => machines.managers);
   }
 
-  /** The faults of the whole run. */
+  /** Applies the faults that last for the whole run. */
   begin(): void {
     const { draws, network, dice } = this.#world;
     network.faults = draws.network;
@@ -49,7 +44,7 @@ export class Faults {
     }
   }
 
-  /** One more fault, or the return of something that was down. */
+  /** Injects one fault, and may first repair some earlier ones. */
   strike(): void {
     const { dice, time } = this.#world;
     if (time.nowMs < this.#lullUntilMs) return;
@@ -67,7 +62,7 @@ export class Faults {
     this.#inject(kind);
   }
 
-  /** Everything works from now on. */
+  /** Ends all faults for good. */
   heal(): void {
     this.#world.network.faults = healthyNetwork;
     this.#commitTrap = null;
@@ -80,7 +75,7 @@ export class Faults {
       Object.assign(engine.state, { delayMaxMs: 5, failure: 0 });
   }
 
-  /** What was broken works again; what is bad for the whole run stays. */
+  /** Repairs the injected faults; those that last for the whole run remain. */
   #mend(): void {
     const { network, draws } = this.#world;
     network.mend();
@@ -100,13 +95,13 @@ export class Faults {
     this.revive();
   }
 
-  /** Starts whatever is down, but for members that are lost: those are replaced. */
+  /** Starts every stopped host. Lost members are replaced instead. */
   revive(): void {
     this.#group.tend();
     for (const host of [...this.#machines.managers, ...this.#machines.workers]) host.start();
   }
 
-  /** Some of what is wrong gets better. */
+  /** Repairs a random subset of the faults. */
   #restore(): void {
     const { dice, network } = this.#world;
     if (dice.chance(500)) network.mend();
@@ -199,7 +194,7 @@ export class Faults {
         const drift = dice.pick([...managers, ...workers])?.drift;
         if (drift === undefined) return;
         const jumpMs = dice.below(240_000) - 120_000;
-        // Some by more than a day: a machine that started with a wrong clock.
+        // Some jumps exceed a day, like on a machine that booted with a wrong clock.
         drift.offsetMs += Math.abs(jumpMs) < 90_000 ? jumpMs : 1_000 * jumpMs;
         return;
       }

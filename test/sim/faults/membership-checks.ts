@@ -1,8 +1,8 @@
-/** Trouble for a group of managers just when it matters: in the midst of a change, of a snapshot. */
+/** Faults timed to hit a membership change or a snapshot transfer. */
 import type { ManagerHost, World } from '../world/manager-host.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 
-/** The machines of a cluster, and how they come and go. */
+/** The machines of a cluster, and the operations that add and remove them. */
 export interface Machines {
   readonly managers: readonly ManagerHost[];
   readonly workers: readonly WorkerHost[];
@@ -12,14 +12,13 @@ export interface Machines {
   replaceManager(old: ManagerHost): Promise<void>;
   /** One more manager, at a new address. */
   addManager(): Promise<void>;
-  /** A manager is one no more: its consensus ends. */
+  /** Stops a manager for good. */
   retireManager(old: ManagerHost): void;
   replaceWorker(old: WorkerHost): Promise<void>;
-  /** All other managers are lost, and an operator lets this one go on alone. */
+  /** Forces a new cluster on this manager, after all others were lost. */
   goOnAlone(survivor: ManagerHost): void;
 }
 
-/** Asks the leader to hand over. */
 export function transferLeadership(machines: Machines): void {
   void machines
     .leader()
@@ -27,7 +26,7 @@ export function transferLeadership(machines: Machines): void {
     .catch(() => {});
 }
 
-/** Trouble just while a change is under way. */
+/** Injects one fault during a membership change. */
 export function disturb(world: World, machines: Machines): void {
   const { dice, network, time } = world;
   const leader = machines.leader();
@@ -57,7 +56,7 @@ function cutOff(world: World, machines: Machines, host: ManagerHost): void {
   }
 }
 
-/** A follower misses so much that it needs a snapshot, and is disturbed while it receives it. */
+/** Makes a follower fall so far behind that it needs a snapshot, and injects a fault during the transfer. */
 export function lagFollower(
   world: World,
   machines: Machines,

@@ -1,8 +1,6 @@
 /**
- * What happens to the group of managers: members added, removed, demoted, promoted, moved, lost and replaced, changes
- * in the midst of other trouble, and a cluster that goes on with one survivor.
- *
- * Data owned: changes under way, members whose disk is lost.
+ * Membership faults: managers are added, removed, demoted, promoted, moved, lost and replaced, also during other
+ * faults, and a new cluster is forced on a single survivor.
  */
 import { errorMessage, SwarmdError } from '../../../src/base/errors.ts';
 import type { NodeView } from '../../../src/model/api.ts';
@@ -29,14 +27,13 @@ export type GroupFault = Extract<
 >;
 
 const CALL_MS = 20_000;
-/** Managers a cluster grows to. */
+/** Limit on the number of managers. */
 const MANAGERS_MAX = 6;
-/** Changes that may be under way at once. */
+/** Limit on concurrent changes. */
 const CHANGES_MAX = 2;
-/** Times a cluster loses all managers but one. */
+/** Limit on forced new clusters per run. */
 const FORCED_MAX = 2;
 
-/** Changes of the group. */
 export class GroupFaults {
   readonly #world: World;
   readonly #machines: Machines;
@@ -133,22 +130,22 @@ export class GroupFaults {
     }
   }
 
-  /** From now on lost members are seen to, and nothing else happens. */
+  /** From now on, only lost members are replaced. */
   heal(): void {
     this.#healed = true;
   }
 
   // Lost members.
 
-  /** Whether the group can do without this member's disk, and those that are lost or about to be. */
+  /** Whether a quorum survives the loss of this member's disk, in addition to those that are lost or about to be. */
   mayLose(host: ManagerHost): boolean {
     const leader = this.#machines.leader();
     const status = leader?.raft?.status();
     const store = leader?.state?.store;
     if (status === undefined || store === undefined || this.#changing > 0 || host.isRetired) return false;
-    // One that was cut off leads on for a while, and knows nothing of members that its successor removed.
+    // A partitioned leader stays in office for a while, unaware of the members that its successor removed.
     if (this.#machines.managers.some(({ disk }) => disk.memory.hardState.term > status.term)) return false;
-    // A demotion that the next leader still has to finish takes one more away.
+    // An unfinished demotion will remove one more voter.
     for (const node of store.all('node'))
       if (node.manager !== undefined && node.spec.role === 'worker') return false;
     const voters = status.members.filter(({ voter }) => voter);
@@ -160,7 +157,7 @@ export class GroupFaults {
     return hurt.size <= (voters.length - 1) >> 1;
   }
 
-  /** This member never comes back: an operator removes it, and makes its machine a new member. */
+  /** Loses a member for good. An operator later removes it and joins its machine as a new member. */
   lose(host: ManagerHost, why: string): void {
     const { dice, note, time } = this.#world;
     note(`${host.name} is lost: ${why}`);
@@ -171,7 +168,7 @@ export class GroupFaults {
     time.after(dice.between(500, 5_000), null, `operator ${host.name}`, () => this.tend());
   }
 
-  /** Operators see to one thing that the cluster cannot mend by itself. */
+  /** Plays the operator: fixes one problem that the cluster cannot repair by itself. */
   tend(): void {
     const [host] = this.#lost;
     void this.#change('tend', async () => {
@@ -183,7 +180,7 @@ export class GroupFaults {
     });
   }
 
-  /** Nodes without a machine are removed, workers that know no manager any more leave and join again. */
+  /** Removes nodes that have no machine, and rejoins workers that know no current manager. */
   async #tidy(): Promise<void> {
     const { managers, workers } = this.#machines;
     const machines = new Set<string>([
@@ -224,7 +221,7 @@ export class GroupFaults {
 
   // Changes.
 
-  /** One change of a node at a time, and few in all. */
+  /** Runs a change, unless its subject is already being changed or too many changes are in progress. */
   async #change(subject: string | undefined, run: () => Promise<void>): Promise<void> {
     if (subject === undefined || this.#changing >= CHANGES_MAX || this.#inChange.has(subject)) return;
     this.#changing += 1;
@@ -245,7 +242,7 @@ export class GroupFaults {
     return manager;
   }
 
-  /** Members of the group, but not its leader. None while a member is lost: the group may need them. */
+  /** The members other than the leader. None while a member is lost, since the quorum may need them all. */
   #others(): ManagerHost[] {
     const { managers } = this.#machines;
     const leader = this.#machines.leader();
@@ -266,14 +263,14 @@ export class GroupFaults {
     );
   }
 
-  /** A user removes a manager for good, perhaps to put another in its place. */
+  /** Removes a manager for good, and optionally replaces it. */
   async #removeManager(victim: ManagerHost | undefined, replace: boolean): Promise<void> {
     if (victim === undefined) return;
     await this.#remove(victim.member.nodeId);
     if (replace) await this.#machines.replaceManager(victim);
   }
 
-  /** A user makes a manager a worker. One with a worker of its own hears of it there. */
+  /** Demotes a manager. If it runs a worker, it learns of that through the worker's session. */
   async #demote(): Promise<void> {
     const victim = this.#world.dice.pick(this.#others());
     if (victim === undefined) throw new SwarmdError('NOT_FOUND', 'there is nobody to demote');
@@ -289,7 +286,7 @@ export class GroupFaults {
     });
   }
 
-  /** The leader takes itself out of the group. */
+  /** The leader removes itself from the Raft cluster. */
   async #leave(): Promise<void> {
     const leader = this.#machines.leader();
     const manager = leader?.live?.manager;
@@ -304,23 +301,23 @@ export class GroupFaults {
     await this.#machines.replaceWorker(worker);
   }
 
-  /** A manager comes back at another address. One at a time: the others must hear of it. */
+  /** Restarts a manager at another address. Only one moves at a time, so that the others can learn of it. */
   #move(): void {
     const { dice, note, time } = this.#world;
     const { managers, workers } = this.#machines;
     const store = this.#machines.leader()?.state?.store;
-    // One that never received the state knows nobody whom it could tell: it has to leave and join again.
+    // A manager that never received the state knows no peer to announce its address to, and would have to rejoin.
     const host = dice.pick(
       managers.filter(
         (each) => !each.isLost && each.state?.store.get('node', each.member.nodeId) !== undefined,
       ),
     );
     if (host === undefined || store === undefined) return;
-    // A worker that finds none of the managers it knows of is lost for good: somebody must be where it was.
+    // A worker that can reach none of its known managers is lost for good, so one must stay at its address.
     const isKnown =
       managers.filter(({ isUp }) => isUp).length > 1 && workers.every(({ agent }) => agent?.connected);
     if (!isKnown) return;
-    // A node that is to become another member moves when it is one.
+    // Wait until pending member id and address changes have been applied.
     const settled = managers.every(({ member }) => {
       const listed = store.get('node', member.nodeId)?.manager;
       return listed?.address === member.address && listed.raftId === member.id;
@@ -341,7 +338,7 @@ export class GroupFaults {
     });
   }
 
-  /** All managers but one are gone for good. */
+  /** Loses all managers but one, and forces a new cluster. */
   #force(): void {
     const { dice } = this.#world;
     const { managers } = this.#machines;

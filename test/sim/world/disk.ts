@@ -1,10 +1,11 @@
 /**
- * The disk under one manager's raft log: slow, full, failing, hanging, lying, damaged, set back, and the place where
- * a crash cuts.
+ * The disk under one manager's Raft log. It can be slow, full, failing, hanging, lying, damaged or rolled back, and a
+ * crash can interrupt any write.
  *
- * Data owned: what is durable, what was durable before. Invariants: a write is durable only when its event ran; a
- * dead process writes nothing any more; a broken variant acknowledges what is not durable yet, and a crash takes
- * that away; damage is noticed when the log is opened.
+ * Invariants:
+ * - A write is durable only once its event has run, and a dead process writes nothing.
+ * - A broken variant acknowledges writes early, and a crash then loses them.
+ * - Damage is detected when the log is opened.
  */
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { Snapshot } from '../../../src/raft/core/types.ts';
@@ -15,18 +16,18 @@ import type { Dice } from '../draws.ts';
 import { type Damage, loadDamaged } from '../faults/damaged-log.ts';
 import type { Process, VirtualTime } from './virtual-time.ts';
 
-/** What is wrong with a disk now. */
+/** A disk's current faults. */
 export interface DiskState {
   delayMaxMs: number;
   /** Writes wait for a healed disk. */
   hangs: boolean;
-  /** The next write fails so. */
+  /** How the next write fails. */
   fails: 'fsync' | 'full' | null;
   /** Called before (`before`) and after each step that became durable; may crash the process. */
   onStep: (step: StorageStep, when: 'before' | 'after') => void;
 }
 
-/** Everything on a disk at one time. What it refers to never changes. */
+/** An immutable snapshot of a disk's contents. */
 export type DiskImage = Readonly<
   Pick<
     MemoryDisk,
@@ -34,70 +35,71 @@ export type DiskImage = Readonly<
   >
 >;
 
-/** What is on a disk now. */
 export function imageOf(disk: MemoryDisk): DiskImage {
   const { memberId, hardState, compactedIndex, compactedTerm, entries, snapshot, snapshotState } = disk;
   return { memberId, hardState, compactedIndex, compactedTerm, entries, snapshot, snapshotState };
 }
 
-/** The last entry on a disk. */
+/** The index of the last entry on a disk. */
 export function lastIndexOf(disk: Pick<MemoryDisk, 'entries' | 'compactedIndex'>): number {
   return disk.entries.at(-1)?.index ?? disk.compactedIndex;
 }
 
 const HANG_CHECK_MS = 50;
-/** Earlier contents that are kept, to go back to. */
+/** Earlier images kept for rollbacks. */
 const IMAGES_MAX = 100;
 
-/** A disk and what is wrong with it. Survives the processes that use it. */
+/** A disk and its faults. It outlives the processes that use it. */
 export class SimDisk {
   memory = new MemoryDisk();
   readonly state: DiskState = { delayMaxMs: 0, hangs: false, fails: null, onStep: () => {} };
   /** Earlier contents, oldest first. */
   images: DiskImage[] = [];
-  /** What is really on it since it says so of every write without doing it; empty while it does not lie. */
+  /**
+   * The images since the disk began to lie about fsync, any of which a power loss may leave. Empty if it is not lying.
+   */
   lied: DiskImage[] = [];
-  /** The next opening finds it damaged so. */
+  /** Damage to apply when the log is next opened. */
   damage: Damage | null = null;
-  /** The last entry that was forgotten when it was set back to an earlier content; 0: it never was. */
+  /** The last entry that a rollback lost; 0 if there was none. */
   forgottenTo = 0;
-  /** Hears of each batch that became durable. */
+  /** Called after each batch becomes durable. */
   onDurable: () => void = () => {};
-  /** Hears of each batch just before it becomes durable. */
+  /** Called just before each batch becomes durable. */
   onBatch: (batch: LogBatch) => void = () => {};
-  /** Hears of each snapshot of the own state that became durable. */
+  /** Called after each locally taken snapshot becomes durable. */
   onSnapshot: (snapshot: Snapshot, state: Uint8Array) => void = () => {};
 
   get lies(): boolean {
     return this.lied.length > 0;
   }
 
-  /** It was set back to an earlier content once: what its member confirmed since then was forgotten. */
+  /** Whether the disk was ever rolled back, losing acknowledged writes. */
   get wasSetBack(): boolean {
     return this.forgottenTo > 0;
   }
 
-  /** Its member may be about to end, or to be lost. */
+  /** Whether its member may be about to exit or be lost. */
   get isDoubtful(): boolean {
     return this.lies || this.damage !== null || lastIndexOf(this.memory) < this.forgottenTo;
   }
 
-  /** From now on nothing more is kept, until power is lost or the lie ends. */
+  /** Starts lying: later writes may be lost if power fails before the lie ends. */
   lie(): void {
     if (!this.lies) this.lied = [imageOf(this.memory)];
   }
 
-  /** Puts an earlier content in place of the present one. */
+  /** Rolls the disk back to `image`. */
   setBack(image: DiskImage): void {
     this.forgottenTo = Math.max(this.forgottenTo, lastIndexOf(this.memory));
     Object.assign(this.memory, image);
     this.images = this.images.filter((each) => each === image);
   }
 
-  /** A storage for one life of the process. */
+  /** Opens the storage for one process. */
   open(time: VirtualTime, dice: Dice, owner: Process, broken: BrokenVariant | null): RaftStorage {
     const { memory } = this;
-    // The last life's lock is gone with it.
+    // The previous process's lock died with it.
     memory.locked = false;
     const beforeStep = async (step: StorageStep): Promise<void> => {
       const { state } = this;
@@ -115,10 +117,10 @@ export class SimDisk {
       }
       const { forgottenTo } = this;
       state.onStep(step, 'after');
-      // The power went, and with it this write and others before it: it must not follow on what is left.
+      // Power failed and earlier writes were lost, so this one must not be applied on top of what remains.
       if (this.forgottenTo !== forgottenTo) throw new SwarmdError('UNAVAILABLE', 'the power went');
     };
-    // Each life asks its own: what a dead one still tries never reaches the disk.
+    // Each process gets its own hook, so that a dead one's pending writes never reach the disk.
     const ownView = new Proxy(memory, {
       get: (disk, property) =>
         property === 'beforeStep' ? beforeStep : (Reflect.get(disk, property) as unknown),
@@ -172,7 +174,7 @@ export class SimDisk {
   }
 }
 
-/** A storage that answers before the write is durable: of votes only, or of everything. */
+/** A mutant storage that acknowledges before a write is durable: votes only, or everything. */
 function lying(storage: RaftStorage, broken: BrokenVariant | null): RaftStorage {
   if (broken !== 'vote-before-durable' && broken !== 'ack-before-durable') return storage;
   let tail: Promise<void> = Promise.resolve();

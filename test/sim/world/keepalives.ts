@@ -1,8 +1,8 @@
 /**
- * Watches between simulated nodes: what the kernels at both ends do for them (src/rpc/keepalive-connection.ts).
+ * Simulated keepalive connections, as the kernels at both ends implement them (src/rpc/keepalive-connection.ts).
  *
- * Invariants: a kernel runs while its process is paused; it asks once a second whether the other machine is there, but not
- * while it waits for something it sent to be acknowledged; one question that is lost ends the watch at that end.
+ * A kernel keeps running while its process is paused. It sends a TCP keepalive probe once a second, except while it has
+ * unacknowledged data. One lost probe ends the connection at that end.
  */
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { KeepaliveConnection } from '../../../src/rpc/types.ts';
@@ -20,7 +20,7 @@ class End {
   readonly lost: Promise<number>;
   other!: End;
   isOpen = true;
-  /** The last question that arrived here and is not answered. */
+  /** The last keepalive byte that arrived here and has no response yet. */
   asked: number | null = null;
   readonly #network: Network<Served>;
   #resolveLost: (silentMs: number) => void = () => {};
@@ -45,7 +45,7 @@ class End {
     this.carry('watch closed', () => this.other.lose());
   };
 
-  /** Carries a byte to the other machine, again and again until it is there. */
+  /** Sends a byte to the other machine, retransmitting until it arrives. */
   carry(label: string, deliver: () => void): void {
     const { time } = this.#network;
     const { host, other } = this;
@@ -98,7 +98,7 @@ function askingWatch(end: End, network: Network<Served>): KeepaliveConnection {
   return { lost: end.lost, close: end.close, ping: ask };
 }
 
-/** By the end that asks. */
+/** Response handlers, by client end. */
 const answers = new WeakMap<End, (answered: number) => void>();
 
 function answeringWatch(end: End): KeepaliveConnection {
@@ -112,7 +112,7 @@ function answeringWatch(end: End): KeepaliveConnection {
   return { lost: end.lost, close: end.close, answer };
 }
 
-/** Opens a watch from a process to whoever gave out `token` at `address`. Rejects with UNAVAILABLE. */
+/** Opens a keepalive connection to the manager at `address` that issued `token`. Rejects with UNAVAILABLE. */
 export function openKeepalive(
   network: Network<Served>,
   from: { readonly host: string; readonly process: Process },

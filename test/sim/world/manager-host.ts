@@ -1,7 +1,8 @@
 /**
- * One simulated manager machine: its disk and clock, and one life of the real manager after another on them.
+ * A simulated manager machine: a disk and a clock, on which successive processes run the real manager.
  *
- * Invariant: what the manager does reaches the world only through its ports, which are dead once its process is.
+ * Invariant: the manager reaches the world only through its injected dependencies, which stop working when its process
+ * dies.
  */
 import { AssertionError } from '../../../src/base/assert.ts';
 import type { Clock } from '../../../src/base/clock.ts';
@@ -21,14 +22,14 @@ import type { Network } from './network.ts';
 import { connect, dropConnections, isListening, type Served } from './rpc.ts';
 import { driftingClock, type Drift, Process, type VirtualTime } from './virtual-time.ts';
 
-/** What a host lives in. */
+/** The environment shared by all hosts. */
 export interface World {
   readonly time: VirtualTime;
   readonly network: Network<Served>;
   readonly dice: Dice;
   readonly draws: Draws;
   readonly broken: BrokenVariant | null;
-  /** The link to the managers that agents use, if not today's. */
+  /** Replaces the agents' manager link, for example with a released version. */
   readonly Link?: typeof ManagerLink;
   /** A new leader gives every manager five periods, as 0.1.0 did. */
   readonly skipsProbes?: boolean;
@@ -36,26 +37,25 @@ export interface World {
   violation(what: string): void;
   note(what: string): void;
   logger(host: string): Logger;
-  /** Waits for work of one process, which may die before it answers, for so long. */
+  /** Waits at most `limitMs` for work of a process that may die before it responds. */
   bounded<T>(limitMs: number, work: (signal: AbortSignal) => Promise<T>): Promise<T>;
   /** A raft frame is about to leave a manager. */
   onFrame(host: ManagerHost, bytes: Uint8Array): void;
-  /** A manager is about to open its state: whoever checks what it applies subscribes now. */
+  /** A manager is about to open its state, so checkers must subscribe now. */
   onState(host: ManagerHost, state: StoreStateMachine): void;
-  /** Its log is open. */
+  /** A manager has opened its log. */
   onRaft(host: ManagerHost, raft: RaftNode): void;
-  /** Its process died: what only seemed to be on its disk is gone. */
+  /** A manager's machine lost power, and with it any writes that only seemed durable. */
   onPowerLoss(host: ManagerHost): void;
-  /** It says that its log cannot be trusted, and does not run with it. */
+  /** A manager found its log untrustworthy and exited. */
   onLogLost(host: ManagerHost, why: string): void;
 }
 
-/** How a manager starts: as before or as a joiner, or as the first one. */
+/** The first entry for a new cluster's first manager; null to resume or join. */
 export type StartOf = { readonly first: readonly Action[] } | null;
 
 export const CLUSTER_ID = 'simulatedcluster000000000';
 
-/** One manager machine. */
 export class ManagerHost {
   readonly name: string;
   /** It may move to another address. */
@@ -63,18 +63,18 @@ export class ManagerHost {
   readonly disk = new SimDisk();
   readonly drift: Drift = { rate: 1, offsetMs: 0, lateMaxMs: 0 };
   process: Process | null = null;
-  /** Its node is none any more: nothing starts it again. */
+  /** Its node was removed, so it is never restarted. */
   isRetired = false;
-  /** Its disk is gone or cannot be trusted: it stays down until another takes its place. */
+  /** Its disk is lost or untrustworthy, so it stays down until it is replaced. */
   isLost = false;
-  /** It starts as the only one left, until that is on its disk. */
+  /** It starts with force-new-cluster, until that is on its disk. */
   goesAlone = false;
   /** The clock of the present process. */
   clock: Clock | null = null;
   manager: Manager | null = null;
   raft: RaftNode | null = null;
   state: StoreStateMachine | null = null;
-  /** What the last event left; to see what went back. */
+  /** The status after the last event, for monotonicity checks. */
   seen: RaftStatus | null = null;
   readonly #world: World;
   readonly #dice: Dice;
@@ -90,13 +90,13 @@ export class ManagerHost {
     return this.process !== null;
   }
 
-  /** The present life, once its state is open. */
+  /** The running manager and its Raft node, once they are open. */
   get live(): { readonly manager: Manager; readonly raft: RaftNode } | null {
     const { process, manager, raft } = this;
     return process === null || manager === null || raft === null ? null : { manager, raft };
   }
 
-  /** Starts the daemon; on an empty disk it begins the cluster, or joins. */
+  /** Starts the daemon. With an empty disk it creates the cluster or joins it. */
   start(as: StartOf = null): void {
     if (this.process !== null || this.isRetired || this.isLost) return;
     const process = new Process(this.name);
@@ -204,7 +204,7 @@ export class ManagerHost {
 
   #onFatal(process: Process, error: Error): void {
     if (!process.alive) return;
-    // A member whose disk was set back may find out from its leader that it forgot entries.
+    // A member whose disk was rolled back may learn from its leader that it lost entries.
     const noticed = this.disk.wasSetBack && error.message.includes('the log was lost');
     if (!noticed && (error instanceof AssertionError || !isInjected(error)))
       this.#world.violation(`${this.name} ended itself: ${error.stack ?? error.message}`);
@@ -213,7 +213,7 @@ export class ManagerHost {
     if (noticed) this.#world.onLogLost(this, error.message);
   }
 
-  /** The process dies where it stands. */
+  /** Kills the process at once. */
   crash(): void {
     const { process } = this;
     if (process === null) return;
@@ -228,7 +228,7 @@ export class ManagerHost {
   }
 }
 
-/** Whether a failure is one of those that faults cause. */
+/** Whether an injected fault can cause this error. */
 function isInjected(error: unknown): boolean {
   return error instanceof SwarmdError && ['UNAVAILABLE', 'RESOURCE_EXHAUSTED'].includes(error.code);
 }

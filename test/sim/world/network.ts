@@ -1,14 +1,12 @@
 /**
- * The simulated network: who reaches whom, datagrams that are lost, doubled, delayed and reordered, and the state
- * that connections ask about.
- *
- * Data owned: the links that are cut or clogged, who listens at which address, the last frames.
+ * The simulated network: reachability between hosts, and datagrams that are lost, duplicated, delayed and reordered.
+ * Simulated connections consult its link state.
  */
 import type { Dice, NetworkFaults } from '../draws.ts';
 import { healthyNetwork } from '../draws.ts';
 import type { Process, VirtualTime } from './virtual-time.ts';
 
-/** What answers at an address. */
+/** The process that listens at an address. */
 export interface Listener<Served> {
   readonly host: string;
   readonly process: Process;
@@ -30,17 +28,17 @@ export class Network<Served> {
   faults: NetworkFaults = healthyNetwork;
   readonly time: VirtualTime;
   readonly dice: Dice;
-  /** What became of watches, for the report. */
+  /** Keepalive connection counters, for the report. */
   readonly watches = { watches: 0, watchesLost: 0, shortHeartbeats: 0 };
   readonly #listeners = new Map<string, Listener<Served>>();
   readonly #cut = new Set<string>();
   /** Hosts that no packet reaches or leaves. */
   readonly unplugged = new Set<string>();
-  /** Frames sent of late, to be delivered once more. */
+  /** Recent frames, for replay. */
   readonly #recent: Recent[] = [];
-  /** Frames with pieces of snapshots, for the same. */
+  /** Recent snapshot chunks, for replay. */
   readonly #snapshots: Recent[] = [];
-  /** Links whose messages wait until then. */
+  /** The time until which each clogged link holds its messages. */
   readonly #clogged = new Map<string, number>();
 
   constructor(time: VirtualTime, dice: Dice) {
@@ -52,7 +50,7 @@ export class Network<Served> {
     this.#listeners.set(address, listener);
   }
 
-  /** Who answers at `address` now. */
+  /** The live listener at `address`, if any. */
   at(address: string): Listener<Served> | null {
     const listener = this.#listeners.get(address);
     return listener?.process.alive === true ? listener : null;
@@ -71,7 +69,7 @@ export class Network<Served> {
     this.#clogged.set(`${from}>${to}`, untilMs);
   }
 
-  /** Mends every link. */
+  /** Repairs every link. */
   mend(): void {
     this.#cut.clear();
     this.unplugged.clear();
@@ -92,7 +90,7 @@ export class Network<Served> {
     return Math.max(0, clogged) + base + late;
   }
 
-  /** Sends one datagram; `deliver` runs at each arrival, for whoever listens there then. */
+  /** Sends one datagram. `deliver` runs for each copy that arrives, with the listener at that time. */
   send(
     from: string,
     toAddress: string,
@@ -123,7 +121,7 @@ export class Network<Served> {
     }
   }
 
-  /** Delivers every piece of a snapshot that was sent of late once more. */
+  /** Delivers every recent snapshot chunk again. */
   replaySnapshots(): void {
     for (const recent of this.#snapshots) this.#again(recent);
   }
@@ -155,7 +153,7 @@ export class Network<Served> {
   }
 }
 
-/** The first byte of a frame with a piece of a snapshot. */
+/** The first byte of a frame that carries a snapshot chunk. */
 const CHUNK_FRAME = 2;
 
 function remember(list: Recent[], recent: Recent): void {

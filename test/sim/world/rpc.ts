@@ -1,8 +1,8 @@
 /**
- * Connections between simulated nodes, as the RPC layer gives them to its callers: calls, streams, closing.
+ * Simulated RPC connections, with the real layer's interface: calls, streams and closing.
  *
- * Invariants: each direction of a connection keeps its order; a connection whose peer is gone or unreachable ends,
- * at either end in its own time (half-open until then); what crosses it is encoded and decoded as on the wire.
+ * Invariants: each direction is ordered; a connection to a dead or unreachable peer is half-open until each end notices
+ * independently; values are encoded and decoded as on the wire.
  */
 import { SwarmdError, toSwarmdError } from '../../../src/base/errors.ts';
 import { connectTimeoutMs } from '../../../src/rpc/limits.ts';
@@ -20,25 +20,25 @@ import type {
 import type { Network } from './network.ts';
 import type { Process } from './virtual-time.ts';
 
-/** What a node shows to who connects. */
+/** What a node serves to its peers. */
 export interface Served {
   readonly identity: PeerIdentity;
   readonly handlers: RpcHandlers;
-  /** Refuses peers that may not connect. */
+  /** Whether the peer may connect. */
   admits(peer: PeerIdentity): boolean;
-  /** Takes a watch whose token it gave out; false: it did not. */
+  /** Accepts a keepalive connection; false if the node did not issue the token. */
   onWatch(token: string, watch: KeepaliveConnection): boolean;
 }
 
-/** A connection that cannot deliver for this long is closed, milliseconds (the layer's own liveness check). */
+/** A connection that cannot deliver for this long is closed, like by the real layer's liveness check. */
 const STALL_MS = 5_000;
 const RETRY_MS = 100;
-/** Messages of a stream on their way before its writer waits. */
+/** A stream's flow control window, in messages. */
 const STREAM_WINDOW = 8;
 
 let connections = 0;
 
-/** One end of anything that ends with the process at its other end. */
+/** One end of a connection that is lost when the process at the other end dies. */
 export interface OpenEnd {
   readonly host: string;
   readonly process: Process;
@@ -54,7 +54,7 @@ export function keepOpen(end: OpenEnd): void {
   openEnds.set(end.process, ends.add(end));
 }
 
-/** A process died: its peers are told by its machine, or find out by themselves. */
+/** Drops a dead process's connections. Its peers get a reset, or time out. */
 export function dropConnections(network: Network<Served>, process: Process): void {
   const { time, dice } = network;
   for (const { host, other } of openEnds.get(process) ?? []) {
@@ -105,7 +105,7 @@ class End implements RpcConnection {
     keepOpen(this);
   }
 
-  /** Carries something to the other end, in order. */
+  /** Sends to the other end, in order. */
   carry(label: string, deliver: () => void): void {
     if (!this.isOpen || !this.process.alive) return;
     const { faults, dice } = this.#network;
@@ -157,7 +157,7 @@ class End implements RpcConnection {
     head.deliver();
   }
 
-  /** The path is broken: each end finds out in its own time. */
+  /** Breaks the path; each end notices independently. */
   breakDown(): void {
     const { time, dice } = this.#network;
     for (const end of [this, this.other]) {
@@ -165,7 +165,7 @@ class End implements RpcConnection {
     }
   }
 
-  /** This end notices that the connection is no more. */
+  /** This end notices that the connection is lost. */
   lose(): void {
     this.#queue.length = 0;
     this.#end('the connection was lost');
@@ -209,7 +209,7 @@ class End implements RpcConnection {
     });
   }
 
-  /** Serves a call that came in; `answer` runs at the caller's end. */
+  /** Serves an incoming call. `respond` runs at the caller's end. */
   serveCall(
     method: string,
     params: unknown,
@@ -267,7 +267,7 @@ class End implements RpcConnection {
     );
   }
 
-  /** A connection here finds out by itself that it cannot deliver, without pings. */
+  /** Simulated connections detect failures without pings. */
   allowSilence(): void {}
 
   notifyNow(method: string, messages: readonly Uint8Array[]): void {
@@ -284,7 +284,7 @@ class End implements RpcConnection {
 
   close(reason: string): void {
     if (!this.isOpen) return;
-    // What was sent before arrives before; if it cannot, the other end's own liveness check closes it.
+    // The close arrives after all earlier data. If it cannot, the other end's liveness check closes the connection.
     const { other } = this;
     if (this.process.alive) this.#enqueue('closed', () => other.lose());
     this.#end(reason);

@@ -1,8 +1,4 @@
-/**
- * The container engine of one simulated machine: slow, failing and hanging, over the fake runtime.
- *
- * Data owned: which tasks were started, ever. Invariant: a task is started at most once in its life.
- */
+/** A simulated machine's container engine: the fake runtime, with delays, failures and hangs. */
 import { SwarmdError } from '../../../src/base/errors.ts';
 import type { TaskId } from '../../../src/model/ids.ts';
 import type { NodeDescription, Task } from '../../../src/model/objects.ts';
@@ -11,7 +7,7 @@ import { type FakeCall, FakeRuntime } from '../../support/fakes/runtime.ts';
 import type { Dice } from '../draws.ts';
 import { driftingClock, Process, type VirtualTime } from './virtual-time.ts';
 
-/** What is wrong with an engine now. */
+/** An engine's current faults. */
 export interface EngineState {
   delayMaxMs: number;
   /** Failures in 1,000 operations. */
@@ -29,7 +25,7 @@ export class Engine {
   readonly #onStart: (taskId: TaskId) => void;
   /** Tasks that have a health check. */
   readonly #checked = new Set<TaskId>();
-  /** Health checks say so of tasks that start from now on. */
+  /** The chance, per 1,000, that a task started from now on is unhealthy. */
   sickness = 0;
 
   constructor(time: VirtualTime, dice: Dice, onStart: (taskId: TaskId) => void) {
@@ -43,7 +39,7 @@ export class Engine {
     });
   }
 
-  /** Some calls stop answering. */
+  /** Makes one kind of call hang. */
   hang(): void {
     this.fake.hang(this.#dice.pick(hangable) ?? 'create');
   }

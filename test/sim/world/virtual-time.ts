@@ -1,17 +1,18 @@
 /**
- * Virtual time: one queue of events for the whole simulated cluster, and clocks that read it.
+ * Virtual time: one event queue for the whole simulated cluster, and clocks that read it.
  *
- * Data owned: the queue. Invariants: events run in order of time, those of one time in the order they were made;
- * before the next event runs, everything the last one set off (promises, immediates) has run; nothing here or in
- * the code under test sees real time or real timers.
+ * Invariants:
+ * - Events run in time order, and in creation order within the same time.
+ * - All promises and immediates that an event triggers run before the next event.
+ * - Neither the simulator nor the code under test sees real time or real timers.
  */
 import type { Clock, Timer } from '../../../src/base/clock.ts';
 
-/** One life of a simulated process. What belongs to a dead one never runs. */
+/** A simulated process. Once it is dead, its events never run. */
 export class Process {
   readonly name: string;
   alive = true;
-  /** Its events wait until then: a pause (SIGSTOP, a collection, a starved machine). */
+  /** Its events are held until this time, as by SIGSTOP, garbage collection or CPU starvation. */
   pausedUntilMs = 0;
 
   constructor(name: string) {
@@ -42,15 +43,15 @@ export class VirtualTime {
   nowMs = 0;
   /** Events run so far. */
   events = 0;
-  /** What the code under test did that cannot be repeated, such as reading the real clock. */
+  /** Nondeterministic calls by the code under test, such as reading the real clock. */
   readonly leaks: string[] = [];
-  /** Hears of every event before it runs. */
+  /** Called before every event. */
   onEvent: (label: string, owner: Process | null) => void = () => {};
   readonly #heap: Scheduled[] = [];
   #sequence = 0;
   #immediates: (() => void)[] = [];
 
-  /** Events that wait, cancelled ones too. */
+  /** The number of queued events, including cancelled ones. */
   get pending(): number {
     return this.#heap.length;
   }
@@ -103,7 +104,9 @@ export class VirtualTime {
     }
   }
 
-  /** Runs `work` with the process's timers, clocks and randomness replaced: what uses them is repeatable, or noted. */
+  /**
+   * Runs `work` with the global timers, clock and randomness replaced: each use is deterministic or recorded as a leak.
+   */
   async rule<T>(work: () => Promise<T>): Promise<T> {
     const leak = (what: string): void => {
       if (this.leaks.length < 10) this.leaks.push(`${what}: ${new Error().stack?.split('\n')[3]?.trim()}`);
@@ -180,7 +183,7 @@ function isBefore(a: Scheduled, b: Scheduled): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.sequence < b.sequence);
 }
 
-/** How one machine's clock is wrong. Survives the processes on it. */
+/** A machine's clock error, which outlives its processes. */
 export interface Drift {
   /** Local milliseconds in one true millisecond; about 1. */
   rate: number;
@@ -197,7 +200,7 @@ export function driftingClock(
   drift: Drift,
   late: (max: number) => number,
 ): Clock {
-  // The rate of this life: a monotonic clock does not turn back when the machine's rate changes.
+  // Fixed per process, so that the monotonic clock does not go backwards when the machine's rate changes.
   const { rate } = drift;
   const local = (): number => time.nowMs * rate;
   return {

@@ -1,7 +1,6 @@
 /**
- * One simulated worker machine: its engine, its records on disk, and one life of the real agent after another.
- *
- * Invariant: the engine and what reached the disk outlive the agent; everything else of it is gone after a crash.
+ * A simulated worker machine: an engine and a disk, on which successive processes run the real agent. Only those two
+ * survive a crash.
  */
 import { SUPPORTED_FEATURE_LEVEL } from '../../../src/base/feature-level.ts';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -24,14 +23,14 @@ import { Engine } from './runtime.ts';
 import { driftingClock, type Drift, Process } from './virtual-time.ts';
 import { openKeepalive } from './keepalives.ts';
 
-/** What a worker's disk holds, as text: nothing is shared with the life that wrote it. */
+/** A worker's disk, as JSON text so that nothing is shared with the process that wrote it. */
 class Records {
   readonly tasks = new Map<TaskId, string>();
   managers = '[]';
   routing = '{"networks":[],"services":[],"endpoints":[]}';
 }
 
-/** The worker's folder in memory: a write is on disk after a while, unless the process dies first. */
+/** An in-memory worker store. A write becomes durable after a delay, unless the process dies first. */
 class SimWorkerStore extends WorkerStore {
   readonly #records: Records;
   readonly #later: (write: () => void) => void;
@@ -77,26 +76,25 @@ class SimWorkerStore extends WorkerStore {
 
 export const NODE_CPUS = 4;
 
-/** One worker machine. */
 export class WorkerHost {
   readonly name: string;
   readonly nodeId: NodeId;
   readonly engine: Engine;
   readonly drift: Drift = { rate: 1, offsetMs: 0, lateMaxMs: 0 };
   process: Process | null = null;
-  /** Its node is none any more: nothing starts it again. */
+  /** Its node was removed, so it is never restarted. */
   isRetired = false;
   agent: Agent | null = null;
-  /** Tasks whose endpoints it was last told of; empty before any was. */
+  /** The tasks whose endpoints it last received. */
   endpoints: readonly string[] = [];
-  /** It was told something that was not looked at yet. */
+  /** It received endpoints that have not been checked yet. */
   hasNews = false;
   readonly #world: World;
   readonly #dice: Dice;
   readonly #managers: readonly string[];
   /** Where its daemon is reached, should it become a manager. */
   rpcAddress: string;
-  /** Hears of the role its sessions tell it. */
+  /** Called with the role that a session announces. */
   onRole: (role: 'manager' | 'worker', raftId: number) => void = () => {};
   #records = new Records();
   #told: readonly string[] | null = null;
@@ -132,7 +130,7 @@ export class WorkerHost {
     };
   }
 
-  /** Where it looks for a manager: where it was told last, or else what it started with. */
+  /** The managers that it would dial: those last received, or else the initial and stored ones. */
   get knownManagers(): readonly string[] {
     if (this.#told !== null) return this.#told;
     const stored = (JSON.parse(this.#records.managers) as ManagerPeer[]).map(({ address }) => address);
@@ -158,7 +156,7 @@ export class WorkerHost {
         nodeAddress: this.name,
         rpcAddress: this.rpcAddress,
         hostname: this.name,
-        // A manager's worker asks its own manager first.
+        // A manager's worker tries its own manager first.
         initialManagers: [this.rpcAddress, ...this.#managers],
       },
       {
@@ -198,7 +196,7 @@ export class WorkerHost {
     void agent.start();
   }
 
-  /** The agent dies; the engine goes on. */
+  /** Kills the agent; the engine keeps running. */
   crash(): void {
     const { process } = this;
     if (process === null) return;
@@ -212,7 +210,7 @@ export class WorkerHost {
     dropConnections(this.#world.network, process);
   }
 
-  /** The agent says that it will be back, and ends; whether it is, is another draw. */
+  /** The agent announces a restart and exits. Whether it returns is decided separately. */
   stopForRestart(): void {
     const { agent } = this;
     void agent?.stop(true).then(() => {

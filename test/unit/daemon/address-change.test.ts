@@ -16,13 +16,13 @@ const identity: Identity = {
   managers: [],
 };
 
-it('nothing given, or the same again, changes nothing', () => {
+it('omitted or unchanged addresses change nothing', () => {
   assert.equal(movedIdentity(identity, {}), identity);
   const same = { listen: { host: '0.0.0.0', port: 0 }, advertise: { host: '10.0.0.1', port: 0 } };
   assert.equal(movedIdentity(identity, same), identity);
 });
 
-it('a new advertised host takes the address of the data path along, a port that is given stays', () => {
+it('the data path address follows a new advertised host, and a given port is kept', () => {
   const moved = movedIdentity(identity, { advertise: { host: '10.0.0.9', port: 0 } });
   assert.deepEqual(moved, {
     ...identity,
@@ -34,19 +34,19 @@ it('a new advertised host takes the address of the data path along, a port that 
   assert.equal(movedIdentity(nat, { listen: { host: '0.0.0.0', port: 2400 } }).advertise.port, 4000);
 });
 
-it('a new listen port takes the advertised one along, where that followed it', () => {
+it('an advertised port that matched the listen port follows it', () => {
   const moved = movedIdentity(identity, { listen: { host: '0.0.0.0', port: 2400 } });
   assert.deepEqual([moved.listen.port, moved.advertise], [2400, { host: '10.0.0.1', port: 2400 }]);
 });
 
-it('a listen address that was advertised as it is still is', () => {
+it('an advertised host that matched the listen host follows it', () => {
   const fixed = { ...identity, listen: { host: '10.0.0.1', port: 2377 } };
   const moved = movedIdentity(fixed, { listen: { host: '10.0.0.2', port: 2377 } });
   assert.deepEqual(moved.advertise, { host: '10.0.0.2', port: 2377 });
   assert.equal(movedIdentity(fixed, { listen: { host: '0.0.0.0', port: 2377 } }).advertise.host, '10.0.0.1');
 });
 
-it('the data path has the address that is given for it', () => {
+it('an explicit data path address is used', () => {
   const moved = movedIdentity(identity, {
     advertise: { host: '10.0.0.9', port: 0 },
     dataPathAddress: '192.168.0.1',

@@ -4,13 +4,13 @@ import { nonOverlappingPool } from '../../../src/daemon/address-pool.ts';
 
 const POOL = '10.0.0.0/8';
 
-test('the networks of a new cluster stay out of those of its first machine', () => {
+test("a new cluster's address pool avoids the networks of its first machine", () => {
   const cases: readonly (readonly [readonly string[], string])[] = [
     [['192.168.1.5/24', 'fd00::5/64'], POOL],
     [['10.0.0.5/24'], '10.128.0.0/9'],
     [['10.200.3.4/20', '172.17.0.1/16'], '10.0.0.0/9'],
     [['10.0.0.5/24', '10.128.0.5/16'], '10.64.0.0/10'],
-    // The whole pool is one network of the machine: out of the way of its own address, at least.
+    // The machine's network covers the whole pool, so only its own address is avoided.
     [['10.0.0.5/8'], '10.128.0.0/9'],
   ];
   for (const [interfaces, expected] of cases) {

@@ -30,7 +30,7 @@ let cluster: TestCluster;
 let net: TestNet;
 let hosts: Host[];
 
-/** A daemon without its consensus. `endpoint` is what it says about where that listens. */
+/** A daemon without its consensus thread. `endpoint` returns the Raft port that it reports. */
 async function makeHost(id: number, endpoint?: () => unknown): Promise<Host> {
   const nodeId = `m${id}`;
   const credentials = await cluster.issue(nodeId, 'manager');
@@ -120,7 +120,7 @@ afterEach(async () => {
 });
 
 describe('the consensus thread', () => {
-  test('three managers: what one writes is applied by all, and a restart has it again', async () => {
+  test('three managers apply each write, and keep it over a restart', async () => {
     const [first, second, third] = await group();
     assert.equal(await put(first, 'a'), 'committed');
     await waitFor('all to apply it', () => hosts.every((host) => host.applied.includes('a')));
@@ -132,7 +132,7 @@ describe('the consensus thread', () => {
     assert.ok((await second.thread?.node.readIndex(soon())) !== undefined);
   });
 
-  test('a stall of the daemons costs the leader nothing: threads talk straight to one another', async () => {
+  test('stalled daemons do not unseat the leader, because the threads connect directly', async () => {
     const [first, ...others] = await group();
     assert.equal(await put(first, 'before'), 'committed');
     const ways = (): number => others.reduce((sum, host) => sum + host.relayed, first.relayed);
@@ -150,7 +150,7 @@ describe('the consensus thread', () => {
     assert.deepEqual([after?.role, after?.term], ['leader', term]);
   });
 
-  test('managers that cannot reach the threads of one another go through the main port', async () => {
+  test("managers that cannot reach each other's Raft port fall back to the RPC port", async () => {
     const unreachable = { port: 1 };
     const [first, second, third] = await group(() => unreachable);
     assert.equal(await put(first, 'a'), 'committed');
@@ -158,7 +158,7 @@ describe('the consensus thread', () => {
     assert.ok(second.relayed > 0 && third.relayed > 0);
   });
 
-  test('a node that was removed is not listened to any more', async () => {
+  test('a removed node is rejected', async () => {
     const [first, , third] = await group();
     const thread = first.thread as ConsensusThread;
     const credentials = { kind: 'node', ...(await cluster.issue('m3', 'manager')) } as const;
@@ -169,7 +169,7 @@ describe('the consensus thread', () => {
     await assert.rejects(net.connect(address, credentials), { code: 'PERMISSION_DENIED' });
   });
 
-  test('a frame of a worker is dropped and counted', async () => {
+  test('a frame from a worker is dropped and counted', async () => {
     const [first] = await group();
     const thread = first.thread as ConsensusThread;
     const credentials = { kind: 'node', ...(await cluster.issue('w1', 'worker')) } as const;
@@ -178,7 +178,7 @@ describe('the consensus thread', () => {
     await waitFor('the count', () => thread.node.refusedFrames().uninvited === 1);
   });
 
-  test('a lone manager leads at once: there is nobody whose answer it could wait for', async () => {
+  test('a lone manager leads at once', async () => {
     const host = await makeHost(1);
     const electionTicks = 100_000;
     const first = await open(host, { bootstrap: host.member, electionTicks });
@@ -188,7 +188,7 @@ describe('the consensus thread', () => {
     await waitFor('it to lead again', () => again.node.status().role === 'leader');
   });
 
-  test('a damaged log is told as such, and the thread is gone', async () => {
+  test('a damaged log is reported, and the thread exits', async () => {
     const host = await makeHost(1);
     await mkdir(join(folder, 'm1'), { recursive: true });
     await writeFile(join(folder, 'm1', 'CURRENT'), 'nonsense');
@@ -196,7 +196,7 @@ describe('the consensus thread', () => {
     assert.equal(host.fatal, null);
   });
 
-  test('a state machine that breaks ends the node, once', async () => {
+  test('a failing state machine stops the node, once', async () => {
     const host = await makeHost(1);
     const { node } = await open(host, { bootstrap: host.member });
     await waitFor('it to lead', () => node.status().role === 'leader');

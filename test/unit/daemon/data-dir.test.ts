@@ -1,4 +1,4 @@
-/** The data folder: its lock, the identity in it; and the node's own addresses. */
+/** The data directory's lock and identity, and the node's own addresses. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -32,8 +32,8 @@ async function outcome<T>(promise: Promise<T>): Promise<T | string> {
   return await promise.catch((error: unknown) => (error as SwarmdError).code);
 }
 
-describe('folder lock', () => {
-  it('makes the folder for its owner only, and is released once', async () => {
+describe('data directory lock', () => {
+  it('creates the directory with mode 0700, and is released once', async () => {
     const dataDir = join(folder, 'deep', 'data');
     const lock = await lockDataDir(dataDir);
     assert.equal((await stat(dataDir)).mode & 0o777, 0o700);
@@ -44,7 +44,7 @@ describe('folder lock', () => {
     });
     await lock.release();
     const next = await lockDataDir(dataDir);
-    // The first holder's second release is not the next holder's.
+    // The first holder's second release must not release the next holder's lock.
     await lock.release();
     assert.equal(await liveOwner(join(dataDir, 'swarmd.pid')), process.pid);
     await next.release();
@@ -84,7 +84,7 @@ describe('folder lock', () => {
     }
   });
 
-  it('takes over from a dead process, from a reused pid, and from half a file', async () => {
+  it('takes over from a dead process, a reused pid, and a partly written file', async () => {
     const child = spawn(process.execPath, ['-e', '']);
     await once(child, 'exit');
     for (const content of [
@@ -101,8 +101,8 @@ describe('folder lock', () => {
     }
   });
 
-  it('takes over from a process that ended, though its parent has not asked how', async () => {
-    // The shell becomes a program that never asks.
+  it('takes over from a zombie process', async () => {
+    // The shell execs a program that never reaps its child.
     const parent = spawn('sh', ['-c', 'sleep 0.05 & echo $!; exec sleep 60'], {
       stdio: ['ignore', 'pipe', 'ignore'],
     });
@@ -120,7 +120,7 @@ describe('folder lock', () => {
     }
   });
 
-  it('of many that find a stale lock exactly one gets it', async () => {
+  it('exactly one of many contenders takes over a stale lock', async () => {
     for (let round = 0; round < 5; round++) {
       await writeFile(join(folder, 'swarmd.pid'), '999999999 1\n');
       const results = await Promise.all(Array.from({ length: 12 }, () => outcome(lockDataDir(folder))));
@@ -131,7 +131,7 @@ describe('folder lock', () => {
     }
   });
 
-  it('of two processes that find a stale lock exactly one gets it', async () => {
+  it('exactly one of two processes takes over a stale lock', async () => {
     await writeFile(join(folder, 'swarmd.pid'), '999999999 1\n');
     const module = new URL('../../../src/daemon/data-dir/lock.ts', import.meta.url).href;
     const script = `import { lockDataDir } from ${JSON.stringify(module)};
@@ -153,7 +153,7 @@ describe('folder lock', () => {
     }
   });
 
-  it('says what is wrong with a folder that cannot be used', async () => {
+  it('explains why a directory cannot be used', async () => {
     const file = join(folder, 'file');
     await writeFile(file, '');
     await assert.rejects(lockDataDir(file), { code: 'INVALID_ARGUMENT', message: /is not a directory/ });
@@ -175,7 +175,7 @@ describe('identity', () => {
   };
   const credentials: Credentials = { rootPem: 'root', certificatePem: 'certificate', keyPem: 'key' };
 
-  it('comes back as it was written, the key for the owner only', async () => {
+  it('round-trips, with the key readable only by its owner', async () => {
     assert.equal(await readIdentity(folder), null);
     assert.equal(await readIdentity(join(folder, 'missing')), null);
     await writeIdentity(folder, identity, credentials);
@@ -183,7 +183,7 @@ describe('identity', () => {
     for (const name of ['node.key', 'identity.json'])
       assert.equal((await stat(join(folder, name))).mode & 0o777, 0o600, name);
     const renewed = { ...credentials, certificatePem: 'newer' };
-    // A key that was readable by others, and what a crash left, do not stay.
+    // A world-readable key file and the leftovers of a crash are both replaced.
     await chmod(join(folder, 'node.key'), 0o666);
     await writeFile(join(folder, 'node.key.new'), 'half', { mode: 0o666 });
     await writeIdentity(folder, identity, renewed);
@@ -194,7 +194,7 @@ describe('identity', () => {
     assert.deepEqual(await readdir(folder), []);
   });
 
-  it('refuses what is damaged, saying what to do', async () => {
+  it('rejects damaged files with advice', async () => {
     const broken: unknown[] = [
       '{',
       'null',
@@ -232,7 +232,7 @@ describe('addresses', () => {
     assert.equal(resolveAdvertiseHost('', '192.0.2.9'), '192.0.2.9');
   });
 
-  it('finds one address of the machine, or asks which', () => {
+  it('detects the only address of the machine, or asks for a choice', () => {
     try {
       assert.match(resolveAdvertiseHost('', '0.0.0.0'), /^\d+\.\d+\.\d+\.\d+$/);
     } catch (error) {

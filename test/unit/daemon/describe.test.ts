@@ -15,7 +15,7 @@ const capabilities = {
   wireguard: null,
 } as const;
 
-test('what the engine offers is told by a node that also runs processes', async () => {
+test('a node that also runs processes reports what its engine offers', async () => {
   const info = {
     OSType: 'linux',
     Architecture: 'aarch64',
@@ -42,7 +42,7 @@ test('what the engine offers is told by a node that also runs processes', async 
   assert.deepEqual(runtimes, ['docker', 'process']);
 });
 
-test('an engine that does not answer any more is told of after a while, one that never did is not', async () => {
+test('an engine that stops responding is reported after a grace period; one that never responded is not', async () => {
   let isUp = false;
   const engine = {
     kind: 'docker',

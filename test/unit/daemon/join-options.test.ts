@@ -30,8 +30,8 @@ function refuses(act: () => unknown, message: RegExp): void {
   });
 }
 
-describe('entering a cluster through the API', () => {
-  it('leaves to the daemon’s own options what is not said', () => {
+describe('init and join through the API', () => {
+  it("uses the daemon's own options as defaults", () => {
     assert.deepEqual(initRequest(own, { ...nothing, force: false, spec: null }), [
       { options: own, mode: { kind: 'init' } },
     ]);
@@ -47,7 +47,7 @@ describe('entering a cluster through the API', () => {
     });
   });
 
-  it('tries each manager that is named', () => {
+  it('tries each given manager', () => {
     const entries = joinRequest(own, { ...nothing, token: 'T', remotes: ['10.0.0.8', '[::1]:9'] });
     assert.deepEqual(
       entries.map(({ mode }) => mode),
@@ -58,7 +58,7 @@ describe('entering a cluster through the API', () => {
     );
   });
 
-  it('moves a cluster that is forced only where addresses are given, and keeps its settings', () => {
+  it('a forced new cluster changes only the given addresses, and keeps its settings', () => {
     const [forced] = initRequest(own, { ...nothing, advertise: '10.0.0.9', force: true, spec: null });
     assert.deepEqual(forced?.mode, { kind: 'force-new-cluster' });
     assert.deepEqual(forced?.options, { ...own, move: { advertise: { host: '10.0.0.9', port: 0 } } });
@@ -68,7 +68,7 @@ describe('entering a cluster through the API', () => {
     );
   });
 
-  it('refuses what is no address, state or setting', () => {
+  it('rejects an invalid address, availability or setting', () => {
     const init = { ...nothing, force: false, spec: null };
     refuses(() => initRequest(own, { ...init, listen: 'a:b:c' }), /is not host:port/);
     refuses(() => initRequest(own, { ...init, availability: 'gone' }), /invalid availability "gone"/);

@@ -9,7 +9,7 @@ const random = seededRandom(1);
 const unlockKey = createUnlockKey(random);
 const logKeys = ['bmV3ZXI=', 'b2xkZXI='];
 
-it('keys come back as they were kept, locked or not', () => {
+it('keys round-trip, locked or not', () => {
   assert.equal(encodeKeys(PEM, UNLOCKED), PEM);
   for (const lock of [
     UNLOCKED,
@@ -20,7 +20,7 @@ it('keys come back as they were kept, locked or not', () => {
     assert.deepEqual(decodeKeys(encodeKeys(PEM, lock), unlockKey), { keyPem: PEM, lock });
 });
 
-it('locked keys are not readable, and open with their key alone', () => {
+it('locked keys are unreadable, and open only with their unlock key', () => {
   const locked = encodeKeys(PEM, { unlockKey, logKeys });
   for (const secret of ['PRIVATE', 'MIGHAgEA', ...logKeys]) assert.doesNotMatch(locked, new RegExp(secret));
   assert.match(unlockKey, /^SWMKEY-1-[A-Za-z0-9+/]{43}$/);

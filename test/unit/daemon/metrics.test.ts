@@ -1,4 +1,4 @@
-/** Metrics as a daemon serves them: the address, who shares a text, and what other processes have the port. */
+/** Serving metrics: the listen address, the scrape cache, and finding the process that owns a port. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
@@ -13,7 +13,7 @@ import { freePort } from '../../support/free-port.ts';
 import { readMetrics } from '../../support/metrics-text.ts';
 import { waitFor } from '../../support/wait.ts';
 
-describe('the address of metrics', () => {
+describe('the metrics address', () => {
   const clock = new ManualClock();
   const ends: (() => unknown)[] = [];
   afterEach(async () => {
@@ -33,7 +33,7 @@ describe('the address of metrics', () => {
     return made;
   }
 
-  it('a new one that is taken is refused, with who has it', async () => {
+  it('a new one that is in use fails, naming its owner', async () => {
     const port = await freePort();
     const other = await occupied(port);
     ends.push(() => other.close());
@@ -44,12 +44,12 @@ describe('the address of metrics', () => {
     });
   });
 
-  it('one of another machine is refused', async () => {
+  it('an address of another machine fails', async () => {
     const start = listener('192.0.2.7', await freePort(), false).start();
     await assert.rejects(start, { code: 'INVALID_ARGUMENT', message: /does not belong to this machine/ });
   });
 
-  it('one that worked before keeps nobody from starting, and is served once it is free', async () => {
+  it('one that worked before does not prevent a start, and is served once it is free', async () => {
     const port = await freePort();
     const other = await occupied(port);
     await listener('127.0.0.1', port, true).start();
@@ -62,7 +62,7 @@ describe('the address of metrics', () => {
     assert.equal(await answer.text(), 'text');
   });
 
-  it('the kernel’s table tells listeners from connections', () => {
+  it('listeners are distinguished from connections in /proc/net/tcp', () => {
     const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:246B 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 111 1
    1: 0100007F:246B 0100007F:AAAA 01 00000000:00000000 00:00000000 00000000     0        0 222 1
@@ -72,8 +72,8 @@ describe('the address of metrics', () => {
   });
 });
 
-describe('a text of metrics', () => {
-  it('is made once for all who ask at about the same time', async () => {
+describe('the scrape cache', () => {
+  it('shares one result among concurrent scrapes', async () => {
     const clock = new ManualClock();
     let made = 0;
     const waiting = Promise.withResolvers<void>();
@@ -83,7 +83,7 @@ describe('a text of metrics', () => {
       return { swarm_node_manager: 0 };
     });
     const first = scrapes.read();
-    // However long it takes, nobody has a second one made.
+    // However long the first scrape takes, no second one starts.
     clock.advance(10 * SCRAPE_TTL_MS);
     const second = scrapes.read();
     waiting.resolve();
@@ -98,7 +98,7 @@ describe('a text of metrics', () => {
     assert.ok((values.get('process_open_fds') ?? 0) > 3);
   });
 
-  it('that could not be made is tried anew', async () => {
+  it('retries after a failed scrape', async () => {
     const clock = new ManualClock();
     let fails = true;
     const scrapes = new ScrapeCache(clock, async () => {

@@ -10,7 +10,7 @@ import { waitFor } from '../../support/wait.ts';
 
 const patient = { timeoutMs: 60_000 };
 
-it('a manager that was heard of is connected to without waiting for the next attempt', async () => {
+it('a manager that connects is dialed at once, without waiting for the backoff', async () => {
   const cluster = await createCluster('cluster1');
   const own = await cluster.issue('m1', 'manager');
   const net = new TestNet();

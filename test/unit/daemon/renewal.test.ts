@@ -89,16 +89,16 @@ function setUp(call: RpcConnection['call'] | null = null) {
       return Promise.resolve({ ...aConnection(peerOf('m2', 'manager')), call: call ?? answer });
     },
   });
-  /** Times the credentials were looked at: when it starts, when an attempt begins, and after one that succeeded. */
+  /** Reads of the credentials: at the start, at each attempt, and after a successful one. */
   const looks = () => reads;
-  /** Time goes on, and timers do not. */
+  /** The wall clock advances, but timers do not. */
   const suspend = (ms: number): void => {
     asleepMs += ms;
   };
   return { clock, suspend, renewal, lines, events, current: () => current, log, looks };
 }
 
-/** Moves time in steps of hours until the next attempt begins, or the certificate's life is over. */
+/** Advances time by hours until the next attempt starts or the certificate expires. */
 async function untilDue({ clock, looks }: { clock: ManualClock; looks: () => number }): Promise<number> {
   const startMs = clock.nowMs();
   const before = looks();
@@ -110,7 +110,7 @@ async function untilDue({ clock, looks }: { clock: ManualClock; looks: () => num
 }
 
 describe('certificate renewal', () => {
-  it('renews between half and four fifths of the life, from the next manager when one is down', async () => {
+  it('renews between 50% and 80% of the lifetime, from the next manager if one is down', async () => {
     const it = setUp();
     it.renewal.start();
     const dueMs = await untilDue(it);
@@ -132,7 +132,7 @@ describe('certificate renewal', () => {
     await it.renewal.stop();
   });
 
-  it('renews within a minute when the machine wakes up shortly before the end', async () => {
+  it('renews within a minute if the machine resumes shortly before expiry', async () => {
     const it = setUp();
     it.renewal.start();
     it.clock.advance(1_000);
@@ -142,7 +142,7 @@ describe('certificate renewal', () => {
     await it.renewal.stop();
   });
 
-  it('tries again a minute after a failure, and is never used unless it can be', async () => {
+  it('retries a minute after a failure, and never uses an invalid certificate', async () => {
     let answers = 0;
     const it = setUp(() => {
       answers += 1;

@@ -1,4 +1,4 @@
-/** Backups and the log inspector: files and folders of this test, no daemon. */
+/** Backups and the log inspector, on temporary files and without a daemon. */
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -77,7 +77,7 @@ async function actionsOf(clusterId: ClusterId, nodeId: NodeId): Promise<Action[]
 }
 
 describe('a snapshot file', () => {
-  it('gives back what was written, and notices every changed byte of its state', () => {
+  it('round-trips, and detects every changed byte of its state', () => {
     const state = new Uint8Array(1000).map((_, i) => i);
     const bytes = encodeSnapshotFile(header, state);
     const file = decodeSnapshotFile(bytes);
@@ -93,7 +93,7 @@ describe('a snapshot file', () => {
     }
   });
 
-  it('that is cut short, longer or something else is refused in words', () => {
+  it('is rejected with a reason if it is truncated, too long or not a snapshot', () => {
     const bytes = encodeSnapshotFile(header, new Uint8Array(100));
     for (let length = 0; length < bytes.length; length += 7) {
       assert.equal(decodeSnapshotFile(bytes.subarray(0, length)).ok, false, `${length} bytes`);
@@ -131,7 +131,7 @@ describe('snapshot commands', () => {
     assert.equal((await cli.run('snapshot', 'save', 'no/such/folder/a')).exitCode, 1);
   });
 
-  it('inspect it without showing a secret, and say when it is damaged', async () => {
+  it('inspect it without showing a secret, and report damage', async () => {
     const { stdout, exitCode } = await cli.run('snapshot', 'inspect', 'a.snap');
     assert.equal(exitCode, 0);
     assert.match(stdout, /Entry: +9 of term 1/);
@@ -149,7 +149,7 @@ describe('snapshot commands', () => {
     assert.equal((await cli.run('snapshot', 'inspect', 'none.snap')).exitCode, 1);
   });
 
-  it('restore a folder whose only manager is new, with every object, and only once', async () => {
+  it('restore a data directory with a new manager and every object, only once', async () => {
     const flags = ['--data-dir', 'r1', '--listen-addr', '127.0.0.1:0', '--label', 'zone=b'];
     const { stdout, stderr, exitCode } = await cli.run('snapshot', 'restore', 'a.snap', ...flags);
     assert.equal(exitCode, 0, stderr);
@@ -242,7 +242,7 @@ describe('the log inspector', () => {
   });
   after(() => rm(folder, { recursive: true, force: true }));
 
-  it('tells members, hard state, kinds and what entries did, never a secret', async () => {
+  it('reports members, hard state, entry kinds and actions, but never a secret', async () => {
     const cli = new TestCli();
     cli.cwd = folder;
     const { stdout, exitCode, stderr } = await cli.run(
@@ -275,7 +275,7 @@ describe('the log inspector', () => {
     assert.equal((await cli.run('log', 'inspect', '--data-dir', 'nothing')).exitCode, 1);
   });
 
-  it('refuses while a daemon has the folder', async () => {
+  it('fails while a daemon holds the data directory', async () => {
     const lock = await lockDataDir(dataDir);
     try {
       await assert.rejects(inspectDataDir(dataDir, null), { code: 'LOCKED' });
@@ -285,7 +285,7 @@ describe('the log inspector', () => {
     assert.deepEqual((await inspectDataDir(dataDir, null)).damage, []);
   });
 
-  it('goes on after damage and names all of it', async () => {
+  it('continues past damage and lists all of it', async () => {
     const db = new Level<Uint8Array, Uint8Array>(join(dataDir, 'raft'), {
       keyEncoding: 'view',
       valueEncoding: 'view',

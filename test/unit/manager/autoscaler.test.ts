@@ -1,4 +1,6 @@
-/** The leader's looks: whom it asks, what it changes, and that it does nothing where nothing is to be scaled. */
+/**
+ * The autoscaler's polling: which nodes it queries, what it changes, and that it is idle without autoscaled services.
+ */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type Clock, ManualClock } from '../../../src/base/clock.ts';
@@ -17,7 +19,7 @@ import { aConnection, MemoryLog, peerOf } from '../../support/fixtures/manager.t
 const autoscale = { ...defaultAutoscaleConfig, max: 10, cpu: { amount: 5e8 } };
 const replicated = (replicas: number) => ({ mode: { kind: 'replicated', replicas } as const });
 
-/** Services `web`, which scales itself, and `db`, which does not, each with a task on node `n1` and on `n2`. */
+/** An autoscaled service `web` and a plain one `db`, each with a task on nodes `n1` and `n2`. */
 function setUp(spec: Partial<ServiceSpec> = { autoscale }) {
   const clock = new ManualClock(1_000_000);
   const log = new MemoryLog();
@@ -39,7 +41,7 @@ function setUp(spec: Partial<ServiceSpec> = { autoscale }) {
       }),
     ),
   ]);
-  /** Cores that each task uses; null: its node does not answer. */
+  /** Cores that each task uses; null if its node does not respond. */
   const state = { cores: 1 as number | null, timers: 0, beforeAnswer: () => {} };
   const asked: string[] = [];
   const counting: Clock = {
@@ -88,7 +90,7 @@ function setUp(spec: Partial<ServiceSpec> = { autoscale }) {
 }
 
 describe('autoscaler', () => {
-  it('asks only for tasks of services that scale themselves, and changes nothing but their number', async () => {
+  it('queries only the tasks of autoscaled services, and changes only their replica count', async () => {
     const { log, asked, look, web, scaler } = setUp();
     const before = web();
     await look();
@@ -107,7 +109,7 @@ describe('autoscaler', () => {
     await scaler.stop();
   });
 
-  it('has no timer and asks nobody without such services, from the first one on it has', async () => {
+  it('has no timer and sends no request until the first autoscaled service exists', async () => {
     const { log, state, asked, look, change, scaler, web } = setUp({});
     await look(3);
     assert.deepEqual([state.timers, asked.length], [0, 0]);
@@ -126,7 +128,7 @@ describe('autoscaler', () => {
     await scaler.stop();
   });
 
-  it('looks again at what is there when a user was faster', async () => {
+  it('reevaluates the latest service after a concurrent user update', async () => {
     const { log, look, web, change, scaler } = setUp();
     await look();
     let raced = false;
@@ -139,12 +141,12 @@ describe('autoscaler', () => {
     assert.ok(raced);
     const { spec, autoscaleStatus } = web();
     assert.deepEqual(spec.labels, { by: 'hand' });
-    // Two tasks use as much as four should; the third has no figures yet.
+    // Two tasks use as much as four should; the third has no stats yet.
     assert.deepEqual([spec.mode, autoscaleStatus?.from], [replicated(4).mode, 3]);
     await scaler.stop();
   });
 
-  it('changes nothing while nodes do not answer, and goes on when they do', async () => {
+  it('changes nothing while nodes do not respond, and resumes when they do', async () => {
     const { state, look, web, scaler } = setUp();
     state.cores = null;
     await look(5);
@@ -155,7 +157,7 @@ describe('autoscaler', () => {
     await scaler.stop();
   });
 
-  it('ends with its term, also in the midst of a look', async () => {
+  it('stops with its term, even during a poll', async () => {
     const { state, asked, look, scaler } = setUp();
     const stopped: Promise<void>[] = [];
     state.beforeAnswer = () => {

@@ -79,7 +79,7 @@ async function settle(): Promise<void> {
 }
 
 describe('control loop', () => {
-  it('plans many wake-ups of one event-loop turn together', async () => {
+  it('coalesces the wake-ups of one event loop iteration', async () => {
     let turns = 0;
     const { loop } = setUp([
       () => {
@@ -138,7 +138,7 @@ describe('control loop', () => {
     assert.equal(second.log.store.count('node'), 8);
   });
 
-  it('plans again at once after a refusal, and stops the rest of the refused plan', async () => {
+  it('plans again at once after a rejection, and drops the rest of the rejected plan', async () => {
     const log = new MemoryLog();
     log.answers.push({ kind: 'refused', refusal: { kind: 'missing', table: 'node', id: 'n1' } });
     const actions = Array.from({ length: BATCH_ACTIONS_MAX + 1 }, (_, i) => createTask(`t${i}`));
@@ -159,7 +159,7 @@ describe('control loop', () => {
     assert.ok(turns >= 2);
   });
 
-  it('looks again when a deadline has passed though the wall clock was set back by days meanwhile', async () => {
+  it('meets a deadline even if the wall clock was set back by days meanwhile', async () => {
     const looks: number[] = [];
     const planner: Planner = (_view, { nowMs, scope }) => {
       const isLook = scope === undefined || scope.services.has('s1' as ServiceId);
@@ -178,7 +178,7 @@ describe('control loop', () => {
     assert.deepEqual(looks, [10 * DAY_MS, 7 * DAY_MS + 5_000]);
   });
 
-  it('takes a wall clock that is not like that of the last leader for one that jumped', async () => {
+  it("treats a wall clock that differs from the last leader's as a jump", async () => {
     for (const [offMs, isSteady] of [
       [500, true],
       [-10 * 60_000, false],
@@ -198,7 +198,7 @@ describe('control loop', () => {
     }
   });
 
-  it('looks within a minute when the wall clock is set forward past what is due, and not before', async () => {
+  it('plans within a minute after the wall clock is set past a deadline, and not before', async () => {
     const looks: number[] = [];
     const planner: Planner = (_view, { nowMs }) => {
       looks.push(nowMs);
@@ -219,7 +219,7 @@ describe('control loop', () => {
     assert.deepEqual(looks, [0, 1.5 * DAY_MS + 60_000]);
   });
 
-  it('slows down when every plan is refused', async () => {
+  it('slows down when every plan is rejected', async () => {
     const log = new MemoryLog();
     const refused = { kind: 'refused', refusal: { kind: 'missing', table: 'node', id: 'n' } } as const;
     for (let i = 0; i < 100; i++) log.answers.push(refused);
@@ -234,7 +234,7 @@ describe('control loop', () => {
   });
 
   for (const kind of ['not-leader', 'unavailable', 'unknown'] as const) {
-    it(`tries again later when the proposal ends as ${kind}`, async () => {
+    it(`retries later when the proposal ends as ${kind}`, async () => {
       const log = new MemoryLog();
       log.answers.push({ kind, reason: 'for now' } as never);
       const { loop, clock } = setUp(
@@ -250,7 +250,7 @@ describe('control loop', () => {
     });
   }
 
-  it('says when a plan is too large for the log, and does not spin', async () => {
+  it('logs a plan that is too large, and does not spin', async () => {
     const log = new MemoryLog();
     for (let i = 0; i < 10; i++) log.answers.push({ kind: 'too-large', bytes: 9_999_999 });
     const { loop, lines } = setUp([() => planOf([createNode('n1')])], log);
@@ -264,7 +264,7 @@ describe('control loop', () => {
     );
   });
 
-  it('plans again at the earliest wake-up time asked for', async () => {
+  it('plans again at the earliest requested deadline', async () => {
     const times: number[] = [];
     const { loop, clock } = setUp([
       (_view, { nowMs }) => planOf([], nowMs < 500 ? 500 : null),
@@ -288,7 +288,7 @@ describe('control loop', () => {
     assert.deepEqual(times, [0, 300, 500]);
   });
 
-  it('goes on with the other planners when one throws, and tries that one again', async () => {
+  it('runs the other planners when one throws, and retries that one', async () => {
     let failures = 0;
     const { loop, log, clock, lines } = setUp([
       () => {
@@ -308,7 +308,7 @@ describe('control loop', () => {
     assert.deepEqual([line?.fields['planner'], line?.fields['error']], ['p1', 'cannot cope']);
   });
 
-  it('stops while a proposal is under way, and plans nothing afterwards', async () => {
+  it('stops while a proposal is in flight, and plans nothing afterwards', async () => {
     const log = new MemoryLog();
     const { loop } = setUp([() => planOf([createNode('n1')])], log);
     let signalled = false;

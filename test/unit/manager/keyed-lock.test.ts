@@ -4,7 +4,7 @@ import { type Claims, KeyedLock } from '../../../src/manager/keyed-lock.ts';
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** Calls that end when they are told to. */
+/** Calls that the test finishes explicitly. */
 function setUp() {
   const turns = new KeyedLock();
   const running: string[] = [];
@@ -23,8 +23,8 @@ function setUp() {
   return { running, call, end };
 }
 
-describe('turns of calls', () => {
-  it('runs side by side what claims nothing in common, and nobody overtakes', async () => {
+describe('keyed lock', () => {
+  it('runs calls with disjoint keys concurrently, in FIFO order', async () => {
     const { running, call, end } = setUp();
     const calls = [
       call('a', ['80']),
@@ -48,7 +48,7 @@ describe('turns of calls', () => {
     await Promise.all(calls);
   });
 
-  it('goes on after a call that failed, which fails alone', async () => {
+  it('continues after a failed call, which affects no other', async () => {
     const { running, call, end } = setUp();
     const failing = assert.rejects(call('a', 'all'), /broken/);
     const next = call('b', 'all');
@@ -60,7 +60,7 @@ describe('turns of calls', () => {
     await next;
   });
 
-  it('runs only so many at once', async () => {
+  it('limits concurrency', async () => {
     const { running, call, end } = setUp();
     const calls = Array.from({ length: 200 }, (_, index) => call(String(index), []));
     await settle();

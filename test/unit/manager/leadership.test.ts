@@ -1,4 +1,4 @@
-/** Finding the leader, and what the leader does for the group of managers and for joiners. */
+/** Forwarding to the leader, Raft membership upkeep, and joins. */
 import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
@@ -41,7 +41,7 @@ async function settle(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-describe('calls at the leader', () => {
+describe('a call to the leader', () => {
   function setUp() {
     const clock = new ManualClock();
     const state: {
@@ -86,7 +86,7 @@ describe('calls at the leader', () => {
     assert.equal(it.calls.waiting, 0);
   });
 
-  it('gives up in its time with the counts, and leaves nothing behind', async () => {
+  it('times out with the voter counts, and leaves nothing behind', async () => {
     const it = setUp();
     const calls = Array.from({ length: 20 }, () => it.ask());
     await settle();
@@ -117,7 +117,7 @@ describe('calls at the leader', () => {
     assert.equal(it.calls.waiting, 0);
   });
 
-  it('asks again where nothing was done: a leader that is none any more, or cannot be reached', async () => {
+  it('is retried if nothing was done, because the leader stepped down or is unreachable', async () => {
     const it = setUp();
     it.state.leader = member(2);
     let attempts = 0;
@@ -158,7 +158,7 @@ describe('calls at the leader', () => {
     assert.equal(it.calls.waiting, 0);
   });
 
-  it('is made again when the leader is lost under it, and not when it was refused', async () => {
+  it('is retried if the leader is lost during it, but not if it was rejected', async () => {
     const it = setUp();
     it.state.leader = member(2);
     for (const code of ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'CANCELLED', 'NO_LEADER'] as const) {
@@ -181,7 +181,7 @@ describe('calls at the leader', () => {
     await assert.rejects(refused, { code: 'CONFLICT' });
   });
 
-  it('is made at the next leader as soon as that one is known', async () => {
+  it('is retried on the next leader as soon as that one is known', async () => {
     const it = setUp();
     it.state.leader = member(2);
     const refused = it.calls.atLeader(soon(), {
@@ -197,7 +197,7 @@ describe('calls at the leader', () => {
     assert.deepEqual(await Promise.all([refused, unreachable]), ['here', 'here']);
   });
 
-  it('is given up when leaders are lost again and again', async () => {
+  it('fails when leaders are lost repeatedly', async () => {
     const it = setUp();
     it.state.leader = member(2);
     let attempts = 0;
@@ -218,7 +218,7 @@ describe('calls at the leader', () => {
     assert.ok(attempts > CALL_RETRY_MS / 1_000);
   });
 
-  it('never says that nothing was done once a leader was lost under the call and no other one came', async () => {
+  it('never claims that nothing was done after losing a leader that has no successor', async () => {
     const it = setUp();
     it.state.leader = member(2);
     const call = it.calls.atLeader(soon(), {
@@ -236,7 +236,7 @@ describe('calls at the leader', () => {
     await ended;
   });
 
-  it('a change whose answer was lost with its leader is found made by the next one', async () => {
+  it('a change whose response was lost with its leader is recognized as applied by the next one', async () => {
     const it = setUp();
     const log = new MemoryLog();
     const context = apiContext(log);
@@ -261,7 +261,7 @@ describe('calls at the leader', () => {
     );
   });
 
-  it('only changes get a key, and only those that have none', () => {
+  it('only changes get an idempotency key, and only if they have none', () => {
     const newKey = (): string => 'new';
     assert.deepEqual(withKey('service.list', { stack: null }, newKey), { stack: null });
     assert.deepEqual(withKey('node.remove', { ref: 'a' }, newKey), { ref: 'a', once: 'new' });
@@ -284,12 +284,12 @@ describe('calls at the leader', () => {
     await refused;
   });
 
-  it('a manager that is no member says so instead of counting', () => {
+  it('a manager that is not a member reports that instead of the voter counts', () => {
     const error = noLeaderError(aRaftStatus([], { memberId: 9 }));
     assert.match(error.message, /not part of the group of managers yet/);
   });
 
-  it('says that a leader is older where it does not know what this version does, and leaves mistakes as they are', () => {
+  it('reports an older leader for requests that only this version supports, and passes other errors on', () => {
     const unknown = new SwarmdError(
       'INVALID_ARGUMENT',
       '.schedule: unknown field; the fields are name, mode',
@@ -326,7 +326,7 @@ describe('calls at the leader', () => {
   });
 });
 
-describe('leadership: the group of managers', () => {
+describe('leadership: Raft membership', () => {
   function setUp(leaving: ReadonlySet<number> = new Set()) {
     const clock = new ManualClock();
     const stateMachine = new StoreStateMachine(silentLogger);
@@ -379,7 +379,7 @@ describe('leadership: the group of managers', () => {
     return { clock, addNode, members, added, hangs, lines, start, transfers };
   }
 
-  it('hands over when its own demotion was left half done, and tries again when nobody took over', async () => {
+  it('transfers leadership if its own demotion is unfinished, and retries a failed transfer', async () => {
     const it = setUp();
     it.addNode(1, 'worker');
     it.transfers.fails = true;
@@ -394,7 +394,7 @@ describe('leadership: the group of managers', () => {
     await alone.stop();
   });
 
-  it('adds what the state knows, at the start and later, and nobody twice', async () => {
+  it('adds the managers in the state, at the start and later, each only once', async () => {
     const it = setUp();
     it.addNode(1);
     it.addNode(2);
@@ -409,7 +409,7 @@ describe('leadership: the group of managers', () => {
     assert.equal(leadership.ended.aborted, true);
   });
 
-  it('adds one again that an earlier leader took out of the group, and not out of the state', async () => {
+  it('adds back a manager that an earlier leader removed from Raft but not from the state', async () => {
     const it = setUp();
     it.addNode(1);
     it.addNode(2);
@@ -443,7 +443,7 @@ describe('leadership: the group of managers', () => {
     await leadership.stop();
   });
 
-  it('brings back one that is being removed only once nobody is at that any more', async () => {
+  it('adds back a manager only once no removal of it is in progress', async () => {
     const leaving = new Set([2]);
     const it = setUp(leaving);
     it.addNode(1);
@@ -522,7 +522,7 @@ describe('joining', () => {
     });
   }
 
-  it('made again, it answers with the node it made', async () => {
+  it('returns the same node when it is retried', async () => {
     const first = await ask(secrets.manager);
     const again = await ask(secrets.manager);
     assert.deepEqual([again.nodeId, again.raftId], [first.nodeId, first.raftId]);
@@ -531,7 +531,7 @@ describe('joining', () => {
     await assert.rejects(ask(secrets.manager), { code: 'FAILED_PRECONDITION', message: /join again/ });
   });
 
-  it('takes the address given, also of version 6', async () => {
+  it('uses the given address, also an IPv6 one', async () => {
     const answer = await ask(secrets.manager, { address: '2001:db8::1' });
     assert.equal(log.store.get('node', answer.nodeId)?.manager?.address, '[2001:db8::1]:2377');
   });
@@ -550,7 +550,7 @@ describe('joining', () => {
     assert.equal(log.store.count('node'), 0, 'nothing of a refused join is left');
   });
 
-  it('refuses what a stranger may send, naming the field', async () => {
+  it('rejects malformed requests, naming the field', async () => {
     const good = { token: 't', csrPem: 'c', address: '', port: 1, hostname: 'h' };
     const bad: readonly (readonly [unknown, string])[] = [
       [null, 'token'],

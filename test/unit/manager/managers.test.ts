@@ -274,7 +274,7 @@ describe('managers', () => {
     });
     const dependencies = { pool, clock, random, log: silentLogger, onFatal: () => {} };
     await assert.rejects(Manager.open(options, dependencies), { code: 'FAILED_PRECONDITION' });
-    // The folder's database is free again: the refusal is the same, not LOCKED.
+    // The database is unlocked again: the error is the same, not LOCKED.
     await assert.rejects(Manager.open(options, dependencies), { code: 'FAILED_PRECONDITION' });
   });
 
@@ -299,7 +299,7 @@ describe('managers', () => {
       message: /did you mean web/,
     });
 
-    // A worker that asks a follower is told where the leader is.
+    // A follower redirects a worker to the leader.
     const tokens = (await b.manager.call('cluster.tokens', {}, soon())) as { worker: string };
     const { answer, keyPem } = await askToJoin(c, tokens.worker);
     assert.equal(answer.role, 'worker');
@@ -348,7 +348,7 @@ describe('managers', () => {
       () => b.manager.stateMachine.store.digest() === c.manager.stateMachine.store.digest(),
     );
 
-    // Cut off from the majority: an answer in time, with the counts.
+    // Without a quorum, the call fails in time and reports the voter counts.
     await c.stop();
     const startedMs = performance.now();
     await assert.rejects(b.manager.call('node.list', {}, soon()), (error: Error & { code?: string }) => {

@@ -19,7 +19,7 @@ import type { RaftStatus } from '../../../src/raft/types.ts';
 import { readMetrics } from '../../support/metrics-text.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
 
-/** Reads figures as a scraper does, which proves their form, too. */
+/** Parses metrics as a scraper does, which also checks their format. */
 function told(figures: MetricValues): (key: string) => number | undefined {
   const values = readMetrics(metricsText(figures));
   return (key) => values.get(key);
@@ -69,8 +69,8 @@ describe('why tasks wait', () => {
   });
 });
 
-describe('figures of the state', () => {
-  it('tell bounds and need of services that scale themselves', () => {
+describe('state metrics', () => {
+  it('report the limits and needs of autoscaled services', () => {
     const autoscale = { ...defaultAutoscaleConfig, min: 2, max: 9, cpu: { percent: 70 } };
     const store = makeStore({
       services: [
@@ -93,7 +93,7 @@ describe('figures of the state', () => {
     ]);
   });
 
-  it('tell nodes, tasks and services by name', () => {
+  it('report nodes, tasks and services by name', () => {
     const store = makeStore({
       nodes: [makeNode('a'), makeNode('b', { spec: { labels: {}, role: 'worker', availability: 'drain' } })],
       services: [
@@ -171,7 +171,7 @@ describe('figures of the state', () => {
     assert.equal(value('swarmd_job_last_run_failed{service="not-yet"}'), undefined);
   });
 
-  it('are bounded, and say so', () => {
+  it('are bounded, and report what they omit', () => {
     const services = Array.from({ length: MEASURED_SERVICES_MAX + 3 }, (_, i) => makeService(`s${i}`));
     const figures = clusterMetrics(makeStore({ services }), new Map());
     assert.equal((figures.swarmd_service_desired_tasks as readonly unknown[]).length, MEASURED_SERVICES_MAX);
@@ -271,7 +271,7 @@ describe('what a manager counts', () => {
     assert.equal(value('swarmd_raft_members{kind="learner"}'), 1);
   });
 
-  it('a follower tells nothing that its leader tells, nor does a driver that hangs hold anything up', async () => {
+  it("a follower omits the leader's metrics, and a hung driver does not block a scrape", async () => {
     const { metrics } = manager();
     const figures = await metrics.collect(AbortSignal.abort());
     assert.equal(figures.swarm_manager_leader, 0);

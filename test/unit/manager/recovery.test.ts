@@ -1,4 +1,4 @@
-/** Managers that moved, and managers that were left behind: what is written into the state. */
+/** The state changes for managers that moved or were force-removed. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
@@ -34,8 +34,8 @@ function aLog(): MemoryLog {
   return log;
 }
 
-describe('managers that were left behind', () => {
-  it('are workers in one batch, up or down as they were; the others stay as they are', async () => {
+describe('force-removed managers', () => {
+  it('are demoted in one batch and keep their status; other nodes are unchanged', async () => {
     const log = aLog();
     const before = [log.store.get('node', 'm3'), log.store.get('node', 'w1')];
     await retireForceRemoved(apiContext(log), [1, 2, 77], soon);
@@ -78,14 +78,14 @@ describe('an announced address', () => {
     assert.deepEqual(answer.members[0], { id: 1, address: 'm1:1' });
   });
 
-  it('is noted and passed on by one that does not lead', async () => {
+  it('is recorded and forwarded by a follower', async () => {
     const { log, noted, passed, context } = setUp({ role: 'follower', memberId: 3 });
     await takeAnnouncement(context, { nodeId: 'm2', address: 'new:5' }, soon);
     assert.deepEqual([noted, passed], [[[2, 'new:5']], [{ nodeId: 'm2', address: 'new:5' }]]);
     assert.equal(log.batches.length, 1);
   });
 
-  it('is refused from who is no member, and when it is none', async () => {
+  it('is rejected from a non-member, and if it is invalid', async () => {
     const { context } = setUp();
     await assert.rejects(takeAnnouncement(context, { nodeId: 'w1', address: 'new:5' }, soon), {
       code: 'FAILED_PRECONDITION',
@@ -95,7 +95,7 @@ describe('an announced address', () => {
     assert.throws(() => parseAnnouncement(undefined, { address: 'new:5' }), { code: 'INVALID_ARGUMENT' });
   });
 
-  it('is told to every manager until state and group have it; who moved, too, is looked for where others say', async () => {
+  it('is sent to every manager until the state and Raft have it; other moved managers are found through their peers', async () => {
     const log = aLog();
     const clock = new ManualClock();
     const told: string[] = [];
@@ -143,7 +143,7 @@ describe('an announced address', () => {
     told.length = 0;
     await look();
     assert.equal(told.length, 0);
-    // A new member that moved before its copy of the state says that it is one.
+    // A new member that moved before its replica lists it as a manager.
     const { manager: _unknown, ...worker } = log.store.get('node', 'm2') ?? node;
     log.apply([{ kind: 'update', table: 'node', object: worker, expect: worker.meta.version }]);
     await look(10_000);

@@ -1,4 +1,4 @@
-/** Connections for channels: made when wanted, kept while used, made anew when only one side believes in them. */
+/** Reverse connections: opened on demand, kept while in use, and reopened when half-open. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ManualClock } from '../../../src/base/clock.ts';
@@ -88,7 +88,7 @@ describe("a manager's connections from workers", () => {
     assert.equal(connection.isClosed, false);
   });
 
-  it('are asked for anew where the worker believes in one that is gone', async () => {
+  it('are requested again if the worker believes in one that is gone', async () => {
     const links = new ReverseConnections(new ManualClock());
     const asked: boolean[] = [];
     await links.open(async (isNew) => {
@@ -105,7 +105,7 @@ describe("a manager's connections from workers", () => {
 describe("a worker's connections to managers", () => {
   const handlers = () => ({ calls: {}, streams: {}, notifications: {} });
 
-  it('are made once, until they end or the manager has none', async () => {
+  it('are opened once, until they close or the manager has lost them', async () => {
     const made: FakeConnection[] = [];
     const connect = (): Promise<RpcConnection> => {
       made.push(new FakeConnection());
@@ -125,7 +125,7 @@ describe("a worker's connections to managers", () => {
     assert.equal(made[2]?.isClosed, true);
   });
 
-  it('that cannot be made say who cannot reach whom, and are tried again', async () => {
+  it('that fail name both ends, and are retried', async () => {
     let tries = 0;
     const connect = (): Promise<RpcConnection> => {
       tries += 1;

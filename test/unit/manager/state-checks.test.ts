@@ -7,7 +7,7 @@ import { ContentDigests, SLICES } from '../../../src/manager/state/digest.ts';
 import { aNode } from '../../support/fixtures/builders.ts';
 import { MemoryLog } from '../../support/fixtures/manager.ts';
 
-it('every part of a state that changed is compared, and then nothing more', async () => {
+it('every slice of a changed state is compared, and then checks stop', async () => {
   const log = new MemoryLog();
   const clock = new ManualClock();
   const checks = new StateChecks({ store: log.store, proposer: log, clock, log: silentLogger });
@@ -31,7 +31,7 @@ it('every part of a state that changed is compared, and then nothing more', asyn
   await checks.stop();
 });
 
-it('a digest is made as its format says', () => {
+it('the digest format is stable', () => {
   const node = { id: 'a', b: 1, spec: { d: [2], c: 'x' } };
   // When this changes, give digests another FORMAT: logs hold digests of the versions before.
   const digest = new ContentDigests().ofSlice([['node', [node]]], 'a'.charCodeAt(0) % SLICES);

@@ -81,7 +81,7 @@ describe('proposer', () => {
 });
 
 describe('state machine', () => {
-  it('refuses what it cannot decode, and takes note of the index', () => {
+  it('rejects an undecodable entry, and advances the index', () => {
     const lines: LogLine[] = [];
     const machine = new StoreStateMachine(recordingLogger(lines));
     for (const [i, data] of [new Uint8Array([0xc1]), new Uint8Array(0), new Uint8Array([7])].entries()) {
@@ -92,7 +92,7 @@ describe('state machine', () => {
     assert.equal(lines.length, 3);
   });
 
-  it('refuses whole an entry with an action it cannot make sense of', () => {
+  it('rejects a whole entry if one action cannot be applied', () => {
     const machine = new StoreStateMachine(silentLogger);
     const strange = [
       { kind: 'create', table: 'spaceship', object: { id: 'x' } },
@@ -114,7 +114,7 @@ describe('state machine', () => {
     assert.equal(machine.apply(9, encodeBatch({ at: 1, actions: [createNode('n9')] })).ok, true);
   });
 
-  it('restores a snapshot to an equal state, and tells listeners that everything is new', () => {
+  it('restores a snapshot to an equal state, and notifies listeners of the replacement', () => {
     const machine = new StoreStateMachine(silentLogger);
     machine.apply(1, encodeBatch({ at: 1, actions: [createNode('n1'), createNode('n2')] }));
     machine.apply(2, encodeBatch({ at: 2, actions: [createNode('n3')] }));
@@ -129,7 +129,7 @@ describe('state machine', () => {
     assert.throws(() => other.restore(new Uint8Array([1]), 3), /snapshot at entry 3.*join it again/);
   });
 
-  it('tells listeners of every applied batch in order, and of no refused one', () => {
+  it('notifies listeners of every applied batch in order, and of no rejected one', () => {
     const machine = new StoreStateMachine(silentLogger);
     const heard: string[] = [];
     const unsubscribe = machine.subscribe((changes) => {
@@ -188,7 +188,7 @@ describe('state digest', () => {
   );
   const logs = fc.array(fc.array(actions, { minLength: 1, maxLength: 3 }), { maxLength: 12 });
 
-  it('is equal on replicas fed the same log, also over a snapshot in the middle, and asked at any time', () => {
+  it('is equal on replicas fed the same log, also across a snapshot and whenever it is computed', () => {
     fc.assert(
       fc.property(logs, fc.nat(), (log, cut) => {
         const entries = log.map((batch, i) => encodeBatch({ at: i, actions: batch }));
@@ -244,7 +244,7 @@ describe('state digest', () => {
     assert.match(first.digest(), /^[0-9a-f]{64}$/);
   });
 
-  it('tells any two contents apart', () => {
+  it('distinguishes any two contents', () => {
     const build = (log: Action[][]): Store => {
       const store = new Store();
       for (const [i, batch] of log.entries()) store.apply(i + 1, { at: 1, actions: batch });

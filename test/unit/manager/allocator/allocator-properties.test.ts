@@ -225,7 +225,7 @@ function assertSound(store: Store): void {
   assert.ok(!ports.some((text) => text.endsWith('/0')));
 }
 
-test('under churn and failovers nothing is given twice, and allocations stay', () => {
+test('under churn and failovers nothing is allocated twice, and allocations are stable', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
       let store = makeStore({
@@ -248,7 +248,7 @@ test('under churn and failovers nothing is given twice, and allocations stay', (
         const lasting = lastingAddresses(store);
         applyAll(store, planAllocation(store, planContext()).actions);
         assertSound(store);
-        // What a plan takes from a node or a service, only the next one gives to others.
+        // An address that a plan releases from a node or service is reallocated only by a later plan.
         if (!lasting.isSubsetOf(lastingAddresses(store))) {
           applyAll(store, planAllocation(store, planContext()).actions);
           assertSound(store);
@@ -282,7 +282,7 @@ test('the same state gives the same plan', () => {
   );
 });
 
-/** The same state at a new leader, who has its rows in another order. Waiting tasks keep their turn. */
+/** The same state on a new leader, with rows in another order. Waiting tasks keep their order. */
 function atNewLeader(store: Store): Store {
   const { tables, ...rest } = store.contents();
   const waiting = store.derived(waitingTasks).new;
@@ -327,7 +327,7 @@ test('a leader that followed every change plans as a new one does, whatever beca
   );
 });
 
-test('an address for one more task is found without a look at other nodes, tasks and services', (context) => {
+test('allocating for one more task does not scan other nodes, tasks and services', (context) => {
   const task = specOn(['app']);
   const store = makeStore({
     nodes: [makeNode('n0')],

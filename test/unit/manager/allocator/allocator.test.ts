@@ -65,7 +65,7 @@ test('networks: explicit subnets first, then ingress, then the pool in order', (
   assert.equal(allocate(store), 0, 'a second plan changes nothing');
 });
 
-test('networks: none hides the address of a node', () => {
+test('networks: no subnet contains the address of a node', () => {
   const store = makeStore({
     nodes: [makeNode('n1', { address: '10.0.0.7' }), makeNode('n2', { address: '10.0.2.7' })],
     networks: [
@@ -144,7 +144,7 @@ test('networks: a bad, tiny or overlapping subnet is the reason on the tasks tha
   );
 });
 
-test('networks: an exhausted pool is said, and retried', () => {
+test('networks: an exhausted pool is reported, and retried', () => {
   const store = makeStore({
     clusters: [makeCluster({ defaultAddressPool: ['10.0.0.0/23'], subnetSize: 24 })],
     networks: ['a', 'b', 'c'].map((id) => makeNetwork(id)),
@@ -204,7 +204,7 @@ test('tasks: addresses on each network and on ingress where ports are published,
   assert.equal(taskOf(store, 'gone').status.state, 'new');
 });
 
-test('tasks: a just-freed address is given out last', () => {
+test('tasks: a just-freed address is reused last', () => {
   const store = makeStore({
     networks: [makeNetwork('n', { subnet: '10.0.0.0/29' })],
     services: [makeService('svc')],

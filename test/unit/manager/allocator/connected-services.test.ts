@@ -8,7 +8,7 @@ import { applyAll, makeStore } from '../../../support/fixtures/planner.ts';
 
 const port: PortConfig = { protocol: 'tcp', publishedPort: 80, targetPort: 80, publishMode: 'ingress' };
 
-test('services with networks or ports are known, until both are gone from spec and endpoint', () => {
+test('a service is indexed while its spec or endpoint has networks or ports', () => {
   const store = makeStore({});
   const known = (): string[] => [...store.derived(connectedServices).dirty.keys()];
   const networks = [{ target: 'net', aliases: [] }] as never;

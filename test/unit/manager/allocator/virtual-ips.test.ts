@@ -43,7 +43,7 @@ function respecify(store: Store, id: string, spec: Partial<ServiceSpec>): void {
   allocate(store);
 }
 
-test('a service has one virtual address a network and one on ingress; it keeps them, and they go with it', () => {
+test('a service has one stable VIP per network and one on ingress, freed with the service', () => {
   const ports = [{ protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'ingress' }] as const;
   let store = makeStore({
     networks: [makeNetwork('ingress', { ingress: true }), makeNetwork('app'), makeNetwork('db')],
@@ -83,7 +83,7 @@ test('a service has one virtual address a network and one on ingress; it keeps t
   assert.deepEqual(virtualIps(store, 'next'), [{ networkId: 'app', address: '10.0.1.254/24' }]);
 });
 
-test('no virtual address left: the reason is on the tasks of the service, until there is one', () => {
+test("without a free VIP, the service's tasks carry the reason until there is one", () => {
   const ids = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
   const store = makeStore({
     networks: [makeNetwork('app', { subnet: '10.0.0.0/29' })],
@@ -104,7 +104,7 @@ test('no virtual address left: the reason is on the tasks of the service, until 
   assert.equal(taskOf(store, 't').status.state, 'pending');
 });
 
-test('10,000 tasks follow one another on six addresses, and none is lost', () => {
+test('10,000 successive tasks share six addresses without leaking one', () => {
   const store = makeStore({
     nodes: [makeNode('n1')],
     networks: [makeNetwork('app', { subnet: '10.0.0.0/29' })],
@@ -143,7 +143,7 @@ test('10,000 tasks follow one another on six addresses, and none is lost', () =>
   assert.equal(virtualIps(store, 'web').length, 1);
 });
 
-test('a range bounds what is given out; the gateway of the network is never given', () => {
+test("an IP range limits allocation, and the network's gateway is never allocated", () => {
   const store = makeStore({
     networks: [makeNetwork('app', { subnet: '10.0.0.0/24', ipRange: '10.0.0.64/30', gateway: '10.0.0.65' })],
     services: [makeService('web', { spec: { task: on('app') } })],
@@ -160,7 +160,7 @@ test('a range bounds what is given out; the gateway of the network is never give
   assert.match(taskOf(store, 'c').status.error, /range 10\.0\.0\.64\/30/);
 });
 
-test('an address asked for is given once it is free, wherever it is in the subnet', () => {
+test('a requested address is allocated once it is free, anywhere in the subnet', () => {
   const asked = (id: string, config: Partial<NetworkAttachmentConfig>) =>
     makeTask(id, { spec: on(config), status: { state: 'new' } });
   const store = makeStore({
@@ -186,7 +186,7 @@ test('an address asked for is given once it is free, wherever it is in the subne
   assert.equal(taskOf(store, 'b').networks[0]?.address, '10.0.0.9/24');
 });
 
-test('a container that is no task gets an address, and its node a gateway', () => {
+test('a standalone container gets an address, and its node a gateway', () => {
   const networkId = 'app' as NetworkId;
   const containers = [
     { container: 'tool', networkId, address: '' },
@@ -225,7 +225,7 @@ test('a container that is no task gets an address, and its node a gateway', () =
   assert.deepEqual(store.get('node', 'n1')?.attachments, [], 'nothing needs the gateway any more');
 });
 
-test('dual stack: subnets, tasks and virtual addresses have an IPv6 side', () => {
+test('dual stack: subnets, tasks and VIPs get IPv6 addresses too', () => {
   const store = makeStore({
     networks: [
       makeNetwork('app', { subnet: '10.0.0.0/24', ipv6: true, subnet6: 'fd00:1::/64' }),

@@ -1,4 +1,4 @@
-/** What all nodes are told alike: when, in which pieces, and at what cost to the others. */
+/** Broadcasts to all nodes: their timing, their message sizes, and their effect on other nodes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -15,7 +15,7 @@ import { encodeValue } from '../../../../src/rpc/message-pack.ts';
 import { aService, aTask } from '../../../support/fixtures/builders.ts';
 import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../../support/fixtures/dispatcher.ts';
 
-describe('dispatcher: while news for all gathers', () => {
+describe('dispatcher: while a broadcast is delayed', () => {
   const ids = ['n1', 'n2', 'n3'] as NodeId[];
 
   function leader() {
@@ -34,7 +34,7 @@ describe('dispatcher: while news for all gathers', () => {
     return { store, core, mirrors, place, announce, apply };
   }
 
-  it('looks only at nodes with news of their own, and at a busy one once', () => {
+  it('visits only nodes with updates of their own, and a busy one once', () => {
     const { store, core, place, announce } = leader();
     const asked: NodeId[] = [];
     announce();
@@ -44,7 +44,7 @@ describe('dispatcher: while news for all gathers', () => {
     assert.deepEqual([core.isBehind, core.isUrgent], [true, false]);
   });
 
-  it('hurries for a node that missed an endpoint only once it can be told', () => {
+  it('treats a missed endpoint as urgent only once the node accepts messages', () => {
     const { store, core, place } = leader();
     place('n1' as NodeId, 'running');
     core.flush(store, (id) => id !== 'n2');
@@ -52,7 +52,7 @@ describe('dispatcher: while news for all gathers', () => {
     assert.deepEqual([core.acceptsAgain('n2' as NodeId), core.isUrgent], [true, true]);
   });
 
-  it('tells nobody of a change of a service that nodes do not see', () => {
+  it('sends nothing for a service change that nodes do not see', () => {
     const { store, core, announce, apply } = leader();
     announce();
     core.flush(store);
@@ -62,7 +62,7 @@ describe('dispatcher: while news for all gathers', () => {
     assert.deepEqual(core.flush(store), []);
   });
 
-  it('leaves no node behind that was busy at any time', () => {
+  it('brings every node up to date, whenever it was busy', () => {
     const kinds = fc.constantFrom('assigned', 'running', 'service', 'busy', 'free', 'timer');
     fc.assert(
       fc.property(fc.array(fc.tuple(kinds, fc.constantFrom(...ids))), (steps) => {
@@ -95,8 +95,8 @@ describe('dispatcher: while news for all gathers', () => {
   });
 });
 
-describe('dispatcher: news for many nodes', () => {
-  it('cuts 100,000 removals into messages that a connection takes', () => {
+describe('dispatcher: broadcasts to many nodes', () => {
+  it('splits 100,000 removals into messages within the size limit', () => {
     const remove = Array.from(
       { length: 100_000 },
       (_, at) => ({ kind: 'endpoint', id: `${at}`.padStart(25) }) as const,
@@ -109,7 +109,7 @@ describe('dispatcher: news for many nodes', () => {
     );
   });
 
-  it('lets an endpoint wait for the last endpoint, but not for a new service', () => {
+  it('delays an endpoint after another endpoint, but not after a new service', () => {
     const pace = new BroadcastPace();
     pace.recordBroadcast(10_000, 1_000, false);
     assert.ok(pace.nextMs(true) <= 10_000);
@@ -118,7 +118,7 @@ describe('dispatcher: news for many nodes', () => {
     assert.equal(pace.nextMs(true), 10_510);
   });
 
-  it('lets only so many writers through in a turn, all of them in their order', async () => {
+  it('admits a limited number of writers per iteration, in order', async () => {
     const throttle = new Throttle(2);
     const through: number[] = [];
     for (const writer of [1, 2, 3, 4, 5]) void throttle.pass().then(() => through.push(writer));

@@ -13,7 +13,7 @@ import { aNetwork, aService, aTask, aTaskSpec } from '../../../support/fixtures/
 import { clusterOf, created, HEARTBEAT, Mirror, node, normal } from '../../../support/fixtures/dispatcher.ts';
 
 describe('dispatcher: sessions', () => {
-  it('keeps to the time between heartbeats that a node was told', () => {
+  it('uses the heartbeat period that a node was last sent', () => {
     const store = clusterOf(node('n1'));
     const core = new DispatcherCore(store, HEARTBEAT);
     core.open(store, store.get('node', 'n1') as ClusterNode, 'session-1', 0);
@@ -47,7 +47,7 @@ describe('dispatcher: sessions', () => {
   });
 });
 
-/** A running task that others reach, asked to end. */
+/** A running task with an endpoint, whose desired state is shutdown. */
 function leavingTask(store: Store, id: string): Action {
   const task = store.get('task', id) as Task;
   return {
@@ -58,7 +58,7 @@ function leavingTask(store: Store, id: string): Action {
   };
 }
 
-describe('dispatcher: routes to tasks that are to end', () => {
+describe('dispatcher: routes to stopping tasks', () => {
   const endpointPorts = [
     { protocol: 'tcp', targetPort: 80, publishedPort: 8_080, publishMode: 'ingress' },
   ] as const;
@@ -69,7 +69,7 @@ describe('dispatcher: routes to tasks that are to end', () => {
     for (const id of ids) core.open(store, store.get('node', id) as ClusterNode, id, 0);
   }
 
-  /** What `core` tells now: by node, the withdrawal to confirm and the tasks that are free to stop. */
+  /** What `core` sends each node now: the withdrawal to confirm, and the tasks that may stop. */
   function told(core: DispatcherCore, store: Store): Record<string, unknown> {
     return Object.fromEntries(
       core.flush(store).map(({ nodeId, messages }) => {
@@ -79,7 +79,7 @@ describe('dispatcher: routes to tasks that are to end', () => {
     );
   }
 
-  it('the task hears of it when the last node has confirmed', () => {
+  it('the task is reported as unrouted when the last node has confirmed', () => {
     const store = clusterOf(node('n1'), node('n2'), node('n3'), running('t1'), running('t2'));
     const core = new DispatcherCore(store, HEARTBEAT);
     openAll(core, store, 'n1', 'n2', 'n3');
@@ -101,7 +101,7 @@ describe('dispatcher: routes to tasks that are to end', () => {
     assert.deepEqual(told(core, store), {});
   });
 
-  it('a node that is out of reach or removed is not waited for', () => {
+  it('an unreachable or removed node is not waited for', () => {
     const store = clusterOf(node('n1'), node('n2'), node('n3'), running('t1'));
     const core = new DispatcherCore(store, HEARTBEAT);
     openAll(core, store, 'n1', 'n2', 'n3');
@@ -117,7 +117,7 @@ describe('dispatcher: routes to tasks that are to end', () => {
     assert.deepEqual(told(core, store), { n1: { unrouted: ['t1'] } });
   });
 
-  it('a new leader waits for every node once more, and a new session hears what the last one missed', () => {
+  it('a new leader waits for every node again, and a new session receives what the last one missed', () => {
     const store = clusterOf(node('n1'), node('n2'), running('t1'));
     store.apply(2, { at: 2, actions: [leavingTask(store, 't1')] });
     const core = new DispatcherCore(store, HEARTBEAT);
@@ -244,7 +244,7 @@ function actionsOf(store: Store, one: Step, next: number): Action[] {
       const networks =
         one.net === null ? [] : [{ networkId: one.net as NetworkId, address: '10.0.0.9/24', aliases: [] }];
       const spec = aTaskSpec({ runtime: one.id < 2 ? 'docker' : 'process' });
-      // Ids are never used twice, as in life.
+      // Ids are never reused, as in a real cluster.
       return [
         created(
           aTask(`t${one.id}-${next}`, 's0', 'assigned', { nodeId: one.nodeId as NodeId, networks, spec }),

@@ -92,7 +92,7 @@ describe('a leader that stalled', () => {
     assertExpiresAt(core, 12_500);
   });
 
-  it('still detects a dead node when it stalls again and again', () => {
+  it('still detects a dead node when it stalls repeatedly', () => {
     const core = withSession(worker);
     const expired: NodeId[] = [];
     // It runs for one second in every five.

@@ -18,8 +18,8 @@ import { aNode } from '../../../support/fixtures/builders.ts';
 
 const HEARTBEAT_MS = 1_000;
 
-describe('dispatcher: how often nodes are heard of', () => {
-  it('every period, until that is too many a second; never more than eight periods apart', () => {
+describe('dispatcher: heartbeat intervals', () => {
+  it('every period until the budget is exceeded, and never more than eight periods apart', () => {
     const periods = (nodes: number): number => heartbeatPeriods(nodes, HEARTBEAT_MS);
     assert.deepEqual([0, 1, 100, 101, 300, 800, 100_000].map(periods), [1, 1, 1, 2, 3, 8, 8]);
     assert.equal(heartbeatPeriods(1_000, 5_000), 2);
@@ -32,13 +32,13 @@ describe('dispatcher: how often nodes are heard of', () => {
     assert.deepEqual([plainHeartbeat(100, 5_000), plainHeartbeat(1, 200)], [3_250, 200]);
   });
 
-  it('brings heartbeats together, never further apart than was asked for', () => {
+  it('aligns heartbeats, without exceeding the requested interval', () => {
     const next = (nowMs: number): number => nowMs + nextHeartbeat(nowMs, HEARTBEAT_MS);
     assert.deepEqual([2_001, 2_100, 2_249, 3_003].map(next), [3_000, 3_000, 3_000, 4_000]);
     assert.equal(next(2_250), 3_250);
   });
 
-  it('asks for a hundred watches a second, a second’s worth at once at most', () => {
+  it('offers a hundred keepalive connections per second, with a burst of one second', () => {
     const offers = new KeepaliveOffers();
     const taken = (nowMs: number): number =>
       Array.from({ length: 1_000 }, () => offers.take(nowMs)).filter(Boolean).length;
@@ -50,7 +50,7 @@ describe('dispatcher: how often nodes are heard of', () => {
 
 const n0 = 'n0' as NodeId;
 
-/** The leader of one node, which it wants to hear of every eighth period as if there were many. */
+/** The leader of one node, with a budget that spaces heartbeats eight periods apart as in a large cluster. */
 function aLeader(
   role: 'manager' | 'worker' = 'worker',
   beatsASecond = 1 / HEARTBEAT_PERIODS_MAX,
@@ -70,7 +70,7 @@ function aLeader(
   return { core, open: () => core.open(store, node, 's', 0) };
 }
 
-/** The same once `n0` was heard of at 0, and has a watch if it should. */
+/** The same leader after a heartbeat from `n0` at time 0, with a keepalive connection if one was offered. */
 function aWatchingLeader(role: 'manager' | 'worker' = 'worker', beatsASecond?: number): DispatcherCore {
   const { core, open } = aLeader(role, beatsASecond);
   open();
@@ -78,15 +78,15 @@ function aWatchingLeader(role: 'manager' | 'worker' = 'worker', beatsASecond?: n
   return core;
 }
 
-/** Asserts that `n0` is taken for lost at that time, and not a millisecond before. */
+/** Asserts that `n0` expires at that time, and not a millisecond earlier. */
 function assertLostAt(core: DispatcherCore, atMs: number): void {
   assert.equal(core.nextExpiryMs(0), atMs);
   assert.deepEqual(core.expire(atMs - 1), []);
   assert.deepEqual(core.expire(atMs), [n0]);
 }
 
-describe('dispatcher: nodes with a watch', () => {
-  it('are heard of every eighth period, and lost ten periods after the last heartbeat at most', () => {
+describe('dispatcher: nodes with a keepalive connection', () => {
+  it('send every eighth period, and expire at most ten periods after the last heartbeat', () => {
     const core = aWatchingLeader();
     assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
       nextMs: 8_000,
@@ -97,7 +97,7 @@ describe('dispatcher: nodes with a watch', () => {
     assertLostAt(core, 12_000);
   });
 
-  it('are lost three periods after their machine answered last, unless they are heard of', () => {
+  it('expire three periods after their machine last responded, unless they send a heartbeat', () => {
     const core = aWatchingLeader();
     core.heartbeat(n0, 's', 2_000);
     core.keepaliveLost(n0, 4_000);
@@ -111,7 +111,7 @@ describe('dispatcher: nodes with a watch', () => {
     assertLostAt(core, 9_010);
   });
 
-  it('managers are heard of every period all the same, and are no sooner lost', () => {
+  it('managers still send every period, and expire no sooner', () => {
     const core = aWatchingLeader('manager');
     assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
       nextMs: 1_000,
@@ -122,7 +122,7 @@ describe('dispatcher: nodes with a watch', () => {
     assertLostAt(core, 12_000);
   });
 
-  it('the leader’s own node is heard of every eighth period in a cluster of any size', () => {
+  it("the leader's own node sends every eighth period in a cluster of any size", () => {
     const { core, open } = aLeader('manager', HEARTBEATS_PER_SECOND, n0);
     open();
     assert.equal(core.heartbeat(n0, 's', 0)?.offersKeepalive, true);
@@ -131,7 +131,7 @@ describe('dispatcher: nodes with a watch', () => {
     assertLostAt(core, 32_000);
   });
 
-  it('in a small cluster: one whose daemon is starved is kept, one whose machine is gone is lost as soon as without', () => {
+  it('in a small cluster, a starved daemon is kept and a dead machine expires as soon as without one', () => {
     const core = aWatchingLeader('worker', HEARTBEATS_PER_SECOND);
     const next = core.heartbeat(n0, 's', 2_000);
     assert.deepEqual([next?.nextMs, next?.allowsKeepaliveBytes], [600, false]);
@@ -145,12 +145,12 @@ describe('dispatcher: nodes with a watch', () => {
     assertLostAt(aLeader('manager').core, 5_000);
   });
 
-  /** From the last answer of a machine that is gone until the kernel says so. */
+  /** Time from a dead machine's last response until the kernel reports the connection lost. */
   const SILENCE_MS = 2_000;
   const moment = fc.record({ afterMs: fc.integer({ min: 1, max: 20_000 }), isReset: fc.boolean() });
   const question = fc.nat(1_000);
 
-  it('whatever was lost before: a node that is there is kept, and one that is gone is lost in time and stops in time', () => {
+  it('after any earlier loss, a live node is kept, and a dead one expires and stops its tasks in time', () => {
     fc.assert(
       fc.property(fc.array(moment), moment, question, question, (losses, end, askedByLeader, askedByNode) => {
         const core = aWatchingLeader();
@@ -179,7 +179,7 @@ describe('dispatcher: nodes with a watch', () => {
         }
         const goneMs = nowMs + end.afterMs;
         beatUntil(goneMs);
-        // Either its daemon hangs, or its machine is cut off, which both kernels notice by themselves.
+        // Either its daemon hangs, or its machine is partitioned, which both kernels detect.
         const isCutOff = end.isReset;
         if (isCutOff && isWatched) {
           core.keepaliveLost(n0, goneMs - askedByLeader);

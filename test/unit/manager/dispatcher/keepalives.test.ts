@@ -8,8 +8,8 @@ import { aWatch } from '../../../support/fixtures/manager.ts';
 const PERIOD_MS = 1_000;
 const n1 = 'n1' as NodeId;
 
-describe('heartbeats over watches', () => {
-  /** Node `n1`, which asks every eight periods from 8 s on, until `silent`. */
+describe('keepalive bytes', () => {
+  /** Node `n1`, which sends a keepalive byte every eight periods from 8 s on, until `silent`. */
   function setUp() {
     const clock = new ManualClock();
     const heard: number[] = [];
@@ -32,7 +32,7 @@ describe('heartbeats over watches', () => {
     return { beats, heard, looks, node, pass };
   }
 
-  it('are answered within a period, and looked for only when one is due', () => {
+  it('get a response within a period, and are polled for only when due', () => {
     const { heard, looks, pass } = setUp();
     pass(80_000);
     assert.equal(heard.length, 10);
@@ -43,7 +43,7 @@ describe('heartbeats over watches', () => {
     assert.deepEqual(looks, heard);
   });
 
-  it('go on for long only at a pace that has lasted', () => {
+  it('are allowed in long runs only once the interval is stable', () => {
     const { beats } = setUp();
     const watch = { ...aWatch(), answer: () => true };
     const allowed = [2_000, 5_000, 5_000].map((everyMs) => beats.expect(n1, watch, everyMs, PERIOD_MS));
@@ -51,7 +51,7 @@ describe('heartbeats over watches', () => {
     assert.equal(beats.expect(n1, null, 5_000, PERIOD_MS), 0);
   });
 
-  it('follow a node whose questions slip into a later round', () => {
+  it('are followed when they slip into a later round', () => {
     const { heard, node, pass } = setUp();
     node.nextMs = 8_010;
     pass(26_000);
@@ -61,14 +61,14 @@ describe('heartbeats over watches', () => {
     assert.equal(heard.at(-1), 32_000, 'and back');
   });
 
-  it('end for a node that is to be heard of much more often, as after its promotion', () => {
+  it('end for a node that must send much more often, as after its promotion', () => {
     const { heard, node, pass } = setUp();
     node.periods = 1;
     pass(30_000);
     assert.deepEqual(heard, [8_000]);
   });
 
-  it('are counted from the last whole heartbeat, on the watch that the node has then', () => {
+  it("are counted from the last full heartbeat, on the node's current connection", () => {
     const { beats, heard, looks, pass } = setUp();
     pass(2_500);
     beats.expect(n1, { ...aWatch(), answer: () => true }, 8_000, PERIOD_MS);

@@ -53,7 +53,7 @@ function cluster(...ids: string[]) {
   };
 }
 
-test('a label of a node is no news to any', () => {
+test('a changed node label is sent to no node', () => {
   const spec = { ...aNode('n1').spec, labels: { zone: 'z1' } };
   assert.deepEqual(cluster('n1', 'n2', 'old').change('n1', { spec }), []);
 });

@@ -7,11 +7,11 @@ import type { ClusterNode } from '../../../../src/model/objects.ts';
 import { aNode, aService } from '../../../support/fixtures/builders.ts';
 import { makeStore } from '../../../support/fixtures/planner.ts';
 
-describe('dispatcher: a crowd at a new leader', () => {
+describe('dispatcher: a reconnect storm at a new leader', () => {
   const crowd = (length: number) => {
     const description = { ...aNode('').description, dialsConcurrently: true } as const;
     const others = Array.from({ length }, (_, i) => aNode(`n${i}`, { description }));
-    // Without the crowd, a manager that cannot be reached is down after five periods.
+    // Without the storm, an unreachable manager is down after five periods.
     const store = makeStore({ nodes: [aNode('lost', { spec: { role: 'manager' } }), ...others] });
     const core = new DispatcherCore(store, { heartbeatMs: 1_000, nowMs: 0 });
     const open = (i: number, nowMs: number) =>
@@ -19,7 +19,7 @@ describe('dispatcher: a crowd at a new leader', () => {
     return { store, core, open };
   };
 
-  it('nobody is lost while it arrives, and who is missing soon after', () => {
+  it('no node expires during the storm, and missing ones expire soon after', () => {
     const { core, open } = crowd(1_000);
     for (let i = 0; i < 1_000; i++) {
       assert.deepEqual(core.expire(i * 20), []);
@@ -31,7 +31,7 @@ describe('dispatcher: a crowd at a new leader', () => {
     assert.deepEqual(core.expire(dueMs), ['lost']);
   });
 
-  it('a pause of the leader while it is patient counts against nobody who had arrived', () => {
+  it('a leader stall during the grace period does not count against connected nodes', () => {
     const { core, open } = crowd(200);
     for (let i = 0; i < 200; i++) open(i, 0);
     const lateMs = 10_300 - (core.nextExpiryMs(2_000) as number);
@@ -39,13 +39,13 @@ describe('dispatcher: a crowd at a new leader', () => {
     assert.deepEqual(core.expire(5_000 + lateMs), ['lost']);
   });
 
-  it('a node that opens one session after the other is none', () => {
+  it('one node that keeps reopening its session is not a storm', () => {
     const { core, open } = crowd(1);
     for (let nowMs = 0; nowMs <= 5_000; nowMs += 10) open(0, nowMs);
     assert.deepEqual(core.expire(5_000), ['lost']);
   });
 
-  it('news between two sessions leaves most of their lists the same, to be encoded once', () => {
+  it('an update between two sessions leaves most lists identical, so they are encoded once', () => {
     const { store, core, open } = crowd(2);
     const apply = (actions: Action[]): void =>
       core.changed(store, store.apply(store.index + 1, { at: 1, actions }).changes);

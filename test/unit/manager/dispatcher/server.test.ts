@@ -91,7 +91,7 @@ const task = (id: string, serviceId = 's1'): Action => ({
 });
 
 describe('dispatcher server: sessions', () => {
-  it('registers the node, welcomes it, and sends the whole and then the differences', async () => {
+  it('registers the node, welcomes it, and sends the full set and then diffs', async () => {
     const it = setUp();
     it.log.apply([task('t1')]);
     const session = openSession(it);
@@ -115,7 +115,7 @@ describe('dispatcher server: sessions', () => {
     assert.notEqual(it.server.connectionOf('n1' as NodeId), null);
   });
 
-  it('tells many nodes of many removals over several turns, and encodes them once', async () => {
+  it('sends many removals to many nodes over several iterations, and encodes them once', async () => {
     const it = setUp();
     const ids = Array.from({ length: 100 }, (_, index) => `w${index}`);
     it.log.apply(ids.map((id) => ({ kind: 'create', table: 'node', object: aNode(id) })));
@@ -170,7 +170,7 @@ describe('dispatcher server: sessions', () => {
     assert.equal(stateOf(it.log), 'unknown');
   });
 
-  it('keeps of a description only what it knows, bounded', async () => {
+  it('keeps only the known fields of a description, within limits', async () => {
     const it = setUp();
     const strange = {
       ...request,
@@ -203,7 +203,7 @@ describe('dispatcher server: sessions', () => {
     const second = openSession(it);
     const sessionId = await second.welcome();
     assert.equal(await first.ended, 'ended');
-    // The worker gave up this attempt while its registration was on its way.
+    // The worker abandoned this attempt while its registration was in flight.
     const late = openSession(it);
     late.leave.abort(new Error('gone'));
     const outcome = await late.ended;
@@ -226,7 +226,7 @@ describe('dispatcher server: sessions', () => {
     assert.equal(it.server.connectionOf('n1' as NodeId), null);
   });
 
-  it('ends when the node is removed, and says so', async () => {
+  it('ends with an error when the node is removed', async () => {
     const it = setUp();
     const session = openSession(it);
     await session.welcome();
@@ -268,7 +268,7 @@ describe('dispatcher server: sessions', () => {
 });
 
 describe('dispatcher server: many workers', () => {
-  it('lets changes that concern all of them gather, and what is one node’s own go at once', async () => {
+  it('batches broadcasts, and sends node-specific changes at once', async () => {
     const it = setUp();
     const ids = Array.from({ length: 60 }, (_, index) => `n${index + 1}`);
     it.log.apply(ids.slice(1).map((id) => ({ kind: 'create', table: 'node', object: aNode(id) })));
@@ -310,7 +310,7 @@ describe('dispatcher server: many workers', () => {
 });
 
 describe('dispatcher server: slow workers', () => {
-  it('gathers differences while the worker is busy: memory is bounded by the objects, not the changes', async () => {
+  it('coalesces diffs while the worker is busy, so memory is bounded by the number of objects', async () => {
     const it = setUp();
     const session = openSession(it);
     await session.welcome();
@@ -332,7 +332,7 @@ describe('dispatcher server: slow workers', () => {
     const rest = session.messages.slice(taken);
     assert.ok(rest.length <= 5, `${rest.length} messages`);
     const sequences = rest.map((message) => (message.kind === 'assignments' ? message.sequence : 0));
-    // One on its way, one waiting, and everything after that as one.
+    // One in flight, one queued, and everything after that coalesced into one.
     assert.deepEqual([...new Set(sequences)], [2, 3, 4]);
     const ids = new Set(
       rest.flatMap((message) => (message.kind === 'assignments' ? message.put.map((item) => item.id) : [])),
@@ -340,7 +340,7 @@ describe('dispatcher server: slow workers', () => {
     assert.equal(ids.size, 501);
   });
 
-  it('ends the session of a worker that takes nothing for too long', async () => {
+  it('ends the session of a worker that reads nothing for too long', async () => {
     const it = setUp();
     const session = openSession(it);
     const sessionId = await session.welcome();
@@ -366,7 +366,7 @@ describe('dispatcher server: status reports', () => {
     updates: [{ taskId, status: { state: 'running', at: 5, message: 'started', error: '', ...status } }],
   });
 
-  it('answers once the report is committed', async () => {
+  it('responds once the report is committed', async () => {
     const it = setUp();
     it.log.apply([task('t1')]);
     const session = openSession(it);
@@ -385,7 +385,7 @@ describe('dispatcher server: status reports', () => {
     assert.equal(it.log.store.get('task', 't1')?.status.state, 'running');
   });
 
-  it('gathers the reports that come while one is on its way', async () => {
+  it('batches the reports that arrive while one is in flight', async () => {
     const it = setUp();
     it.log.apply([task('t1'), task('t2'), task('t3')]);
     const session = openSession(it);
@@ -398,7 +398,7 @@ describe('dispatcher server: status reports', () => {
     await it.server.status({ sessionId, updates: [] }, session.context);
   });
 
-  it('keeps out of the log what a worker says of tasks that are not its own, however much that is', async () => {
+  it("keeps reports about other nodes' tasks out of the log, however many there are", async () => {
     const it = setUp();
     it.log.apply([{ kind: 'create', table: 'node', object: aNode('n2') }, task('t1')]);
     const session = openSession(it, 'n2');
@@ -411,7 +411,7 @@ describe('dispatcher server: status reports', () => {
     assert.equal(it.log.store.get('task', 't1')?.status.state, 'assigned');
   });
 
-  it('refuses a malformed report whole, and one of another session', async () => {
+  it('rejects a malformed report entirely, and one from another session', async () => {
     const it = setUp();
     it.log.apply([task('t1')]);
     const session = openSession(it);
@@ -447,7 +447,7 @@ describe('dispatcher server: status reports', () => {
     assert.equal(it.log.store.get('task', 't1')?.status.state, 'assigned');
   });
 
-  it('keeps of a status only what it knows, with bounded texts and ports that can be', async () => {
+  it('keeps only the known fields of a status, with bounded texts and valid ports', async () => {
     const it = setUp();
     it.log.apply([task('t1')]);
     const session = openSession(it);
@@ -469,7 +469,7 @@ describe('dispatcher server: status reports', () => {
     assert.ok(!('junk' in (kept ?? {})));
   });
 
-  it('lets the worker send again what was not taken, also when the log breaks', async () => {
+  it('makes the worker retry an uncommitted report, also when the log fails', async () => {
     const it = setUp();
     it.log.apply([task('t1')]);
     const session = openSession(it);
@@ -507,7 +507,7 @@ describe('dispatcher server: nodes that go and return', () => {
     assert.equal(stateOf(it.log), 'ready');
   });
 
-  it('a node whose watch is lost is down a period later, unless it is heard of; one lost watch marks nobody down', async () => {
+  it('a node whose keepalive connection is lost is down a period later, unless it sends a heartbeat', async () => {
     const it = setUp(1 / 8);
     const session = openSession(it);
     const sessionId = await session.welcome();
@@ -537,7 +537,7 @@ describe('dispatcher server: nodes that go and return', () => {
     await waitFor('down', () => stateOf(it.log) === 'down', quick);
   });
 
-  it('a leader that did not run for long gives nodes whose sessions ended by that time to come back', async () => {
+  it('a leader that stalled for long gives nodes whose sessions ended time to reconnect', async () => {
     const it = setUp(1);
     const session = openSession(it);
     const sessionId = await session.welcome();
@@ -554,7 +554,7 @@ describe('dispatcher server: nodes that go and return', () => {
     await waitFor('the node to be down', () => stateOf(it.log) === 'down', quick);
   });
 
-  it('ends the watch with its session, and waits three periods for another', async () => {
+  it('closes the keepalive connection with its session, and waits three periods for another', async () => {
     const it = setUp(1 / 8);
     const session = openSession(it);
     const sessionId = await session.welcome();
@@ -638,7 +638,7 @@ describe('dispatcher server: nodes that go and return', () => {
     assert.equal(stateOf(log, 'own'), 'disconnected');
   });
 
-  it('a return is not overtaken by the "down" that was already on its way', async () => {
+  it('a "down" that was already in flight does not overwrite a reconnect', async () => {
     const it = setUp();
     const first = openSession(it);
     await first.welcome();
@@ -673,7 +673,7 @@ describe('dispatcher server: a daemon that restarts', () => {
     }
   }
 
-  it('is waited for, and taken for lost with that reason where it stays away', async () => {
+  it('is waited for, and marked down with that reason if it stays away', async () => {
     const it = setUp();
     await restarted(it);
     await pass(it, RESTART_PERIODS_MAX - 1);
@@ -710,7 +710,7 @@ describe('dispatcher server: a daemon that restarts', () => {
     assert.equal(stateOf(next.log, 'n2'), 'down');
   });
 
-  it('cannot bring a node back that was taken for lost, nor speak for a later session', async () => {
+  it('cannot revive a node that was marked down, nor act for a later session', async () => {
     const it = setUp();
     const old = openSession(it);
     const notice = { sessionId: await old.welcome() };

@@ -1,4 +1,4 @@
-/** Services that find their number of tasks: decisions one by one, and whole days of simulated loads. */
+/** Autoscaling: single decisions, and whole days of simulated load. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -38,11 +38,11 @@ function configOf(more: Partial<AutoscaleConfig> = {}): AutoscaleConfig {
 const using = (...cores: readonly number[]): TaskUsage[] =>
   cores.map((core) => ({ cpu: core * 1e9, memory: 10, isWarm: true }));
 
-/** What the first look finds. */
+/** The result of the first evaluation. */
 const atFirst = (replicas: number, uses: readonly TaskUsage[], config = configOf()): ScalingDecision =>
   decideScale(serviceOf(replicas), config, uses, 0, null);
 
-describe('one look', () => {
+describe('one evaluation', () => {
   test('tasks are added until each is at its target', () => {
     assert.equal(atFirst(2, using(0.8, 0.8)).replicas, 4);
     assert.equal(atFirst(2, using(0.5, 0.5)).replicas, 2, 'just at the target');
@@ -53,13 +53,13 @@ describe('one look', () => {
     assert.deepEqual(view, { needed: 4, measured: 2, nanoCpus: 8e8, memoryBytes: 10, held: '' });
   });
 
-  test('the target that asks for more counts, and an amount is one, too', () => {
+  test('the most demanding target wins, and absolute amounts count as targets', () => {
     const config = configOf({ memory: { amount: 4 } });
     const { replicas, reason } = atFirst(2, using(0.8, 0.8), config);
     assert.deepEqual([replicas, reason], [5, 'cpu 80% (target 50%), memory 0MiB (target 0MiB)']);
   });
 
-  test('growth is bounded: twice the tasks of a minute ago, or what the user says, and never over the most', () => {
+  test('growth is limited to doubling per minute or the configured step, and to the maximum', () => {
     assert.equal(atFirst(1, using(8)).replicas, 5);
     assert.equal(atFirst(8, using(8, 8, 8, 8, 8, 8, 8, 8)).replicas, 16);
     assert.match(atFirst(8, using(8, 8, 8, 8, 8, 8, 8, 8)).view.held, /scaling up in steps/);
@@ -68,7 +68,7 @@ describe('one look', () => {
     assert.deepEqual([replicas, view.needed, view.held], [6, 80, 'at the maximum of 6 tasks']);
   });
 
-  test('tasks without figures neither add tasks nor take any away', () => {
+  test('tasks without stats cause no scaling in either direction', () => {
     assert.equal(atFirst(4, using(0.9)).replicas, 4, 'the other three count as idle');
     assert.equal(atFirst(4, using(0.9)).view.needed, 4);
     assert.equal(atFirst(4, using(0)).view.needed, 3, 'the other three count as busy');
@@ -79,7 +79,7 @@ describe('one look', () => {
     );
   });
 
-  test('what young tasks do to begin is no reason for more of them', () => {
+  test('the startup load of young tasks causes no scaling', () => {
     const young = using(4, 4).map((use) => ({ ...use, isWarm: false }));
     assert.equal(atFirst(4, [...using(0.5, 0.5), ...young]).replicas, 4);
     assert.equal(atFirst(2, young).replicas, 2);
@@ -90,7 +90,7 @@ describe('one look', () => {
     );
   });
 
-  test('nothing changes during an update, and fewer tasks must do for a whole window after it', () => {
+  test('nothing changes during an update, and scaling down needs a full window after it', () => {
     for (const state of ['updating', 'paused', 'rollback_started', 'rollback_paused'] as const) {
       assert.equal(decideScale(serviceOf(2, state), configOf(), using(4, 4), 0, null).replicas, 2);
     }
@@ -104,7 +104,7 @@ describe('one look', () => {
   });
 });
 
-/** Looks every 15 s at tasks that are all up and use `coresAt` together; tells each change. */
+/** Evaluates every 15 s, with tasks that are all up and together use `coresAt`. Returns each change. */
 function lookFor(
   forMs: number,
   replicas: number,
@@ -132,8 +132,8 @@ function lookFor(
   return { changes, looks };
 }
 
-describe('taking tasks away', () => {
-  test('waits for a whole window, then goes by halves, a minute each, down to what was needed most', () => {
+describe('scaling down', () => {
+  test("waits for a full window, then halves each minute, down to the window's peak need", () => {
     const { changes } = lookFor(20 * MINUTE_MS, 16, () => 1);
     assert.deepEqual(changes, [
       { atMs: 5 * MINUTE_MS, to: 8 },
@@ -147,12 +147,12 @@ describe('taking tasks away', () => {
     ]);
   });
 
-  test('one busy look in between begins the window anew', () => {
+  test('one busy evaluation restarts the window', () => {
     const { changes } = lookFor(10 * MINUTE_MS, 4, (atMs) => (atMs === 4 * MINUTE_MS ? 2 : 0.5));
     assert.deepEqual(changes[0], { atMs: 9 * MINUTE_MS + SAMPLE_INTERVAL_MS, to: 2 });
   });
 
-  test('a new leader, looks that failed for long, and a number set by hand begin it anew', () => {
+  test('a new leader, a long gap and a manual replica count each restart the window', () => {
     const { looks } = lookFor(4 * MINUTE_MS, 4, () => 0.5);
     const on = { startMs: 4 * MINUTE_MS + SAMPLE_INTERVAL_MS };
     const firstChange = (more: Parameters<typeof lookFor>[3], replicas = 4): number =>
@@ -166,7 +166,7 @@ describe('taking tasks away', () => {
   });
 });
 
-describe('figures of tasks', () => {
+describe('task usage', () => {
   const sample = (atMs: number, cpuNanos: number, heardMs = atMs - NOW_MS): Sample => {
     const stats = { taskId: 't', atMs, cpuNanos, memoryBytes: 7, memoryLimitBytes: 0, pids: 1 };
     return { stats: stats as unknown as TaskStats, receivedMs: heardMs };
@@ -175,7 +175,7 @@ describe('figures of tasks', () => {
   const usesWith = (task: Task, before?: Sample, now?: Sample): TaskUsage[] =>
     usageOf([task], new Map(before && [['t', before]]), new Map(now && [['t', now]]));
 
-  test('are averages between two looks at a task that was up at both', () => {
+  test('is the average between two samples of a task that was up at both', () => {
     const [from, to] = [sample(NOW_MS + 1, 1e9), sample(NOW_MS + 1 + SAMPLE_INTERVAL_MS, 1e9 + 7.5e9)];
     assert.deepEqual(usesWith(up, from, to), [{ cpu: 5e8, memory: 7, isWarm: false }]);
     const older = { ...up, status: { ...up.status, at: NOW_MS - WARM_UP_MS } };
@@ -187,7 +187,7 @@ describe('figures of tasks', () => {
     assert.deepEqual(usesWith({ ...up, desiredState: 'shutdown' }, from, to), []);
   });
 
-  test('are not known where a clock was set, a counter fell, or nothing new was said', () => {
+  test('is unknown if a clock was set, a counter dropped, or no new sample arrived', () => {
     const from = sample(NOW_MS + 1, 5e9);
     assert.deepEqual(usesWith(up, from, from), []);
     assert.deepEqual(usesWith(up, from, sample(NOW_MS + SAMPLE_INTERVAL_MS, 1e9)), []);
@@ -201,7 +201,7 @@ interface Scenario {
   readonly startMs: number;
   readonly percent: number;
   readonly replicas: number;
-  /** Share of the figures that do not come. */
+  /** The fraction of samples that are missing. */
   readonly missing?: number;
   /** Cores that all tasks together would use if they had them. */
   readonly loadAt: (atMs: number) => number;
@@ -256,7 +256,7 @@ function turns(moments: readonly Moment[]): number {
 }
 
 describe('simulated loads', () => {
-  test('a load that stays is met by a number of tasks that stays, neither too few nor too many', () => {
+  test('a constant load converges to a stable and sufficient replica count', () => {
     fc.assert(
       fc.property(startMs, percent, replicas, cores(0.05, 20), (start, target, first, load) => {
         const scenario = { startMs: start, percent: target, replicas: first, loadAt: () => load };
@@ -273,7 +273,7 @@ describe('simulated loads', () => {
     );
   });
 
-  test('figures that do not come make it go neither up and down nor beyond what is needed', () => {
+  test('missing samples cause neither flapping nor overshoot', () => {
     const share = cores(0, 0.9);
     fc.assert(
       fc.property(
@@ -294,7 +294,7 @@ describe('simulated loads', () => {
     );
   });
 
-  test('a step is followed once, with no way back', () => {
+  test('a step in load is followed once, without reversal', () => {
     fc.assert(
       fc.property(startMs, percent, cores(0.1, 10), cores(0.1, 10), (start, target, low, high) => {
         const loadAt = (atMs: number): number => (atMs < LONG_MS / 2 ? low : high);
@@ -332,7 +332,7 @@ describe('simulated loads', () => {
     );
   });
 
-  test('work that tasks do to begin does not add others', () => {
+  test('startup work adds no tasks', () => {
     const config = configOf({ max: 100 });
     let service = serviceOf(4);
     let looks: SampleHistory | null = null;

@@ -54,7 +54,7 @@ test('a successor that never gets up is waited for until the deadline', () => {
   assert.deepEqual(wanted(cluster), ['n2']);
 });
 
-test('a successor that fails, or has no place, is not waited for', () => {
+test('a successor that fails or cannot be scheduled is not waited for', () => {
   const failing = drained('rejected');
   const placeless = drained('run');
   placeless.setNode('n2', 'ready', 'pause');
@@ -65,7 +65,7 @@ test('a successor that fails, or has no place, is not waited for', () => {
   }
 });
 
-test('a drain that is called off in time leaves the task where it is', () => {
+test('a drain that is cancelled in time leaves the task in place', () => {
   const cluster = drained('hang');
   cluster.settle();
   cluster.setNode('n1', 'ready', 'active');

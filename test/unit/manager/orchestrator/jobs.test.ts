@@ -168,7 +168,7 @@ test('a removed job leaves nothing behind', () => {
   assert.equal(cluster.store.count('task') + cluster.store.count('service'), 0);
 });
 
-test('a job that completed is not run again by a new leader, one under way goes on where it was', () => {
+test('a new leader does not rerun a completed job, and continues one in progress', () => {
   const cluster = new FakeCluster({ nodes: 2 });
   cluster.fate = () => 'complete';
   cluster.create({ mode: { kind: 'replicated-job', maxConcurrent: 1, totalCompletions: 3 } });

@@ -81,12 +81,12 @@ test('a history limit of 1 keeps only the live task, a negative one keeps all', 
   assert.deepEqual(reapedTasks([...history(1, 9), live], -1), []);
 });
 
-test('the task that says its slot is finished outlives any limit', () => {
+test('the task that marks its slot as finished is kept despite any limit', () => {
   const last = { ...(history(1, 1)[0] as Task), finished: true };
   assert.deepEqual(reapedTasks([last], 0), []);
 });
 
-test('failures that an update under way counts are kept until it is over', () => {
+test('failures that an update in progress counts are kept until it ends', () => {
   const service = makeService('svc', {
     updateStatus: { state: 'updating', startedAt: 7, message: '', slots: 4 },
   });
@@ -95,7 +95,7 @@ test('failures that an update under way counts are kept until it is over', () =>
   assert.deepEqual(planReaping(store, planContext()).actions, []);
 });
 
-test('a service on its way out is deleted once its last task is gone', () => {
+test('a removed service is deleted once its last task is gone', () => {
   const service = { ...makeService('svc'), pendingDelete: true };
   const store = makeStore({
     nodes,
@@ -108,7 +108,7 @@ test('a service on its way out is deleted once its last task is gone', () => {
   assert.equal(store.count('service'), 0);
 });
 
-test('tasks without a service are asked to go, and deleted when dead', () => {
+test('tasks without a service are marked for removal, and deleted once terminated', () => {
   const store = makeStore({
     nodes,
     tasks: [makeTask('t', { service: 'gone', node: 'up', status: { state: 'running' } })],

@@ -101,7 +101,7 @@ describe('rebalancing', () => {
     assert.deepEqual(counts(store), [2, 2, 2]);
   });
 
-  it('does nothing where the service does not ask for it', () => {
+  it('does nothing unless the service opts in', () => {
     const store = makeStore({
       nodes: [makeNode('n0'), makeNode('n1')],
       services: [makeService('web', { spec: { mode: { kind: 'replicated', replicas: 2 } } })],

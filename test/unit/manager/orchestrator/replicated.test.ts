@@ -32,7 +32,7 @@ function patched(actions: readonly Action[], desired: string): string[] {
 
 const nodes = ['a', 'b', 'c'].map((id) => makeNode(id));
 
-test('a new service gets slots from 1, wanted running, with its spec and version', () => {
+test('a new service gets slots from 1, desired running, with its spec and version', () => {
   const store = makeStore({ nodes, services: [replicated(3)] });
   const { actions } = planReplicated(store, planContext());
   assert.deepEqual(createdSlots(actions), [1, 2, 3]);
@@ -47,7 +47,7 @@ test('a new service gets slots from 1, wanted running, with its spec and version
   assert.deepEqual(object.serviceAnnotations, { name: 'svc', labels: {} });
 });
 
-test('a very large service is made in several turns, loses nothing between them, and goes in several', () => {
+test('a very large service is created and removed over several iterations, without losing a task', () => {
   const old = makeTask('old', { slot: 25_000, desiredState: 'shutdown', status: { state: 'failed' } });
   const store = makeStore({ nodes, services: [replicated(25_000)], tasks: [old] });
   const context = planContext();
@@ -78,7 +78,7 @@ test('the lowest free slots are filled first', () => {
   assert.deepEqual(createdSlots(planReplicated(store, planContext()).actions), [1, 3, 4]);
 });
 
-test('a slot whose tasks are asked to go is free', () => {
+test('a slot whose tasks are marked for removal is free', () => {
   const tasks = [makeTask('t1', { node: 'a', status: running, desiredState: 'remove' })];
   const store = makeStore({ nodes, services: [replicated(1)], tasks });
   assert.deepEqual(createdSlots(planReplicated(store, planContext()).actions), [1]);
@@ -162,7 +162,7 @@ test('tasks of a node that is down, removed or drained are replaced; unknown and
   assert.deepEqual(createdSlots(actions), [1, 2, 6]);
 });
 
-test('a service on its way out asks all its tasks to go and makes none', () => {
+test('a service that is being deleted removes all its tasks and creates none', () => {
   const tasks = [
     makeTask('t1', { node: 'a', status: running }),
     makeTask('t2', { node: 'a', status: { state: 'failed' }, desiredState: 'shutdown' }),

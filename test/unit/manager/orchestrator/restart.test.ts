@@ -31,7 +31,7 @@ function clusterWith(restart: Partial<RestartPolicy>, options: { nodes?: number;
   return cluster;
 }
 
-/** The one wanted task, made to end in `state`. */
+/** Terminates the only active task in `state`. */
 function end(cluster: FakeCluster, state: TaskState): void {
   const [task] = cluster.active();
   assert.ok(task !== undefined, 'a task to end');
@@ -82,7 +82,7 @@ test('a replacement waits for the delay, counted from the death, and starts when
   assert.equal(cluster.up().length, 1);
 });
 
-test('without a delay the replacement is wanted running at once', () => {
+test('without a delay the replacement is desired running at once', () => {
   const cluster = clusterWith({ delayMs: 0 });
   end(cluster, 'failed');
   cluster.turn();
@@ -211,7 +211,7 @@ test('a completed task of an on-failure service keeps its slot: scaling up adds 
   );
 });
 
-test('of two wanted tasks in a slot that both died, only the newer is replaced', () => {
+test('of two active tasks in a slot that both died, only the newer is replaced', () => {
   const status = { state: 'failed' } as const;
   const store = makeStore({ nodes: [makeNode('a')], services: [makeService('svc')] });
   applyAll(
@@ -304,7 +304,7 @@ for (const { title, before, node, ageMs, notBeforeMs, starts: expected, wakeMs }
   });
 }
 
-test('a task that cannot be prepared is tried once a delay, not at full speed', () => {
+test('a task that cannot be prepared is retried once per delay, not in a hot loop', () => {
   const cluster = clusterWith({ delayMs: 5_000 });
   let made = 0;
   const seen = new Set(cluster.tasks().map((task) => task.id));

@@ -48,7 +48,7 @@ const change = (spec: Partial<ScheduleConfig>) => (before: ServiceSpec) => ({
   schedule: { ...(before.schedule as ScheduleConfig), ...spec },
 });
 
-test('a job with a schedule runs when it is due and not when it is made', () => {
+test('a scheduled job runs when it is due, not when it is created', () => {
   const cluster = clusterWith({ cron: '30 9 * * *', timeZone: 'Europe/Paris' });
   cluster.advance(29 * MINUTE_MS);
   assert.deepEqual(cluster.tasks(), []);
@@ -85,7 +85,7 @@ test('a failed run keeps to the restart policy, and the next one comes all the s
   assert.equal(statusOf(cluster).lastRun?.outcome, 'complete');
 });
 
-test('a run that is due while the one before goes on is left out, or ends it', () => {
+test('a run that is due during the previous one is skipped, or replaces it', () => {
   for (const whenRunning of ['forbid', 'replace'] as const) {
     const cluster = clusterWith({ whenRunning });
     const runs = watchRuns(cluster);
@@ -184,7 +184,7 @@ test('a job that is given a schedule, or loses it, does not run for that', () =>
   assert.equal(cluster.tasks().at(-1)?.status.state, 'complete');
 });
 
-test('a global job runs on every node, also where a new leader has yet to hear of them', () => {
+test('a global job runs on every node, including those that have not reconnected to a new leader yet', () => {
   const cluster = clusterWith({}, { kind: 'global-job' });
   for (const id of ['n1', 'n2', 'n3']) cluster.setNode(id, 'unknown');
   cluster.advance(HOUR_MS);
@@ -214,7 +214,7 @@ test('daylight saving: a nightly job runs once each night', () => {
   }
 });
 
-/** Times are minutes; `cut` is within the turn: what it planned is lost, or was made before the leader was lost. */
+/** Times are in minutes. `cut` loses the leader within an iteration, before or after its plan is committed. */
 type Event =
   | { readonly kind: 'pass'; readonly minutes: number }
   | { readonly kind: 'fail-over'; readonly offsetMs: number }

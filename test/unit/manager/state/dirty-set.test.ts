@@ -1,4 +1,4 @@
-/** Turns that look only at what changed must find everything that a look at the whole state would find. */
+/** Planning only the dirty set must find everything that planning the whole state would. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
@@ -43,7 +43,7 @@ function turn(store: Store, nowMs: number, isWhole: boolean): Action[] {
   });
 }
 
-/** Turns as the control loop takes them, until nothing is left to do now. */
+/** Iterates like the control loop, until nothing is left to do now. */
 function settle(store: Store, nowMs: number): void {
   for (let turns = 0; turns < 60; turns++) {
     const actions = turn(store, nowMs, false);
@@ -172,7 +172,7 @@ function actionsOf(store: Store, step: Step, nowMs: number): Action[] {
   }
 }
 
-test('what changed is all that planners need to look at', () => {
+test('planning only the dirty set misses no work', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       const store = makeStore({
@@ -192,7 +192,7 @@ test('what changed is all that planners need to look at', () => {
   );
 });
 
-test('a service that is rebalanced hears of room that another one leaves', () => {
+test('a service with rebalancing is marked when another frees resources', () => {
   const task = makeTaskSpec({ resources: { reservations: { nanoCpus: 2e9 } } });
   const rebalance = { maxMoves: 1, margin: 2, cooldownMs: 1_000 };
   const store = makeStore({

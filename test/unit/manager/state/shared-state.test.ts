@@ -40,7 +40,7 @@ it('an entry of many tasks of a service names their spec once', () => {
   assert.deepEqual(batch.ok && batch.value, { at: 1, actions });
 });
 
-it('a replica that differs from the leader ends, one that does not goes on', () => {
+it('a replica that diverges from the leader exits, and an equal one continues', () => {
   const leader = makeStore({ services: [makeService('svc')] });
   const same = makeStore({ services: [makeService('svc')] });
   const other = makeStore({ services: [makeService('svc', { specVersion: 2 })] });
@@ -57,7 +57,7 @@ it('a replica that differs from the leader ends, one that does not goes on', () 
   assert.deepEqual(same.checked, leader.checked);
 });
 
-it('a leader of another version, which sums up the same state in another way, contradicts nobody', () => {
+it("a digest in another version's format is not a divergence", () => {
   const store = makeStore({ services: [makeService('svc')] });
   applyAll(store, [{ kind: 'check', slice: 0, before: null }]);
   for (const digest of ['0'.repeat(64), `3:${'0'.repeat(64)}`]) {

@@ -52,7 +52,7 @@ describe('store: apply', () => {
     assert.equal(store.index, 2);
   });
 
-  it('keeps names unique, and frees the name of a service on its way out', () => {
+  it('keeps names unique, and frees the name of a service that is being deleted', () => {
     const store = storeWith(create(aService('s1', { spec: aServiceSpec('web') })));
     const again = create(aService('s2', { spec: aServiceSpec('web') }));
     const taken = store.apply(2, { at: 1, actions: [again] }).result;
@@ -97,7 +97,7 @@ describe('store: apply', () => {
 });
 
 describe('store: tentative plans', () => {
-  it('rolls everything back and returns one action an object', () => {
+  it('rolls everything back and returns one action per object', () => {
     const store = storeWith(
       { kind: 'create', table: 'task', object: aTask('t1', 's1', 'running', { nodeId: 'n1' as NodeId }) },
       create(aService('s1')),

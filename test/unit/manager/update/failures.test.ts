@@ -60,7 +60,7 @@ for (const fate of ['rejected', 'failed', 'complete'] as const) {
   });
 }
 
-test('a task that dies within the monitor time after it ran is a failure, one that dies later is none', () => {
+test('a task that dies within the monitor time is a failure, and one that dies later is not', () => {
   for (const [afterMs, state] of [
     [5_000, 'paused'],
     [5_001, 'completed'],
@@ -123,7 +123,7 @@ test('the action fires only when failures / changed slots is above the ratio', (
   }
 });
 
-test('continue goes on to the end whatever fails', () => {
+test('failure action continue finishes the update whatever fails', () => {
   const cluster = clusterWith({ failureAction: 'continue' });
   spoil(cluster, 'failed');
   cluster.updateImage('bad');
@@ -174,7 +174,7 @@ test('a failed update without a previous spec is paused even where rollback is a
   assert.equal(cluster.service().updateStatus?.state, 'paused');
 });
 
-test('a paused update goes on with the same spec, with failures counted anew over what is left', () => {
+test('a paused update resumes with the same spec, and counts failures afresh over the remaining slots', () => {
   const cluster = clusterWith({});
   spoil(cluster, 'rejected');
   cluster.updateImage('bad');
@@ -228,7 +228,7 @@ test('a task that makes no progress counts as a failure after the deadline, whil
 });
 
 for (const days of [-3, 3]) {
-  test(`a task on its way is no failure because the clock was set by ${days} days`, () => {
+  test(`a starting task does not fail because the clock was set by ${days} days`, () => {
     const cluster = clusterWith({});
     spoil(cluster, 'hang');
     cluster.updateImage('bad');

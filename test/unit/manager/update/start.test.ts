@@ -26,7 +26,7 @@ test('an update keeps the former spec, bumps the version and clears the status o
   assert.equal('updateStatus' in updated, false);
 });
 
-test('after another number of tasks, a service that finds it itself is rolled back to what it was before its last update', () => {
+test('after a change of only the replica count, an autoscaled service rolls back to the spec before its last update', () => {
   const first: ServiceSpec = {
     ...service.spec,
     mode: { kind: 'replicated', replicas: 2 },
@@ -44,7 +44,7 @@ test('after another number of tasks, a service that finds it itself is rolled ba
   assert.equal(startRollback(never, NOW_MS).ok, false);
 });
 
-test('the same spec changes nothing, also while its update is under way or done', () => {
+test('the same spec changes nothing, whether its update is in progress or done', () => {
   const copy = structuredClone(service.spec);
   assert.equal(startUpdate(service, copy, NOW_MS), service);
   for (const state of ['updating', 'completed', 'rollback_started', 'rollback_completed'] as const) {
@@ -53,7 +53,7 @@ test('the same spec changes nothing, also while its update is under way or done'
   }
 });
 
-test('the same spec lets a paused update go on and keeps what it can be rolled back to', () => {
+test('the same spec resumes a paused update and keeps its rollback target', () => {
   const paused = { ...inState('paused'), previousSpec: next };
   const resumed = startUpdate(paused, service.spec, NOW_MS);
   assert.equal(resumed.updateStatus, undefined);
@@ -61,7 +61,7 @@ test('the same spec lets a paused update go on and keeps what it can be rolled b
   assert.equal(resumed.specVersion, service.specVersion);
 });
 
-test('the same spec lets a paused rollback go on as a rollback', () => {
+test('the same spec resumes a paused rollback as a rollback', () => {
   const resumed = startUpdate(inState('rollback_paused'), service.spec, NOW_MS);
   assert.equal(resumed.updateStatus?.state, 'rollback_started');
   assert.ok((resumed.updateStatus?.startedAt ?? 0) > NOW_MS, 'its tasks are told from the ones before');

@@ -27,7 +27,7 @@ function imagesUp(cluster: FakeCluster): string[] {
     .toSorted();
 }
 
-test('an update replaces every slot, is watched for the monitor time, and then is completed', () => {
+test('an update replaces every slot, is monitored for the monitor time, and then completes', () => {
   const cluster = clusterWith({});
   cluster.updateImage('next');
   const startedAt = cluster.nowMs;
@@ -51,7 +51,7 @@ test('a service that was only scaled or relabelled shows no update', () => {
   assert.equal(cluster.up().length, 6);
 });
 
-test('delay passes between one slot being up and the next being changed, and before the last watch', () => {
+test('the delay passes between one slot being up and the next being changed, and before the final monitoring', () => {
   const cluster = clusterWith({ delayMs: 10_000, monitorMs: 1_000 });
   cluster.updateImage('next');
   for (const changed of [1, 2, 3, 4]) {
@@ -144,7 +144,7 @@ test('a superseded start-first task that is not up yet is given up for the next 
   assert.equal(cluster.active().length, 1);
 });
 
-test('a changed spec supersedes an update under way, and the rollback target is the spec it left', () => {
+test('a changed spec supersedes an update in progress, whose spec becomes the rollback target', () => {
   const cluster = clusterWith({ delayMs: 5_000 });
   cluster.updateImage('second');
   cluster.settle();
@@ -155,7 +155,7 @@ test('a changed spec supersedes an update under way, and the rollback target is 
   assert.equal(cluster.service().updateStatus?.state, 'completed');
 });
 
-test('the same spec again does not disturb an update under way', () => {
+test('the same spec again does not disturb an update in progress', () => {
   const cluster = clusterWith({ delayMs: 5_000 });
   cluster.updateImage('next');
   cluster.settle();
