@@ -57,9 +57,14 @@ export const hunts = {
   'over-commit': hunt('the scheduler believes every node to be twice as large', ['transfer'], 40, {
     workers: 1,
   }),
-  'update-at-once': hunt('the updater believes that every task it created is already running', ['task-dies'], 40, {
-    workers: 4,
-  }),
+  'update-at-once': hunt(
+    'the updater believes that every task it created is already running',
+    ['task-dies'],
+    40,
+    {
+      workers: 4,
+    },
+  ),
   'forget-removal': hunt('the dispatcher forgets tasks that are to stop', ['transfer'], 40, { workers: 2 }),
 } as const satisfies Record<string, Hunt>;
 
@@ -70,10 +75,10 @@ export const brokenVariants = Object.keys(hunts) as readonly BrokenVariant[];
 function patch<T extends object, K extends keyof T & string>(
   prototype: T,
   method: K,
-  make: (old: T[K]) => T[K],
+  replace: (old: T[K]) => T[K],
 ): () => void {
   const old = prototype[method];
-  prototype[method] = make(old);
+  prototype[method] = replace(old);
   return () => {
     prototype[method] = old;
   };
@@ -216,7 +221,7 @@ function distorted<T extends TableName>(
     tasksOfService: (id) => [...view.tasksOfService(id)].map((task) => seen('task', task)),
     tasksOfNode: (id) => [...view.tasksOfNode(id)].map((task) => seen('task', task)),
     outcome: (key) => view.outcome(key),
-    derived: (make) => make(changed),
+    derived: (replace) => replace(changed),
   };
   return changed;
 }

@@ -29,7 +29,7 @@ interface TaskPast {
   /** It was seen running and healthy, so its endpoint may have been published. */
   wasUp: boolean;
   /** It was desired to run while assigned to its node. */
-  wasWanted: boolean;
+  wasDesired: boolean;
 }
 
 export class ClusterChecks {
@@ -98,7 +98,7 @@ export class ClusterChecks {
         rank,
         desired: taskStateRank[task.desiredState],
         wasUp: past?.wasUp === true || isUp(task),
-        wasWanted: past?.wasWanted === true || (task.nodeId !== '' && rank >= taskStateRank.assigned),
+        wasDesired: past?.wasDesired === true || (task.nodeId !== '' && rank >= taskStateRank.assigned),
       });
     }
   }
@@ -185,9 +185,15 @@ export class ClusterChecks {
     const desired = taskStateRank[task.desiredState];
     const past = this.#tasks.get(task.id);
     const isToRun = task.desiredState === 'running' || task.desiredState === 'complete';
-    const wanted = task.nodeId !== '' && isToRun && rank >= taskStateRank.assigned;
+    const isDesired = task.nodeId !== '' && isToRun && rank >= taskStateRank.assigned;
     if (past === undefined) {
-      this.#tasks.set(task.id, { nodeId: task.nodeId, rank, desired, wasUp: isUp(task), wasWanted: wanted });
+      this.#tasks.set(task.id, {
+        nodeId: task.nodeId,
+        rank,
+        desired,
+        wasUp: isUp(task),
+        wasDesired: isDesired,
+      });
       return;
     }
     if (past.nodeId !== '' && past.nodeId !== task.nodeId)
@@ -198,7 +204,7 @@ export class ClusterChecks {
     Object.assign(past, { nodeId: task.nodeId, rank, desired });
     if (isUp(task) && !past.wasUp) this.seen.up += 1;
     past.wasUp ||= isUp(task);
-    past.wasWanted ||= wanted;
+    past.wasDesired ||= isDesired;
   }
 
   /** No node is over-committed. */
@@ -240,10 +246,10 @@ export class ClusterChecks {
       state === 'updating' ? service.spec.update : (service.previousSpec ?? service.spec).rollback;
     const { updateStatus } = service;
     // A resumed update counts as a new one; tasks that were in progress before the pause do not count.
-    const made = [...store.tasksOfService(service.id)].filter(
+    const created = [...store.tasksOfService(service.id)].filter(
       (task) => updateStatus !== undefined && isCreatedByUpdate(service, updateStatus, task),
     );
-    const down = slotsInChange(made);
+    const down = slotsInChange(created);
     if (parallelism > 0 && state === 'updating' && down > parallelism)
       this.#violation(`service ${service.spec.name}: ${down} slots in change, parallelism is ${parallelism}`);
   }
@@ -266,7 +272,7 @@ export class ClusterChecks {
     const past = this.#tasks.get(id);
     if (past === undefined || past.nodeId !== nodeId)
       this.#violation(`task ${id} was started on ${nodeId}, its place is ${past?.nodeId ?? 'nowhere'}`);
-    else if (!past.wasWanted) this.#violation(`task ${id} was started but never desired to run`);
+    else if (!past.wasDesired) this.#violation(`task ${id} was started but never desired to run`);
   }
 
   /** A worker received these endpoints. */

@@ -163,7 +163,7 @@ export class ClusterMachines implements Machines {
     host.start();
   }
 
-  goOnAlone(survivor: ManagerHost): void {
+  forceNewCluster(survivor: ManagerHost): void {
     const { dice, note } = this.#world;
     const members = new Set(survivor.seen?.members.map(({ id }) => id));
     survivor.crash();
@@ -181,7 +181,7 @@ export class ClusterMachines implements Machines {
       else this.retireManager(host);
     }
     if (forced !== null) this.#events.rewound(survivor, forced.hardState.commit);
-    survivor.goesAlone = true;
+    survivor.forcesNewCluster = true;
     survivor.start();
   }
 

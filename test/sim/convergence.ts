@@ -110,18 +110,18 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
   if (node === undefined) return [];
   if (agent?.connected !== true) return [`${name} is not connected`];
   if (node.status.state !== 'ready') return [`${name} is ${node.status.state}`];
-  const wanted = new Set<string>();
+  const desired = new Set<string>();
   for (const task of store.tasksOfNode(nodeId)) {
-    const isWanted = isActive(task) || task.desiredState === 'complete';
-    if (isWanted && task.status.state === 'running') wanted.add(task.id);
-    if (!isWanted && !isTerminalState(task.status.state) && task.status.state !== 'pending')
+    const isDesired = isActive(task) || task.desiredState === 'complete';
+    if (isDesired && task.status.state === 'running') desired.add(task.id);
+    if (!isDesired && !isTerminalState(task.status.state) && task.status.state !== 'pending')
       return [`${name}: ${describe(task)}`];
   }
   const problems: string[] = [];
   const running = new Set<string>(engine.fake.held('running'));
-  for (const id of wanted) if (!running.has(id)) problems.push(`${name} does not run task ${id}`);
+  for (const id of desired) if (!running.has(id)) problems.push(`${name} does not run task ${id}`);
   for (const id of running) {
-    if (wanted.has(id)) continue;
+    if (desired.has(id)) continue;
     const task = store.get('task', id);
     const crashes = task?.spec.container.command?.[0] === 'exit';
     if (!crashes) problems.push(`${name} runs ${task === undefined ? `unknown task ${id}` : describe(task)}`);
@@ -132,12 +132,12 @@ function workerProblems(store: Store, worker: WorkerHost): string[] {
 /** The worker must route to exactly the reachable tasks. */
 function endpointProblems(store: Store, { name, endpoints }: WorkerHost): string[] {
   const problems: string[] = [];
-  const told = new Set(endpoints);
+  const received = new Set(endpoints);
   for (const task of store.all('task')) {
     const reachable = endpointOf(store, task) !== null;
-    if (reachable !== told.has(task.id))
+    if (reachable !== received.has(task.id))
       problems.push(`${name}: endpoint of ${describe(task)} is ${reachable ? 'missing' : 'stale'}`);
-    told.delete(task.id);
+    received.delete(task.id);
   }
-  return [...problems, ...[...told].map((id) => `${name}: endpoint of task ${id}, which is gone`)];
+  return [...problems, ...[...received].map((id) => `${name}: endpoint of task ${id}, which is gone`)];
 }

@@ -95,7 +95,7 @@ export interface Draws {
   readonly ballastBytes: number;
   readonly heartbeatMs: number;
   /** The leader's heartbeat budget. A low one spaces heartbeats as in a cluster of a thousand nodes. */
-  readonly beatsASecond: number;
+  readonly heartbeatsPerSecond: number;
   readonly network: NetworkFaults;
   readonly diskDelayMaxMs: number;
   readonly runtimeDelayMaxMs: number;
@@ -227,7 +227,7 @@ function draw(seed: number): Draws {
     lateManagersMs: dice.oneOf(0, 0, 5_000, 30_000),
     ballastBytes: dice.chance(60) ? 1_200_000 : 0,
     heartbeatMs: dice.oneOf(500, 1_000, 2_000),
-    beatsASecond: dice.oneOf(0.5, 2, 100),
+    heartbeatsPerSecond: dice.oneOf(0.5, 2, 100),
     network: {
       loss: calm ? 0 : dice.oneOf(0, 10, 100, 250),
       duplication: calm ? 0 : dice.oneOf(0, 10, 150),

@@ -27,7 +27,7 @@ export interface FailoverOptions extends Pick<World, 'Link' | 'skipsProbes'> {
   /** Heartbeats are eight periods apart, as in a cluster of a thousand nodes. */
   readonly isLarge?: boolean;
   /** The leader's heartbeat budget, to simulate intermediate cluster sizes. */
-  readonly beatsASecond?: number;
+  readonly heartbeatsPerSecond?: number;
   /** The tasks stop themselves when their node loses contact with the leader (`--when-cut-off stop`). */
   readonly isFenced?: boolean;
 }
@@ -196,14 +196,19 @@ function running(host: WorkerHost): TaskId[] {
   return host.engine.fake.held('running');
 }
 
-function drawsOf({ seed, ranks, isLarge = false, beatsASecond = 100 }: FailoverOptions): Draws {
+function drawsOf({
+  seed,
+  ranks,
+  isLarge = false,
+  heartbeatsPerSecond: beatsASecond = 100,
+}: FailoverOptions): Draws {
   const { tickMs, electionTicks, snapshotEntries, snapshotKeepEntries, promotionLagEntries } = raftLimits;
   return drawWith(seed, {
     managers: ranks.length,
     workers: WORKERS,
     managersWork: true,
     heartbeatMs: 1_000,
-    beatsASecond: isLarge ? 0.5 : beatsASecond,
+    heartbeatsPerSecond: isLarge ? 0.5 : beatsASecond,
     ballastBytes: 0,
     raft: {
       tickMs,

@@ -191,7 +191,7 @@ export const scripts = {
       for (const host of cluster.machines.managers)
         if (host !== stays) cluster.network.unplugged.add(host.name);
       await cluster.pass(cluster.dice.between(5_000, 20_000));
-      cluster.network.mend();
+      cluster.network.repair();
     },
   },
   'a new cluster is forced on the last manager': {
@@ -202,7 +202,7 @@ export const scripts = {
       await cluster.pass(cluster.dice.between(5_000, 20_000));
       cluster.workerOf(survivor.name).crash();
       survivor.seen = survivor.raft?.status() ?? null;
-      cluster.machines.goOnAlone(survivor);
+      cluster.machines.forceNewCluster(survivor);
       cluster.workerOf(survivor.name).start();
     },
   },
@@ -217,7 +217,7 @@ export const scripts = {
       }
       await cluster.pass(15_000);
       await cluster.untilHealthy();
-      network.mend();
+      network.repair();
     },
   },
   'a worker loses its path to the leader, and then to all but one of the followers in turn': {
@@ -231,7 +231,7 @@ export const scripts = {
         await cluster.pass(cluster.dice.between(12_000, 13_000));
       }
       await cluster.untilHealthy();
-      cluster.network.mend();
+      cluster.network.repair();
     },
   },
 } as const satisfies Record<string, Script>;

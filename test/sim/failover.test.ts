@@ -62,9 +62,9 @@ for (const name of (Object.keys(scripts) as ScriptName[]).filter((each) => 'need
 test('a lost path to the leader costs no task at the heartbeat rates of 100, 200 and 500 nodes', async () => {
   const name = 'a worker and a follower lose their path to the leader only';
   // The script has five nodes.
-  for (const beatsASecond of [5, 2.5, 1])
+  for (const heartbeatsPerSecond of [5, 2.5, 1])
     for (const [seed, ranks] of idOrders(3).slice(0, 3).entries())
-      await assertKeepsTasks(name, { seed, ranks, beatsASecond, isFenced: true });
+      await assertKeepsTasks(name, { seed, ranks, heartbeatsPerSecond, isFenced: true });
 });
 
 /** Simulated times from the loss of a worker's machine until it is down, in ascending order. */

@@ -27,20 +27,20 @@ export async function createOnce(client: Client, spec: ServiceSpec): Promise<Ser
   ).join('');
   const params = { spec: { ...spec, labels: { ...spec.labels, once: key } }, once: key };
   const copies = dice.chance(300) ? 2 : 1;
-  let made: ServiceView | null = null;
-  for (let attempt = 0; attempt < ATTEMPTS_MAX && made === null; attempt++) {
+  let created: ServiceView | null = null;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX && created === null; attempt++) {
     const calls = Array.from({ length: copies }, () => client.call<ServiceView>('service.create', params));
-    for (const answer of await Promise.allSettled(calls)) {
-      if (answer.status === 'fulfilled') made = answer.value;
-      else if (!(answer.reason instanceof SwarmdError)) throw answer.reason;
+    for (const response of await Promise.allSettled(calls)) {
+      if (response.status === 'fulfilled') created = response.value;
+      else if (!(response.reason instanceof SwarmdError)) throw response.reason;
     }
-    if (made === null) await client.sleep(dice.below(1_500));
+    if (created === null) await client.sleep(dice.below(1_500));
   }
-  return made;
+  return created;
 }
 
 /** Repeats the request that created `created`. If that service was removed since, it must not come back. */
-export async function createAgain(client: Client, made: ServiceView): Promise<void> {
-  const { spec } = made;
+export async function createAgain(client: Client, created: ServiceView): Promise<void> {
+  const { spec } = created;
   await client.call('service.create', { spec, once: spec.labels['once'] });
 }

@@ -41,10 +41,10 @@ export async function runSeeds(
   take: (result: SimulationResult) => boolean,
 ): Promise<void> {
   let next = first;
-  let goesOn = true;
-  const more = (): number | null => (goesOn && next < first + count ? next++ : null);
+  let shouldContinue = true;
+  const more = (): number | null => (shouldContinue && next < first + count ? next++ : null);
   const ended = (result: SimulationResult): void => {
-    goesOn = take(result) && goesOn;
+    shouldContinue = take(result) && shouldContinue;
   };
   if (processes <= 1) {
     for (let seed = more(); seed !== null; seed = more()) ended(await simulate(optionsOf(seed, job)));
@@ -60,13 +60,13 @@ async function runInProcess(
 ): Promise<void> {
   const child = fork(fileURLToPath(new URL('seed-worker.ts', import.meta.url)), [JSON.stringify(job)]);
   try {
-    for (let seed = more(); seed !== null; seed = more()) ended(await ask(child, seed));
+    for (let seed = more(); seed !== null; seed = more()) ended(await runSeed(child, seed));
   } finally {
     child.disconnect();
   }
 }
 
-function ask(child: ChildProcess, seed: number): Promise<SimulationResult> {
+function runSeed(child: ChildProcess, seed: number): Promise<SimulationResult> {
   return new Promise((resolve, reject) => {
     const onExit = (code: number | null): void =>
       reject(new Error(`the process that ran seed ${seed} ended with ${code}`));

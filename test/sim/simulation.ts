@@ -138,7 +138,7 @@ class Simulation {
     this.#every(draws.faultEveryMs, 'fault', () => this.#faults.strike());
     while (time.events < this.#options.events && this.failedAt === null) await this.#step();
     if (this.failedAt === null) await this.#heal();
-    if (this.failedAt === null) this.#unjudged = this.#workload.judge();
+    if (this.failedAt === null) this.#unjudged = this.#workload.checkHistories();
     if (time.leaks.length > 0) this.#fail(`not repeatable: ${time.leaks.join('; ')}`);
   }
 
@@ -192,8 +192,8 @@ class Simulation {
     if (this.time.pending > PENDING_EVENTS_MAX)
       this.#fail(`bounded queues: ${this.time.pending} events are pending`);
     for (const host of workers) {
-      if (!host.hasNews) continue;
-      host.hasNews = false;
+      if (!host.hasUpdates) continue;
+      host.hasUpdates = false;
       this.#clusterChecks.endpoints(host.name, host.endpoints);
     }
   }
@@ -295,9 +295,7 @@ class Simulation {
 
   /** An unhandled rejection fails the run. */
   readonly onRejection = (error: unknown): void => {
-    this.#fail(
-      `unhandled rejection: ${error instanceof Error ? error.stack : String(error)}`,
-    );
+    this.#fail(`unhandled rejection: ${error instanceof Error ? error.stack : String(error)}`);
   };
 }
 

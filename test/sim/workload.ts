@@ -35,9 +35,9 @@ type RegisterOperation = {
 
 const REGISTERS = 3;
 /** Every nth service is a scheduled job. */
-const SERVICES_A_JOB = 5;
+const JOB_EVERY = 5;
 /** Every nth service is autoscaled. */
-const SERVICES_A_SCALED = 4;
+const AUTOSCALED_EVERY = 4;
 const FIRST_VALUE = 'first';
 const OPERATIONS_MAX = 400;
 const CALL_TIMEOUT_MS = 10_000;
@@ -92,7 +92,7 @@ export class Workload {
    * that starts from the surviving state.
    */
   rewind(index: number, decided: number): void {
-    this.judge();
+    this.checkHistories();
     this.decided = decided;
     // A write in flight may reach the next leader, or be in the survivor's log.
     this.#carried = this.#histories.map((history) =>
@@ -168,7 +168,7 @@ export class Workload {
   }
 
   /** Checks the registers' histories for linearizability. Returns how many checks were inconclusive. */
-  judge(): number {
+  checkHistories(): number {
     let unknown = 0;
     this.#histories.forEach((history, register) => {
       const initial = { value: this.#initial[register] ?? null };
@@ -201,8 +201,8 @@ export class Workload {
     if (manager === undefined) throw new SwarmdError('NO_LEADER', 'every manager is down');
     this.counts.calls += 1;
     try {
-      const answer = this.#world.bounded(CALL_TIMEOUT_MS, (signal) => manager.call(method, params, signal));
-      return (await answer) as T;
+      const response = this.#world.bounded(CALL_TIMEOUT_MS, (signal) => manager.call(method, params, signal));
+      return (await response) as T;
     } catch (error) {
       this.counts[error instanceof SwarmdError && refusals.includes(error.code) ? 'refused' : 'unknown'] += 1;
       throw error;
@@ -212,14 +212,14 @@ export class Workload {
   async #create(): Promise<void> {
     const { dice } = this.#world;
     const plain = serviceSpec(`service-${this.#name++}`);
-    if (this.#name % SERVICES_A_JOB === 0) {
+    if (this.#name % JOB_EVERY === 0) {
       this.#keep(await this.#call<ServiceView>('service.create', { spec: this.#updated(nightly(plain)) }));
       return;
     }
-    if (this.#name % SERVICES_A_SCALED === 0) {
+    if (this.#name % AUTOSCALED_EVERY === 0) {
       this.#keep(
         await this.#call<ServiceView>('service.create', {
-          spec: this.#updated(selfScaled(plain, this.#name)),
+          spec: this.#updated(autoscaled(plain, this.#name)),
         }),
       );
       return;
@@ -251,16 +251,16 @@ export class Workload {
       ...serviceSpec(`once-${this.#name++}`),
       mode: { kind: 'replicated', replicas: 0 },
     } as const;
-    const made = await createOnce(client, spec);
-    if (made === null) return;
+    const created = await createOnce(client, spec);
+    if (created === null) return;
     this.counts.keyed += 1;
-    this.#keep(made);
+    this.#keep(created);
     if (dice.chance(500)) return;
-    this.kept.delete(made.id);
-    this.#removed.add(made.id);
-    await this.#call('service.remove', { ref: made.id });
+    this.kept.delete(created.id);
+    this.#removed.add(created.id);
+    await this.#call('service.remove', { ref: created.id });
     await client.sleep(dice.below(2_000));
-    await createAgain(client, made);
+    await createAgain(client, created);
   }
 
   async #some(): Promise<ServiceView | undefined> {
@@ -404,8 +404,8 @@ function nightly(spec: ServiceSpec): ServiceSpec {
 }
 
 /** An autoscaled service that must scale up to its maximum, or down. Each task uses a mebibyte. */
-function selfScaled(spec: ServiceSpec, seed: number): ServiceSpec {
-  const memory = { amount: seed % (2 * SERVICES_A_SCALED) === 0 ? 2 ** 19 : 2 ** 23 };
+function autoscaled(spec: ServiceSpec, seed: number): ServiceSpec {
+  const memory = { amount: seed % (2 * AUTOSCALED_EVERY) === 0 ? 2 ** 19 : 2 ** 23 };
   const autoscale = { min: 1, max: 6, memory, shrinkAfterMs: SHRINK_AFTER_MS_MIN };
   return { ...spec, mode: { kind: 'replicated', replicas: 3 }, autoscale };
 }

@@ -13,7 +13,7 @@
 import type { Entry } from '../../../src/raft/core/types.ts';
 import { type DiskImage, imageOf, lastIndexOf } from '../world/disk.ts';
 import type { FaultKind } from '../draws.ts';
-import type { GroupFaults } from './membership.ts';
+import type { MembershipFaults } from './membership.ts';
 import type { ManagerHost, World } from '../world/manager-host.ts';
 
 export type DiskFault = Extract<
@@ -27,12 +27,12 @@ function entryOf(image: DiskImage, index: number): Entry | undefined {
 
 export class DiskFaults {
   readonly #world: World;
-  readonly #group: GroupFaults;
+  readonly #membership: MembershipFaults;
   readonly #managers: () => readonly ManagerHost[];
 
-  constructor(world: World, group: GroupFaults, managers: () => readonly ManagerHost[]) {
+  constructor(world: World, membership: MembershipFaults, managers: () => readonly ManagerHost[]) {
     this.#world = world;
-    this.#group = group;
+    this.#membership = membership;
     this.#managers = managers;
   }
 
@@ -50,7 +50,7 @@ export class DiskFaults {
         state.hangs = true;
         return;
       case 'fsync-lie':
-        if (!this.#group.mayLose(host)) return;
+        if (!this.#membership.mayLose(host)) return;
         host.disk.lie();
         time.after(dice.below(6_000), null, `power cut ${host.name}`, () => host.crash());
         return;
@@ -60,7 +60,7 @@ export class DiskFaults {
         return;
       case 'damage-disk': {
         host.crash();
-        if (host.disk.memory.memberId === null || !this.#group.mayLose(host)) return;
+        if (host.disk.memory.memberId === null || !this.#membership.mayLose(host)) return;
         const [record, other, bit] = [
           dice.below(1_000) / 1_000,
           dice.below(1_000) / 1_000,
@@ -75,7 +75,7 @@ export class DiskFaults {
         return;
       }
       case 'wipe-disk':
-        if (this.#group.mayLose(host)) this.#group.lose(host, 'its disk is gone');
+        if (this.#membership.mayLose(host)) this.#membership.lose(host, 'its disk is gone');
         return;
     }
   }
@@ -101,15 +101,15 @@ export class DiskFaults {
     const harmless = images.filter((image) => this.#isHarmless(host, image, now));
     const unnoticed = dice.chance(700) ? dice.pick(harmless) : undefined;
     // The member may detect the rollback, and is then lost.
-    if (unnoticed !== undefined && this.#group.mayLose(host)) {
+    if (unnoticed !== undefined && this.#membership.mayLose(host)) {
       note(
         `${host.name}: disk set back from entry ${lastIndexOf(now)} to ${lastIndexOf(unnoticed)}, unnoticed`,
       );
       host.disk.setBack(unnoticed);
       return;
     }
-    if (images.length > 0 && this.#group.mayLose(host))
-      this.#group.lose(host, 'its disk lost what it confirmed');
+    if (images.length > 0 && this.#membership.mayLose(host))
+      this.#membership.lose(host, 'its disk lost what it confirmed');
   }
 
   /** Whether no member relies on what the rollback would lose. */

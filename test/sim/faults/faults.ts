@@ -3,7 +3,7 @@ import { DiskFaults } from './disk.ts';
 import type { FaultKind } from '../draws.ts';
 import { healthyNetwork } from '../draws.ts';
 import { injectEngineFault } from './engine.ts';
-import { GroupFaults } from './membership.ts';
+import { MembershipFaults } from './membership.ts';
 import type { Machines } from './membership-checks.ts';
 import type { ManagerHost, World } from '../world/manager-host.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
@@ -13,7 +13,7 @@ export class Faults {
   readonly #world: World;
   readonly #machines: Machines;
   readonly #kinds: readonly FaultKind[];
-  readonly #group: GroupFaults;
+  readonly #membership: MembershipFaults;
   readonly #disks: DiskFaults;
   #healed = false;
   /** The number of commits to let pass before the committing leader crashes; null if unarmed. */
@@ -25,8 +25,8 @@ export class Faults {
     this.#world = world;
     this.#machines = machines;
     this.#kinds = [...world.draws.faults];
-    this.#group = new GroupFaults(world, machines);
-    this.#disks = new DiskFaults(world, this.#group, () => machines.managers);
+    this.#membership = new MembershipFaults(world, machines);
+    this.#disks = new DiskFaults(world, this.#membership, () => machines.managers);
   }
 
   /** Applies the faults that last for the whole run. */
@@ -51,7 +51,7 @@ export class Faults {
     if (dice.chance(60)) {
       this.#lullUntilMs = time.nowMs + dice.between(2_000, 12_000);
       this.#world.note('lull');
-      this.#mend();
+      this.#repair();
       return;
     }
     if (dice.chance(450)) this.#restore();
@@ -67,18 +67,18 @@ export class Faults {
     this.#world.network.faults = healthyNetwork;
     this.#commitTrap = null;
     this.#healed = true;
-    this.#group.heal();
+    this.#membership.heal();
     this.#disks.heal();
-    this.#mend();
+    this.#repair();
     for (const host of this.#machines.managers) host.disk.state.delayMaxMs = 0;
     for (const { engine } of this.#machines.workers)
       Object.assign(engine.state, { delayMaxMs: 5, failure: 0 });
   }
 
   /** Repairs the injected faults; those that last for the whole run remain. */
-  #mend(): void {
+  #repair(): void {
     const { network, draws } = this.#world;
-    network.mend();
+    network.repair();
     for (const { disk } of this.#machines.managers) {
       Object.assign(disk.state, {
         delayMaxMs: draws.diskDelayMaxMs,
@@ -97,14 +97,14 @@ export class Faults {
 
   /** Starts every stopped host. Lost members are replaced instead. */
   revive(): void {
-    this.#group.tend();
+    this.#membership.tend();
     for (const host of [...this.#machines.managers, ...this.#machines.workers]) host.start();
   }
 
   /** Repairs a random subset of the faults. */
   #restore(): void {
     const { dice, network } = this.#world;
-    if (dice.chance(500)) network.mend();
+    if (dice.chance(500)) network.repair();
     for (const host of [...this.#machines.managers, ...this.#machines.workers])
       if (dice.chance(700)) host.start();
     for (const { disk, drift } of this.#machines.managers) {
@@ -169,7 +169,7 @@ export class Faults {
       }
       case 'break-connections':
         for (let i = 0; i < 3; i++) network.cut(this.#anyHost(), this.#anyHost());
-        time.after(dice.below(8_000), null, 'links return', () => network.mend());
+        time.after(dice.below(8_000), null, 'links return', () => network.repair());
         return;
       case 'fsync-error':
       case 'disk-full':
@@ -212,7 +212,7 @@ export class Faults {
         if (worker !== undefined) injectEngineFault(kind, worker, dice);
         return;
       default:
-        this.#group.inject(kind);
+        this.#membership.inject(kind);
     }
   }
 
@@ -223,7 +223,7 @@ export class Faults {
 
   /** A member's log cannot be trusted. */
   logLost(host: ManagerHost, why: string): void {
-    this.#group.lose(host, why);
+    this.#membership.lose(host, why);
   }
 
   /** A leader's commit index rose. */

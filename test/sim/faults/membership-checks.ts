@@ -16,7 +16,7 @@ export interface Machines {
   retireManager(old: ManagerHost): void;
   replaceWorker(old: WorkerHost): Promise<void>;
   /** Forces a new cluster on this manager, after all others were lost. */
-  goOnAlone(survivor: ManagerHost): void;
+  forceNewCluster(survivor: ManagerHost): void;
 }
 
 export function transferLeadership(machines: Machines): void {
@@ -43,12 +43,12 @@ export function disturb(world: World, machines: Machines): void {
       return;
     case 'isolate-leader':
       if (leader === null) return;
-      cutOff(world, machines, leader);
-      time.after(dice.below(5_000), null, 'links return', () => network.mend());
+      isolate(world, machines, leader);
+      time.after(dice.below(5_000), null, 'links return', () => network.repair());
   }
 }
 
-function cutOff(world: World, machines: Machines, host: ManagerHost): void {
+function isolate(world: World, machines: Machines, host: ManagerHost): void {
   for (const { name } of [...machines.managers, ...machines.workers]) {
     if (name === host.name) continue;
     world.network.cut(host.name, name);
@@ -65,16 +65,16 @@ export function lagFollower(
 ): void {
   const { dice, network, time } = world;
   if (follower === undefined) return;
-  if (dice.chance(500)) cutOff(world, machines, follower);
+  if (dice.chance(500)) isolate(world, machines, follower);
   else follower.crash();
   time.after(dice.between(1_000, 8_000), null, 'the follower returns', () => {
-    network.mend();
+    network.repair();
     follower.start();
     time.after(dice.below(400), null, 'in the midst of a snapshot', () => {
       if (isOver()) return;
       if (dice.chance(400)) follower.crash();
       else if (dice.chance(300)) machines.leader()?.crash();
-      else if (dice.chance(500)) cutOff(world, machines, follower);
+      else if (dice.chance(500)) isolate(world, machines, follower);
     });
   });
 }

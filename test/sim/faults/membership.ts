@@ -9,7 +9,7 @@ import { disturb, lagFollower, type Machines, transferLeadership } from './membe
 import type { ManagerHost, World } from '../world/manager-host.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 
-export type GroupFault = Extract<
+export type MembershipFault = Extract<
   FaultKind,
   | 'transfer'
   | 'remove-manager'
@@ -34,7 +34,7 @@ const CHANGES_MAX = 2;
 /** Limit on forced new clusters per run. */
 const FORCED_MAX = 2;
 
-export class GroupFaults {
+export class MembershipFaults {
   readonly #world: World;
   readonly #machines: Machines;
   readonly #lost = new Set<ManagerHost>();
@@ -49,7 +49,7 @@ export class GroupFaults {
     this.#machines = machines;
   }
 
-  inject(kind: GroupFault): void {
+  inject(kind: MembershipFault): void {
     const { dice, time } = this.#world;
     switch (kind) {
       case 'transfer':
@@ -355,6 +355,6 @@ export class GroupFaults {
     if (survivor === undefined) return;
     this.#forced += 1;
     this.#lost.clear();
-    this.#machines.goOnAlone(survivor);
+    this.#machines.forceNewCluster(survivor);
   }
 }

@@ -11,7 +11,7 @@ import type { Network } from './network.ts';
 import { keepOpen, type Served } from './rpc.ts';
 import type { Process } from './virtual-time.ts';
 
-const ASK_EVERY_MS = KEEPALIVE_SILENCE_MS / 2;
+const PROBE_INTERVAL_MS = KEEPALIVE_SILENCE_MS / 2;
 const RESEND_MS = 200;
 
 class End {
@@ -21,17 +21,17 @@ class End {
   other!: End;
   isOpen = true;
   /** The last keepalive byte that arrived here and has no response yet. */
-  asked: number | null = null;
+  pendingByte: number | null = null;
   readonly #network: Network<Served>;
   #resolveLost: (silentMs: number) => void = () => {};
-  #onWay = 0;
+  #inFlight = 0;
 
   constructor(network: Network<Served>, { host, process }: { host: string; process: Process }) {
     this.#network = network;
     this.host = host;
     this.process = process;
     this.lost = new Promise((resolve) => (this.#resolveLost = resolve));
-    this.#askLater();
+    this.#scheduleProbe();
   }
 
   lose(silentMs = 0): void {
@@ -49,30 +49,30 @@ class End {
   carry(label: string, deliver: () => void): void {
     const { time } = this.#network;
     const { host, other } = this;
-    this.#onWay++;
+    this.#inFlight++;
     const attempt = (): void => {
       if (!other.isOpen) return;
       if (this.#network.passes(host, other.host)) {
-        this.#onWay--;
+        this.#inFlight--;
         deliver();
       } else time.after(RESEND_MS, null, `${label} ${host}>${other.host}`, attempt);
     };
     time.after(this.#network.delayMs(host, other.host), null, `${label} ${host}>${other.host}`, attempt);
   }
 
-  #askLater(): void {
+  #scheduleProbe(): void {
     const { time, dice, faults } = this.#network;
-    time.after(ASK_EVERY_MS, null, `watch ${this.host}`, () => {
+    time.after(PROBE_INTERVAL_MS, null, `watch ${this.host}`, () => {
       const { host, other, process } = this;
       if (!this.isOpen || !process.alive) return;
       const isAnswered =
-        this.#onWay > 0 ||
+        this.#inFlight > 0 ||
         (this.#network.passes(host, other.host) &&
           this.#network.passes(other.host, host) &&
           !(faults.loss > 0 && dice.chance(faults.loss)));
-      if (isAnswered) this.#askLater();
+      if (isAnswered) this.#scheduleProbe();
       else
-        time.after(ASK_EVERY_MS, process, `watch lost ${host}`, () => {
+        time.after(PROBE_INTERVAL_MS, process, `watch lost ${host}`, () => {
           this.#network.watches.watchesLost++;
           this.lose(KEEPALIVE_SILENCE_MS);
         });
@@ -80,15 +80,15 @@ class End {
   }
 }
 
-function askingWatch(end: End, network: Network<Served>): KeepaliveConnection {
+function clientConnection(end: End, network: Network<Served>): KeepaliveConnection {
   let number = 0;
   let onAnswer = (): void => {};
   const ask = (): Promise<void> => {
-    const question = ++number;
-    end.carry('short heartbeat', () => (end.other.asked = question));
+    const sequence = ++number;
+    end.carry('short heartbeat', () => (end.other.pendingByte = sequence));
     return new Promise((resolve) => (onAnswer = resolve));
   };
-  answers.set(end, (answered) =>
+  responseHandlers.set(end, (answered) =>
     network.time.after(0, end.process, 'short answer', () => {
       if (answered !== number) return;
       network.watches.shortHeartbeats++;
@@ -99,14 +99,14 @@ function askingWatch(end: End, network: Network<Served>): KeepaliveConnection {
 }
 
 /** Response handlers, by client end. */
-const answers = new WeakMap<End, (answered: number) => void>();
+const responseHandlers = new WeakMap<End, (answered: number) => void>();
 
-function answeringWatch(end: End): KeepaliveConnection {
+function serverConnection(end: End): KeepaliveConnection {
   const answer = (): boolean => {
-    const { asked, other } = end;
+    const { pendingByte: asked, other } = end;
     if (asked === null || !end.isOpen) return false;
-    end.asked = null;
-    end.carry('short answer', () => answers.get(other)?.(asked));
+    end.pendingByte = null;
+    end.carry('short answer', () => responseHandlers.get(other)?.(asked));
     return true;
   };
   return { lost: end.lost, close: end.close, answer };
@@ -134,10 +134,10 @@ export function openKeepalive(
       far.other = near;
       keepOpen(near);
       keepOpen(far);
-      resolve(askingWatch(near, network));
+      resolve(clientConnection(near, network));
       // Its first bytes are the token.
       near.carry('watch token', () => {
-        if (listener.served.onWatch(token, answeringWatch(far))) network.watches.watches++;
+        if (listener.served.onWatch(token, serverConnection(far))) network.watches.watches++;
         else far.close();
       });
     });

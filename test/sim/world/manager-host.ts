@@ -68,7 +68,7 @@ export class ManagerHost {
   /** Its disk is lost or untrustworthy, so it stays down until it is replaced. */
   isLost = false;
   /** It starts with force-new-cluster, until that is on its disk. */
-  goesAlone = false;
+  forcesNewCluster = false;
   /** The clock of the present process. */
   clock: Clock | null = null;
   manager: Manager | null = null;
@@ -160,7 +160,7 @@ export class ManagerHost {
         random: dice.random,
         log: world.logger(this.name),
         openRaft: this.#openRaft(process),
-        heartbeatsPerSecond: world.draws.beatsASecond,
+        heartbeatsPerSecond: world.draws.heartbeatsPerSecond,
         isListening: (address) =>
           world.skipsProbes === true
             ? Promise.resolve(false)
@@ -180,7 +180,7 @@ export class ManagerHost {
   }
 
   #start(as: StartOf): ManagerOptions['start'] {
-    if (this.goesAlone) return { kind: 'force-new-cluster' };
+    if (this.forcesNewCluster) return { kind: 'force-new-cluster' };
     if (as !== null) return { kind: 'init', actions: as.first };
     return { kind: this.disk.memory.memberId === null ? 'join' : 'resume' };
   }
@@ -195,7 +195,7 @@ export class ManagerHost {
       world.onState(this, state);
       const node = await RaftNode.open({ ...options, snapshotIntervalMs: 0, ...raft, storage }, ports);
       if (!process.alive) return node;
-      this.goesAlone = false;
+      this.forcesNewCluster = false;
       this.raft = node;
       world.onRaft(this, node);
       return node;

@@ -70,7 +70,7 @@ export class Network<Served> {
   }
 
   /** Repairs every link. */
-  mend(): void {
+  repair(): void {
     this.#cut.clear();
     this.unplugged.clear();
     this.#clogged.clear();

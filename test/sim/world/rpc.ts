@@ -320,7 +320,7 @@ class StreamEnd implements RpcStream {
   #error: SwarmdError | null = null;
   #ended = false;
   #over = false;
-  #underWay = 0;
+  #inFlight = 0;
   #wakeReader: () => void = () => {};
   #wakeWriters: (() => void)[] = [];
 
@@ -333,7 +333,7 @@ class StreamEnd implements RpcStream {
 
   async write(message: unknown, signal?: AbortSignal): Promise<void> {
     const sent = copied(message);
-    while (this.#underWay >= STREAM_WINDOW && !this.#over && signal?.aborted !== true) {
+    while (this.#inFlight >= STREAM_WINDOW && !this.#over && signal?.aborted !== true) {
       await new Promise<void>((resolve) => {
         this.#wakeWriters.push(resolve);
         signal?.addEventListener('abort', () => resolve(), { once: true });
@@ -341,10 +341,10 @@ class StreamEnd implements RpcStream {
     }
     if (signal?.aborted === true) throw new SwarmdError('CANCELLED', 'the write was cancelled');
     if (this.#over) throw this.#error ?? new SwarmdError('CANCELLED', 'the stream is over');
-    this.#underWay += 1;
+    this.#inFlight += 1;
     const { other } = this;
     this.#connection.carry('stream', () => {
-      this.#underWay -= 1;
+      this.#inFlight -= 1;
       const waiting = this.#wakeWriters;
       this.#wakeWriters = [];
       for (const wake of waiting) wake();
@@ -368,8 +368,8 @@ class StreamEnd implements RpcStream {
   destroy(error?: SwarmdError): void {
     if (this.#over) return;
     const { other } = this;
-    const told = error ?? new SwarmdError('CANCELLED', 'the peer ended the stream');
-    this.#connection.carry('stream destroyed', () => other.fail(told));
+    const reason = error ?? new SwarmdError('CANCELLED', 'the peer ended the stream');
+    this.#connection.carry('stream destroyed', () => other.fail(reason));
     this.fail(error ?? new SwarmdError('CANCELLED', 'the stream was destroyed'));
   }
 

@@ -88,7 +88,7 @@ export class WorkerHost {
   /** The tasks whose endpoints it last received. */
   endpoints: readonly string[] = [];
   /** It received endpoints that have not been checked yet. */
-  hasNews = false;
+  hasUpdates = false;
   readonly #world: World;
   readonly #dice: Dice;
   readonly #managers: readonly string[];
@@ -97,7 +97,7 @@ export class WorkerHost {
   /** Called with the role that a session announces. */
   onRole: (role: 'manager' | 'worker', raftId: number) => void = () => {};
   #records = new Records();
-  #told: readonly string[] | null = null;
+  #receivedManagers: readonly string[] | null = null;
 
   constructor(
     world: World,
@@ -132,7 +132,7 @@ export class WorkerHost {
 
   /** The managers that it would dial: those last received, or else the initial and stored ones. */
   get knownManagers(): readonly string[] {
-    if (this.#told !== null) return this.#told;
+    if (this.#receivedManagers !== null) return this.#receivedManagers;
     const stored = (JSON.parse(this.#records.managers) as ManagerPeer[]).map(({ address }) => address);
     return [this.rpcAddress, ...this.#managers, ...stored];
   }
@@ -178,7 +178,7 @@ export class WorkerHost {
         onRouting: (state) => {
           if (process.alive) {
             this.endpoints = [...state.endpoints.keys()];
-            this.hasNews = true;
+            this.hasUpdates = true;
           }
           return Promise.resolve();
         },
@@ -186,7 +186,7 @@ export class WorkerHost {
           if (process.alive && !this.isRetired) this.onRole(role, raftId);
         },
         onManagers: (managers) => {
-          if (process.alive) this.#told = managers.map(({ address }) => address);
+          if (process.alive) this.#receivedManagers = managers.map(({ address }) => address);
         },
         store: new SimWorkerStore(this.#records, inOrder),
         ...(world.Link === undefined ? {} : { Link: world.Link }),
@@ -203,9 +203,9 @@ export class WorkerHost {
     process.alive = false;
     this.process = null;
     this.agent = null;
-    this.#told = null;
+    this.#receivedManagers = null;
     this.endpoints = [];
-    this.hasNews = false;
+    this.hasUpdates = false;
     void this.engine.fake.close();
     dropConnections(this.#world.network, process);
   }

@@ -25,7 +25,7 @@ interface Host {
   fatal: Error | null;
 }
 
-let folder: string;
+let directory: string;
 let cluster: TestCluster;
 let net: TestNet;
 let hosts: Host[];
@@ -62,7 +62,7 @@ async function makeHost(id: number, endpoint?: () => unknown): Promise<Host> {
 async function open(host: Host, options: Partial<RaftNodeOptions>): Promise<ConsensusThread> {
   const { id, nodeId } = host.member;
   const settings = {
-    directory: join(folder, nodeId),
+    directory: join(directory, nodeId),
     options: { memberId: id, tickMs: TICK_MS, electionTicks: ELECTION_TICKS, ...options },
     host: '127.0.0.1',
     ports: [0],
@@ -108,7 +108,7 @@ async function put(host: Host, text: string): Promise<string> {
 }
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'swarmd-consensus-'));
+  directory = await mkdtemp(join(tmpdir(), 'swarmd-consensus-'));
   cluster = await createCluster('thread-test');
   net = new TestNet();
   hosts = [];
@@ -116,7 +116,7 @@ beforeEach(async () => {
 afterEach(async () => {
   await Promise.all(hosts.map((host) => Promise.resolve(host.thread?.node.stop())));
   await net.stop();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 describe('the consensus thread', () => {
@@ -190,8 +190,8 @@ describe('the consensus thread', () => {
 
   test('a damaged log is reported, and the thread exits', async () => {
     const host = await makeHost(1);
-    await mkdir(join(folder, 'm1'), { recursive: true });
-    await writeFile(join(folder, 'm1', 'CURRENT'), 'nonsense');
+    await mkdir(join(directory, 'm1'), { recursive: true });
+    await writeFile(join(directory, 'm1', 'CURRENT'), 'nonsense');
     await assert.rejects(open(host, { bootstrap: host.member }), { code: 'CORRUPT' });
     assert.equal(host.fatal, null);
   });

@@ -20,12 +20,12 @@ import { UNLOCKED } from '../../../src/daemon/identity/key-file.ts';
 import { liveOwner, lockDataDir } from '../../../src/daemon/data-dir/lock.ts';
 import { waitFor } from '../../support/wait.ts';
 
-let folder: string;
+let directory: string;
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'swarmd-node-'));
+  directory = await mkdtemp(join(tmpdir(), 'swarmd-node-'));
 });
 afterEach(async () => {
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 });
 
 async function outcome<T>(promise: Promise<T>): Promise<T | string> {
@@ -34,7 +34,7 @@ async function outcome<T>(promise: Promise<T>): Promise<T | string> {
 
 describe('data directory lock', () => {
   it('creates the directory with mode 0700, and is released once', async () => {
-    const dataDir = join(folder, 'deep', 'data');
+    const dataDir = join(directory, 'deep', 'data');
     const lock = await lockDataDir(dataDir);
     assert.equal((await stat(dataDir)).mode & 0o777, 0o700);
     await assert.rejects(lockDataDir(dataDir), {
@@ -52,7 +52,7 @@ describe('data directory lock', () => {
   });
 
   it('holds one number, and does not lock a copy of the directory', async () => {
-    const [original, copy] = [join(folder, 'original'), join(folder, 'copy')];
+    const [original, copy] = [join(directory, 'original'), join(directory, 'copy')];
     const lock = await lockDataDir(original);
     assert.equal(await readFile(join(original, 'swarmd.pid'), 'utf8'), `${process.pid}\n`);
     await cp(original, copy, { recursive: true });
@@ -62,22 +62,22 @@ describe('data directory lock', () => {
 
   it('respects a running daemon of version 0.1.0', async () => {
     const started = (await readFile('/proc/self/stat', 'utf8')).replace(/^.*\) /, '').split(' ')[19];
-    await writeFile(join(folder, 'swarmd.pid'), `${process.pid} ${started}\n`);
-    await assert.rejects(lockDataDir(folder), { code: 'LOCKED', details: { pid: process.pid } });
+    await writeFile(join(directory, 'swarmd.pid'), `${process.pid} ${started}\n`);
+    await assert.rejects(lockDataDir(directory), { code: 'LOCKED', details: { pid: process.pid } });
   });
 
   it('holds the guard that version 0.1.0 needs to remove it, yet does not depend on it', async () => {
-    const { dev, ino } = await stat(folder);
+    const { dev, ino } = await stat(directory);
     const guard = createServer();
     const listen = (): Promise<unknown> =>
       outcome(once(guard.listen(`\0swarmd-lock-${dev}-${ino}`), 'listening'));
-    const lock = await lockDataDir(folder);
+    const lock = await lockDataDir(directory);
     assert.equal(await listen(), 'EADDRINUSE');
     await lock.release();
     assert.deepEqual(await listen(), []);
     try {
-      const unguarded = await lockDataDir(folder);
-      await assert.rejects(lockDataDir(folder), { code: 'LOCKED', details: { pid: process.pid } });
+      const unguarded = await lockDataDir(directory);
+      await assert.rejects(lockDataDir(directory), { code: 'LOCKED', details: { pid: process.pid } });
       await unguarded.release();
     } finally {
       guard.close();
@@ -94,9 +94,9 @@ describe('data directory lock', () => {
       `${process.pid}\n`,
       'junk junk\n',
     ]) {
-      await writeFile(join(folder, 'swarmd.pid'), content);
-      const lock = await lockDataDir(folder);
-      assert.equal(await liveOwner(join(folder, 'swarmd.pid')), process.pid);
+      await writeFile(join(directory, 'swarmd.pid'), content);
+      const lock = await lockDataDir(directory);
+      assert.equal(await liveOwner(join(directory, 'swarmd.pid')), process.pid);
       await lock.release();
     }
   });
@@ -112,8 +112,8 @@ describe('data directory lock', () => {
       const fields = async (): Promise<string[]> =>
         (await readFile(`/proc/${pid}/stat`, 'utf8')).replace(/^.*\) /, '').split(' ');
       await waitFor('the end of the process', async () => (await fields())[0] === 'Z');
-      await writeFile(join(folder, 'swarmd.pid'), `${pid} ${(await fields())[19]}\n`);
-      const lock = await lockDataDir(folder);
+      await writeFile(join(directory, 'swarmd.pid'), `${pid} ${(await fields())[19]}\n`);
+      const lock = await lockDataDir(directory);
       await lock.release();
     } finally {
       parent.kill('SIGKILL');
@@ -122,8 +122,8 @@ describe('data directory lock', () => {
 
   it('exactly one of many contenders takes over a stale lock', async () => {
     for (let round = 0; round < 5; round++) {
-      await writeFile(join(folder, 'swarmd.pid'), '999999999 1\n');
-      const results = await Promise.all(Array.from({ length: 12 }, () => outcome(lockDataDir(folder))));
+      await writeFile(join(directory, 'swarmd.pid'), '999999999 1\n');
+      const results = await Promise.all(Array.from({ length: 12 }, () => outcome(lockDataDir(directory))));
       const locks = results.filter((result) => typeof result !== 'string');
       assert.equal(locks.length, 1);
       assert.ok(results.every((result) => typeof result !== 'string' || result === 'LOCKED'));
@@ -132,10 +132,10 @@ describe('data directory lock', () => {
   });
 
   it('exactly one of two processes takes over a stale lock', async () => {
-    await writeFile(join(folder, 'swarmd.pid'), '999999999 1\n');
+    await writeFile(join(directory, 'swarmd.pid'), '999999999 1\n');
     const module = new URL('../../../src/daemon/data-dir/lock.ts', import.meta.url).href;
     const script = `import { lockDataDir } from ${JSON.stringify(module)};
-      const got = await lockDataDir(${JSON.stringify(folder)}).then(() => 'got', (error) => error.code);
+      const got = await lockDataDir(${JSON.stringify(directory)}).then(() => 'got', (error) => error.code);
       process.stdout.write(got);
       process.stdin.resume();`;
     const start = () => spawn(process.execPath, ['--input-type=module', '-e', script]);
@@ -154,7 +154,7 @@ describe('data directory lock', () => {
   });
 
   it('explains why a directory cannot be used', async () => {
-    const file = join(folder, 'file');
+    const file = join(directory, 'file');
     await writeFile(file, '');
     await assert.rejects(lockDataDir(file), { code: 'INVALID_ARGUMENT', message: /is not a directory/ });
     await assert.rejects(lockDataDir(join(file, 'below')), { code: 'INVALID_ARGUMENT' });
@@ -176,22 +176,22 @@ describe('identity', () => {
   const credentials: Credentials = { rootPem: 'root', certificatePem: 'certificate', keyPem: 'key' };
 
   it('round-trips, with the key readable only by its owner', async () => {
-    assert.equal(await readIdentity(folder), null);
-    assert.equal(await readIdentity(join(folder, 'missing')), null);
-    await writeIdentity(folder, identity, credentials);
-    assert.deepEqual(await readIdentity(folder), { identity, credentials, lock: UNLOCKED });
+    assert.equal(await readIdentity(directory), null);
+    assert.equal(await readIdentity(join(directory, 'missing')), null);
+    await writeIdentity(directory, identity, credentials);
+    assert.deepEqual(await readIdentity(directory), { identity, credentials, lock: UNLOCKED });
     for (const name of ['node.key', 'identity.json'])
-      assert.equal((await stat(join(folder, name))).mode & 0o777, 0o600, name);
+      assert.equal((await stat(join(directory, name))).mode & 0o777, 0o600, name);
     const renewed = { ...credentials, certificatePem: 'newer' };
     // A world-readable key file and the leftovers of a crash are both replaced.
-    await chmod(join(folder, 'node.key'), 0o666);
-    await writeFile(join(folder, 'node.key.new'), 'half', { mode: 0o666 });
-    await writeIdentity(folder, identity, renewed);
-    assert.deepEqual((await readIdentity(folder))?.credentials, renewed);
-    assert.equal((await stat(join(folder, 'node.key'))).mode & 0o777, 0o600);
-    assert.deepEqual((await readdir(folder)).sort(), ['ca.crt', 'identity.json', 'node.crt', 'node.key']);
-    await removeIdentity(folder);
-    assert.deepEqual(await readdir(folder), []);
+    await chmod(join(directory, 'node.key'), 0o666);
+    await writeFile(join(directory, 'node.key.new'), 'half', { mode: 0o666 });
+    await writeIdentity(directory, identity, renewed);
+    assert.deepEqual((await readIdentity(directory))?.credentials, renewed);
+    assert.equal((await stat(join(directory, 'node.key'))).mode & 0o777, 0o600);
+    assert.deepEqual((await readdir(directory)).sort(), ['ca.crt', 'identity.json', 'node.crt', 'node.key']);
+    await removeIdentity(directory);
+    assert.deepEqual(await readdir(directory), []);
   });
 
   it('rejects damaged files with advice', async () => {
@@ -207,20 +207,20 @@ describe('identity', () => {
       { ...identity, raftId: '7' },
     ];
     for (const content of broken) {
-      await writeIdentity(folder, identity, credentials);
+      await writeIdentity(directory, identity, credentials);
       await writeFile(
-        join(folder, 'identity.json'),
+        join(directory, 'identity.json'),
         typeof content === 'string' ? content : JSON.stringify(content),
       );
-      await assert.rejects(readIdentity(folder), {
+      await assert.rejects(readIdentity(directory), {
         code: 'CORRUPT',
         message: /restore the directory, or run "swarmd leave --force"/,
       });
     }
-    await writeIdentity(folder, identity, credentials);
-    await rm(join(folder, 'node.key'));
-    await assert.rejects(readIdentity(folder), { code: 'CORRUPT', message: /node\.key/ });
-    assert.equal((await readFile(join(folder, 'node.crt'), 'utf8')).length > 0, true);
+    await writeIdentity(directory, identity, credentials);
+    await rm(join(directory, 'node.key'));
+    await assert.rejects(readIdentity(directory), { code: 'CORRUPT', message: /node\.key/ });
+    assert.equal((await readFile(join(directory, 'node.crt'), 'utf8')).length > 0, true);
   });
 });
 

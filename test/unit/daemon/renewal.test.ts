@@ -90,16 +90,22 @@ function setUp(call: RpcConnection['call'] | null = null) {
     },
   });
   /** Reads of the credentials: at the start, at each attempt, and after a successful one. */
-  const looks = () => reads;
+  const readCount = () => reads;
   /** The wall clock advances, but timers do not. */
   const suspend = (ms: number): void => {
     asleepMs += ms;
   };
-  return { clock, suspend, renewal, lines, events, current: () => current, log, looks };
+  return { clock, suspend, renewal, lines, events, current: () => current, log, looks: readCount };
 }
 
 /** Advances time by hours until the next attempt starts or the certificate expires. */
-async function untilDue({ clock, looks }: { clock: ManualClock; looks: () => number }): Promise<number> {
+async function untilDue({
+  clock,
+  readCount: looks,
+}: {
+  clock: ManualClock;
+  readCount: () => number;
+}): Promise<number> {
   const startMs = clock.nowMs();
   const before = looks();
   while (looks() === before && clock.nowMs() - startMs < nodeCertificateLifetimeMs) {

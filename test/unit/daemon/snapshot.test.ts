@@ -107,19 +107,19 @@ describe('a snapshot file', () => {
 });
 
 describe('snapshot commands', () => {
-  let folder: string;
+  let directory: string;
   let cli: TestCli;
   const clusterId = newId<ClusterId>(random);
   const nodeId = newId<NodeId>(random);
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'swarmd-snap-'));
+    directory = await mkdtemp(join(tmpdir(), 'swarmd-snap-'));
     cli = new TestCli();
-    cli.cwd = folder;
+    cli.cwd = directory;
     const store = new Store();
     store.apply(8, { at: 1, actions: await actionsOf(clusterId, nodeId) });
     cli.api.state = encodeCheckpoint(store.contents());
   });
-  after(() => rm(folder, { recursive: true, force: true }));
+  after(() => rm(directory, { recursive: true, force: true }));
 
   it('save a file that only its owner reads, and replace it whole', async () => {
     for (let round = 0; round < 2; round++) {
@@ -127,7 +127,7 @@ describe('snapshot commands', () => {
       assert.equal(exitCode, 0, stderr);
       assert.match(stdout, /at entry 9, term 1: \d+ bytes in .*a\.snap/);
     }
-    assert.equal((await stat(join(folder, 'a.snap'))).mode & 0o777, 0o600);
+    assert.equal((await stat(join(directory, 'a.snap'))).mode & 0o777, 0o600);
     assert.equal((await cli.run('snapshot', 'save', 'no/such/folder/a')).exitCode, 1);
   });
 
@@ -138,9 +138,9 @@ describe('snapshot commands', () => {
     assert.match(stdout, /1 cluster, 1 node, 0 service, 0 task, 1 network, 1 secret, 0 config/);
     assert.match(stdout, /Checksum: +matches/);
     assert.ok(!stdout.includes(SECRET));
-    const bytes = await readFile(join(folder, 'a.snap'));
+    const bytes = await readFile(join(directory, 'a.snap'));
     bytes[bytes.length - 100] = (bytes[bytes.length - 100] as number) ^ 1;
-    await writeFile(join(folder, 'bad.snap'), bytes);
+    await writeFile(join(directory, 'bad.snap'), bytes);
     const bad = await cli.run('snapshot', 'inspect', 'bad.snap');
     assert.equal(bad.exitCode, 1);
     assert.match(bad.stdout, /DOES NOT MATCH/);
@@ -154,7 +154,7 @@ describe('snapshot commands', () => {
     const { stdout, stderr, exitCode } = await cli.run('snapshot', 'restore', 'a.snap', ...flags);
     assert.equal(exitCode, 0, stderr);
     assert.match(stdout, /Run it with: swarmd daemon --data-dir .*r1/);
-    const dataDir = join(folder, 'r1');
+    const dataDir = join(directory, 'r1');
     const known = await readIdentity(dataDir);
     assert.ok(known !== null);
     const { identity } = known;
@@ -189,18 +189,18 @@ describe('snapshot commands', () => {
   it('leave no member behind when they fail', async () => {
     const flags = ['--data-dir', 'r2', '--listen-addr', '203.0.113.1:1'];
     assert.equal((await cli.run('snapshot', 'restore', 'a.snap', ...flags)).exitCode, 1);
-    assert.equal(await readIdentity(join(folder, 'r2')), null);
+    assert.equal(await readIdentity(join(directory, 'r2')), null);
   });
 
   it('are read back from the file as they were given', async () => {
-    const { header: read } = await readSnapshotFile(join(folder, 'a.snap'));
+    const { header: read } = await readSnapshotFile(join(directory, 'a.snap'));
     assert.equal(read.members[0]?.address, '10.0.0.1:2377');
     assert.equal(read.version, '0.0.0-test');
   });
 });
 
 describe('the log inspector', () => {
-  let folder: string;
+  let directory: string;
   let dataDir: string;
   const nodeId = newId<NodeId>(random);
   const config = (index: number, kind: 'add-voter' | 'add-learner', id: number): Entry => ({
@@ -214,8 +214,8 @@ describe('the log inspector', () => {
     }),
   });
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'swarmd-log-'));
-    dataDir = join(folder, 'd');
+    directory = await mkdtemp(join(tmpdir(), 'swarmd-log-'));
+    dataDir = join(directory, 'd');
     const lock = await lockDataDir(dataDir);
     const storage = await LevelStorage.open(join(dataDir, 'raft'));
     await storage.load();
@@ -240,11 +240,11 @@ describe('the log inspector', () => {
     await storage.close();
     await lock.release();
   });
-  after(() => rm(folder, { recursive: true, force: true }));
+  after(() => rm(directory, { recursive: true, force: true }));
 
   it('reports members, hard state, entry kinds and actions, but never a secret', async () => {
     const cli = new TestCli();
-    cli.cwd = folder;
+    cli.cwd = directory;
     const { stdout, exitCode, stderr } = await cli.run(
       'log',
       'inspect',
@@ -301,7 +301,7 @@ describe('the log inspector', () => {
     assert.equal(report.entries.find(({ index }) => index === 3)?.crcOk, false);
     assert.equal(report.counts.damaged, 1);
     const cli = new TestCli();
-    cli.cwd = folder;
+    cli.cwd = directory;
     const { stdout, exitCode } = await cli.run('log', 'inspect', '--data-dir', 'd');
     assert.equal(exitCode, 1);
     assert.match(stdout, /2 FAILED\n {2}entry 3 fails its checksum/);

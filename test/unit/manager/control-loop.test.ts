@@ -80,10 +80,10 @@ async function settle(): Promise<void> {
 
 describe('control loop', () => {
   it('coalesces the wake-ups of one event loop iteration', async () => {
-    let turns = 0;
+    let iterations = 0;
     const { loop } = setUp([
       () => {
-        turns += 1;
+        iterations += 1;
         return emptyPlan;
       },
     ]);
@@ -91,11 +91,11 @@ describe('control loop', () => {
     loop.start();
     for (let i = 0; i < 50; i++) loop.wake();
     await settle();
-    assert.equal(turns, 1);
+    assert.equal(iterations, 1);
     loop.wake();
     loop.wake();
     await settle();
-    assert.equal(turns, 2);
+    assert.equal(iterations, 2);
     await loop.stop();
   });
 
@@ -142,11 +142,11 @@ describe('control loop', () => {
     const log = new MemoryLog();
     log.answers.push({ kind: 'refused', refusal: { kind: 'missing', table: 'node', id: 'n1' } });
     const actions = Array.from({ length: BATCH_ACTIONS_MAX + 1 }, (_, i) => createTask(`t${i}`));
-    let turns = 0;
+    let iterations = 0;
     const { loop } = setUp(
       [
         (view) => {
-          turns += 1;
+          iterations += 1;
           return view.get('task', 't0') === undefined ? planOf(actions) : emptyPlan;
         },
       ],
@@ -156,15 +156,15 @@ describe('control loop', () => {
     await waitFor('the second plan', () => log.store.count('task') === actions.length, quick);
     await loop.stop();
     assert.equal(log.batches.length, 2, 'the second batch of the refused plan was not proposed');
-    assert.ok(turns >= 2);
+    assert.ok(iterations >= 2);
   });
 
   it('meets a deadline even if the wall clock was set back by days meanwhile', async () => {
-    const looks: number[] = [];
+    const plannedAt: number[] = [];
     const planner: Planner = (_view, { nowMs, scope }) => {
-      const isLook = scope === undefined || scope.services.has('s1' as ServiceId);
-      if (isLook) looks.push(nowMs);
-      return { ...emptyPlan, wakes: new Map(isLook ? [['s1', nowMs + 5_000]] : []) };
+      const isInScope = scope === undefined || scope.services.has('s1' as ServiceId);
+      if (isInScope) plannedAt.push(nowMs);
+      return { ...emptyPlan, wakes: new Map(isInScope ? [['s1', nowMs + 5_000]] : []) };
     };
     const steady = new ManualClock(10 * DAY_MS);
     const clock = new SetClock(steady);
@@ -175,7 +175,7 @@ describe('control loop', () => {
     steady.advance(5_000);
     await settle();
     await loop.stop();
-    assert.deepEqual(looks, [10 * DAY_MS, 7 * DAY_MS + 5_000]);
+    assert.deepEqual(plannedAt, [10 * DAY_MS, 7 * DAY_MS + 5_000]);
   });
 
   it("treats a wall clock that differs from the last leader's as a jump", async () => {
@@ -199,9 +199,9 @@ describe('control loop', () => {
   });
 
   it('plans within a minute after the wall clock is set past a deadline, and not before', async () => {
-    const looks: number[] = [];
+    const plannedAt: number[] = [];
     const planner: Planner = (_view, { nowMs }) => {
-      looks.push(nowMs);
+      plannedAt.push(nowMs);
       return planOf([], nowMs < DAY_MS ? DAY_MS : null);
     };
     const steady = new ManualClock();
@@ -211,12 +211,12 @@ describe('control loop', () => {
     await settle();
     steady.advance(DAY_MS / 2);
     await settle();
-    assert.deepEqual(looks, [0]);
+    assert.deepEqual(plannedAt, [0]);
     clock.offsetMs = DAY_MS;
     steady.advance(60_000);
     await settle();
     await loop.stop();
-    assert.deepEqual(looks, [0, 1.5 * DAY_MS + 60_000]);
+    assert.deepEqual(plannedAt, [0, 1.5 * DAY_MS + 60_000]);
   });
 
   it('slows down when every plan is rejected', async () => {

@@ -136,11 +136,11 @@ async function newHost(dataDir: string): Promise<Host> {
 }
 
 /** Joins by a token through `through`, as a node without a certificate. */
-async function askToJoin(
+async function requestJoin(
   through: Host,
   token: string,
   over: object = {},
-): Promise<{ answer: JoinResponse; keyPem: string }> {
+): Promise<{ response: JoinResponse; keyPem: string }> {
   const parsed = parseJoinToken(token);
   assert.ok(parsed.ok);
   const keyPem = await generatePrivateKey();
@@ -163,8 +163,8 @@ async function askToJoin(
       featureLevel: SUPPORTED_FEATURE_LEVEL,
       ...over,
     };
-    const answer = (await connection.call('node.join', request, { signal: soon() })) as JoinResponse;
-    return { answer, keyPem };
+    const response = (await connection.call('node.join', request, { signal: soon() })) as JoinResponse;
+    return { response, keyPem };
   } finally {
     connection.close('joined');
   }
@@ -195,7 +195,7 @@ async function joinManager(through: Host, dataDir: string): Promise<Host> {
     manager: string;
   };
   const port = await freePort();
-  const { answer, keyPem } = await askToJoin(through, token, { port });
+  const { response: answer, keyPem } = await requestJoin(through, token, { port });
   assert.equal(answer.role, 'manager');
   const credentials = { rootPem: answer.rootPem, certificatePem: answer.certificatePem, keyPem };
   return await Host.start(
@@ -212,24 +212,24 @@ const votersOf = (host: Host): number =>
   host.manager.status().members.filter((member) => member.voter).length;
 
 describe('managers', () => {
-  let folder: string;
+  let directory: string;
   let hosts: Host[];
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'swarmd-managers-'));
+    directory = await mkdtemp(join(tmpdir(), 'swarmd-managers-'));
     hosts = [];
   });
   afterEach(async () => {
     for (const host of hosts) await host.stop();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   it('one manager: serves, plans, and is the same after a restart', async () => {
-    const first = await newHost(join(folder, 'a'));
+    const first = await newHost(join(directory, 'a'));
     hosts.push(first);
     const call = (method: string, params: unknown = {}): Promise<unknown> =>
       first.manager.call(method, params, soon());
-    const made = (await call('service.create', { spec: aServiceSpec('web') })) as ServiceView;
+    const created = (await call('service.create', { spec: aServiceSpec('web') })) as ServiceView;
     await assert.rejects(call('nothing.here'), { code: 'NOT_FOUND' });
     // No node is ready, so the planners' work ends with a task that waits and says why.
     await waitFor('the planners', async () => {
@@ -253,12 +253,12 @@ describe('managers', () => {
     );
     hosts.splice(0, 1, again);
     const found = (await again.manager.call('service.inspect', { ref: 'web' }, soon())) as ServiceView;
-    assert.equal(found.id, made.id);
+    assert.equal(found.id, created.id);
     assert.equal(again.manager.stateMachine.store.digest(), before);
   });
 
   it('a start that fails leaves nothing open', async () => {
-    const first = await newHost(join(folder, 'a'));
+    const first = await newHost(join(directory, 'a'));
     await first.stop();
     const options = {
       dataDir: first.dataDir,
@@ -279,21 +279,21 @@ describe('managers', () => {
   });
 
   it('three managers: join, forward, redirect, survive the leader, refuse a removed node', async () => {
-    const a = await newHost(join(folder, 'a'));
+    const a = await newHost(join(directory, 'a'));
     hosts.push(a);
-    const b = await joinManager(a, join(folder, 'b'));
+    const b = await joinManager(a, join(directory, 'b'));
     hosts.push(b);
     await waitFor('two voters', () => votersOf(b) === 2);
-    const c = await joinManager(b, join(folder, 'c'));
+    const c = await joinManager(b, join(directory, 'c'));
     hosts.push(c);
     await waitFor('three voters', () => [a, b, c].every((host) => votersOf(host) === 3));
 
     // A follower forwards, and sees its own write.
-    const made = (await b.manager.call('service.create', { spec: aServiceSpec('web') }, soon())) as {
+    const created = (await b.manager.call('service.create', { spec: aServiceSpec('web') }, soon())) as {
       id: string;
     };
     const found = (await c.manager.call('service.inspect', { ref: 'web' }, soon())) as { id: string };
-    assert.equal(found.id, made.id);
+    assert.equal(found.id, created.id);
     await assert.rejects(b.manager.call('service.inspect', { ref: 'wep' }, soon()), {
       code: 'NOT_FOUND',
       message: /did you mean web/,
@@ -301,7 +301,7 @@ describe('managers', () => {
 
     // A follower redirects a worker to the leader.
     const tokens = (await b.manager.call('cluster.tokens', {}, soon())) as { worker: string };
-    const { answer, keyPem } = await askToJoin(c, tokens.worker);
+    const { response: answer, keyPem } = await requestJoin(c, tokens.worker);
     assert.equal(answer.role, 'worker');
     const worker = { rootPem: answer.rootPem, certificatePem: answer.certificatePem, keyPem };
     const asWorker = await connectAs(worker, b);
@@ -335,7 +335,7 @@ describe('managers', () => {
     // The leader stops: another one leads, and plans.
     await a.stop();
     const before = (await b.manager.call('service.inspect', { ref: 'web' }, soon())) as ServiceView;
-    assert.equal(before.id, made.id);
+    assert.equal(before.id, created.id);
     await c.manager.call('service.create', { spec: aServiceSpec('api') }, soon());
     await waitFor('a plan of the new leader', async () => {
       const tasks = (await b.manager.call('task.list', { service: 'api' }, soon())) as unknown[];

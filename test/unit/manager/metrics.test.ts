@@ -20,7 +20,7 @@ import { readMetrics } from '../../support/metrics-text.ts';
 import { makeNode, makeService, makeStore, makeTask } from '../../support/fixtures/planner.ts';
 
 /** Parses metrics as a scraper does, which also checks their format. */
-function told(figures: MetricValues): (key: string) => number | undefined {
+function scrape(figures: MetricValues): (key: string) => number | undefined {
   const values = readMetrics(metricsText(figures));
   return (key) => values.get(key);
 }
@@ -53,7 +53,7 @@ describe('why tasks wait', () => {
         makeTask('gone', { status: { state: 'pending', error }, desiredState: 'shutdown' }),
       ],
     });
-    const value = told(clusterMetrics(store, new Map()));
+    const value = scrape(clusterMetrics(store, new Map()));
     const counts = ['allocation', ...filterReasons].map((reason) => [
       reason,
       value(`swarmd_pending_tasks{reason="${reason}"}`),
@@ -111,7 +111,7 @@ describe('state metrics', () => {
         makeTask('4', { service: 'web', node: 'a', status: { state: 'failed' }, desiredState: 'shutdown' }),
       ],
     });
-    const value = told({ ...stateMetrics(store), ...clusterMetrics(store, new Map([['web', 7]])) });
+    const value = scrape({ ...stateMetrics(store), ...clusterMetrics(store, new Map([['web', 7]])) });
     assert.equal(value('swarm_manager_nodes{state="ready"}'), 2);
     assert.equal(value('swarmd_nodes{availability="drain",state="ready"}'), 1);
     assert.equal(value('swarm_manager_tasks_total{state="failed"}'), 1);
@@ -158,7 +158,7 @@ describe('state metrics', () => {
         makeTask('i', { service: 'migration', ...once, status: { state: 'failed' } }),
       ],
     });
-    const value = told(clusterMetrics(store, new Map()));
+    const value = scrape(clusterMetrics(store, new Map()));
     const wanted = {
       ...{ begun: 1, done: 0, 'all-at-once': 3, nightly: 0, 'not-yet': 0, 'at-night': 2 },
       ...{ everywhere: 1, migration: 1 },
@@ -249,7 +249,7 @@ describe('what a manager counts', () => {
     clock.advance(700);
     apply([report('b', 'running')]);
     apply([report('b', 'running'), report('b', 'failed'), report('c', 'rejected')]);
-    const value = told(await metrics.collect(open));
+    const value = scrape(await metrics.collect(open));
     assert.equal(value('swarmd_service_task_failures_total{service="web"}'), 2);
     assert.equal(value('swarm_dispatcher_scheduling_delay_seconds_count'), 1);
     assert.equal(value('swarm_dispatcher_scheduling_delay_seconds_sum'), 0.7);
@@ -263,7 +263,7 @@ describe('what a manager counts', () => {
     metrics.proposed('committed', 3);
     metrics.proposed('unknown', 5_000);
     for (const leaderId of [null, 1, 1, null, 1, 2]) metrics.statusChanged({ ...status, leaderId });
-    const value = told(await metrics.collect(open));
+    const value = scrape(await metrics.collect(open));
     assert.equal(value('swarmd_raft_proposals_total{outcome="committed"}'), 1);
     assert.equal(value('swarmd_raft_proposals_total{outcome="unknown"}'), 1);
     assert.equal(value('swarm_raft_transaction_latency_seconds_count'), 1);

@@ -70,7 +70,7 @@ describe('dispatcher: routes to stopping tasks', () => {
   }
 
   /** What `core` sends each node now: the withdrawal to confirm, and the tasks that may stop. */
-  function told(core: DispatcherCore, store: Store): Record<string, unknown> {
+  function flushed(core: DispatcherCore, store: Store): Record<string, unknown> {
     return Object.fromEntries(
       core.flush(store).map(({ nodeId, messages }) => {
         const { withdrawal, unrouted } = messages.at(-1) as AssignmentMessage;
@@ -84,21 +84,21 @@ describe('dispatcher: routes to stopping tasks', () => {
     const core = new DispatcherCore(store, HEARTBEAT);
     openAll(core, store, 'n1', 'n2', 'n3');
     core.changed(store, store.apply(2, { at: 2, actions: [leavingTask(store, 't1')] }).changes);
-    assert.deepEqual(told(core, store), {
+    assert.deepEqual(flushed(core, store), {
       n1: { withdrawal: 1 },
       n2: { withdrawal: 1 },
       n3: { withdrawal: 1 },
     });
     core.changed(store, store.apply(3, { at: 3, actions: [leavingTask(store, 't2')] }).changes);
-    assert.deepEqual(Object.keys(told(core, store)), ['n1', 'n2', 'n3']);
+    assert.deepEqual(Object.keys(flushed(core, store)), ['n1', 'n2', 'n3']);
     // One node is two steps behind, and confirms both at once.
     assert.equal(core.confirm('n1' as NodeId, 1), false);
     assert.equal(core.confirm('n2' as NodeId, 2), false);
     assert.equal(core.confirm('n3' as NodeId, 2), true);
-    assert.deepEqual(told(core, store), { n1: { unrouted: ['t1'] } });
+    assert.deepEqual(flushed(core, store), { n1: { unrouted: ['t1'] } });
     assert.equal(core.confirm('n1' as NodeId, 2), true);
-    assert.deepEqual(told(core, store), { n1: { unrouted: ['t2'] } });
-    assert.deepEqual(told(core, store), {});
+    assert.deepEqual(flushed(core, store), { n1: { unrouted: ['t2'] } });
+    assert.deepEqual(flushed(core, store), {});
   });
 
   it('an unreachable or removed node is not waited for', () => {
@@ -111,10 +111,10 @@ describe('dispatcher: routes to stopping tasks', () => {
     core.heartbeat('n1' as NodeId, 'n1', 3_000);
     core.heartbeat('n2' as NodeId, 'n2', 3_000);
     assert.deepEqual(core.expire(3_000), ['n3']);
-    assert.deepEqual(told(core, store), {});
+    assert.deepEqual(flushed(core, store), {});
     const gone: Action = { kind: 'delete', table: 'node', id: 'n2', expect: null };
     core.changed(store, store.apply(3, { at: 3, actions: [gone] }).changes);
-    assert.deepEqual(told(core, store), { n1: { unrouted: ['t1'] } });
+    assert.deepEqual(flushed(core, store), { n1: { unrouted: ['t1'] } });
   });
 
   it('a new leader waits for every node again, and a new session receives what the last one missed', () => {

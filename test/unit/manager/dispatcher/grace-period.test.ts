@@ -119,12 +119,12 @@ describe('a leader whose path to a node may be lost', () => {
   );
 
   /** The node has a keepalive connection, and its last heartbeat at time 0. */
-  function withKeepalive(node: ClusterNode, beatsASecond: number, managers = others): DispatcherCore {
+  function withKeepalive(node: ClusterNode, heartbeatsPerSecond: number, managers = others): DispatcherCore {
     const store = makeStore({ nodes: [node, ...managers] });
     const core = new DispatcherCore(store, {
       heartbeatMs: 1_000,
       nowMs: 0,
-      heartbeatsPerSecond: beatsASecond,
+      heartbeatsPerSecond,
     });
     core.open(store, node, 's', 0);
     core.keepaliveOpened(n1);

@@ -53,7 +53,7 @@ const n0 = 'n0' as NodeId;
 /** The leader of one node, with a budget that spaces heartbeats eight periods apart as in a large cluster. */
 function aLeader(
   role: 'manager' | 'worker' = 'worker',
-  beatsASecond = 1 / HEARTBEAT_PERIODS_MAX,
+  heartbeatsPerSecond = 1 / HEARTBEAT_PERIODS_MAX,
   ownNode?: NodeId,
 ) {
   const store = new Store();
@@ -64,15 +64,18 @@ function aLeader(
   const core = new DispatcherCore(store, {
     heartbeatMs: HEARTBEAT_MS,
     nowMs: 0,
-    heartbeatsPerSecond: beatsASecond,
+    heartbeatsPerSecond,
     ownNode,
   });
   return { core, open: () => core.open(store, node, 's', 0) };
 }
 
 /** The same leader after a heartbeat from `n0` at time 0, with a keepalive connection if one was offered. */
-function aWatchingLeader(role: 'manager' | 'worker' = 'worker', beatsASecond?: number): DispatcherCore {
-  const { core, open } = aLeader(role, beatsASecond);
+function aLeaderWithKeepalive(
+  role: 'manager' | 'worker' = 'worker',
+  heartbeatsPerSecond?: number,
+): DispatcherCore {
+  const { core, open } = aLeader(role, heartbeatsPerSecond);
   open();
   if (core.heartbeat(n0, 's', 0)?.offersKeepalive === true) core.keepaliveOpened(n0);
   return core;
@@ -87,7 +90,7 @@ function assertLostAt(core: DispatcherCore, atMs: number): void {
 
 describe('dispatcher: nodes with a keepalive connection', () => {
   it('send every eighth period, and expire at most ten periods after the last heartbeat', () => {
-    const core = aWatchingLeader();
+    const core = aLeaderWithKeepalive();
     assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
       nextMs: 8_000,
       restMs: 7_000,
@@ -98,7 +101,7 @@ describe('dispatcher: nodes with a keepalive connection', () => {
   });
 
   it('expire three periods after their machine last responded, unless they send a heartbeat', () => {
-    const core = aWatchingLeader();
+    const core = aLeaderWithKeepalive();
     core.heartbeat(n0, 's', 2_000);
     core.keepaliveLost(n0, 4_000);
     assert.equal(core.nextExpiryMs(0), 7_000);
@@ -112,7 +115,7 @@ describe('dispatcher: nodes with a keepalive connection', () => {
   });
 
   it('managers still send every period, and expire no sooner', () => {
-    const core = aWatchingLeader('manager');
+    const core = aLeaderWithKeepalive('manager');
     assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
       nextMs: 1_000,
       restMs: 7_000,
@@ -132,7 +135,7 @@ describe('dispatcher: nodes with a keepalive connection', () => {
   });
 
   it('in a small cluster, a starved daemon is kept and a dead machine expires as soon as without one', () => {
-    const core = aWatchingLeader('worker', HEARTBEATS_PER_SECOND);
+    const core = aLeaderWithKeepalive('worker', HEARTBEATS_PER_SECOND);
     const next = core.heartbeat(n0, 's', 2_000);
     assert.deepEqual([next?.nextMs, next?.allowsKeepaliveBytes], [600, false]);
     assert.equal(core.nextExpiryMs(0), 12_000);
@@ -153,7 +156,7 @@ describe('dispatcher: nodes with a keepalive connection', () => {
   it('after any earlier loss, a live node is kept, and a dead one expires and stops its tasks in time', () => {
     fc.assert(
       fc.property(fc.array(moment), moment, question, question, (losses, end, askedByLeader, askedByNode) => {
-        const core = aWatchingLeader();
+        const core = aLeaderWithKeepalive();
         let nextMs = 0;
         let isWatched = true;
         let contact: Liveness = { heardMs: 0, restMs: 0 };

@@ -94,9 +94,9 @@ describe('one evaluation', () => {
     for (const state of ['updating', 'paused', 'rollback_started', 'rollback_paused'] as const) {
       assert.equal(decideScale(serviceOf(2, state), configOf(), using(4, 4), 0, null).replicas, 2);
     }
-    const { changes, looks } = lookFor(10 * MINUTE_MS, 8, () => 0, { update: 'paused' });
+    const { changes, looks } = evaluateFor(10 * MINUTE_MS, 8, () => 0, { update: 'paused' });
     assert.deepEqual(changes, []);
-    const after = lookFor(10 * MINUTE_MS, 8, () => 0, {
+    const after = evaluateFor(10 * MINUTE_MS, 8, () => 0, {
       before: looks,
       startMs: 10 * MINUTE_MS + SAMPLE_INTERVAL_MS,
     });
@@ -105,7 +105,7 @@ describe('one evaluation', () => {
 });
 
 /** Evaluates every 15 s, with tasks that are all up and together use `coresAt`. Returns each change. */
-function lookFor(
+function evaluateFor(
   forMs: number,
   replicas: number,
   coresAt: (atMs: number) => number,
@@ -134,13 +134,13 @@ function lookFor(
 
 describe('scaling down', () => {
   test("waits for a full window, then halves each minute, down to the window's peak need", () => {
-    const { changes } = lookFor(20 * MINUTE_MS, 16, () => 1);
+    const { changes } = evaluateFor(20 * MINUTE_MS, 16, () => 1);
     assert.deepEqual(changes, [
       { atMs: 5 * MINUTE_MS, to: 8 },
       { atMs: 6 * MINUTE_MS, to: 4 },
       { atMs: 7 * MINUTE_MS, to: 2 },
     ]);
-    const slow = lookFor(20 * MINUTE_MS, 5, () => 1, { config: configOf({ shrinkMax: 1, min: 3 }) });
+    const slow = evaluateFor(20 * MINUTE_MS, 5, () => 1, { config: configOf({ shrinkMax: 1, min: 3 }) });
     assert.deepEqual(slow.changes, [
       { atMs: 5 * MINUTE_MS, to: 4 },
       { atMs: 6 * MINUTE_MS, to: 3 },
@@ -148,15 +148,15 @@ describe('scaling down', () => {
   });
 
   test('one busy evaluation restarts the window', () => {
-    const { changes } = lookFor(10 * MINUTE_MS, 4, (atMs) => (atMs === 4 * MINUTE_MS ? 2 : 0.5));
+    const { changes } = evaluateFor(10 * MINUTE_MS, 4, (atMs) => (atMs === 4 * MINUTE_MS ? 2 : 0.5));
     assert.deepEqual(changes[0], { atMs: 9 * MINUTE_MS + SAMPLE_INTERVAL_MS, to: 2 });
   });
 
   test('a new leader, a long gap and a manual replica count each restart the window', () => {
-    const { looks } = lookFor(4 * MINUTE_MS, 4, () => 0.5);
+    const { looks } = evaluateFor(4 * MINUTE_MS, 4, () => 0.5);
     const on = { startMs: 4 * MINUTE_MS + SAMPLE_INTERVAL_MS };
-    const firstChange = (more: Parameters<typeof lookFor>[3], replicas = 4): number =>
-      lookFor(10 * MINUTE_MS, replicas, () => 0.5, more).changes[0]?.atMs ?? 0;
+    const firstChange = (more: Parameters<typeof evaluateFor>[3], replicas = 4): number =>
+      evaluateFor(10 * MINUTE_MS, replicas, () => 0.5, more).changes[0]?.atMs ?? 0;
     assert.equal(firstChange({ ...on, before: looks }), 5 * MINUTE_MS);
     const anew = on.startMs + 5 * MINUTE_MS;
     assert.equal(firstChange({ ...on, before: null }), anew);
@@ -249,7 +249,7 @@ const cores = (min: number, max: number) => fc.double({ min, max, noNaN: true })
 const LONG_MS = 4 * 60 * MINUTE_MS;
 
 /** Changes of direction: an added task after one was taken away, or the other way. */
-function turns(moments: readonly Moment[]): number {
+function reversals(moments: readonly Moment[]): number {
   const steps = moments.slice(1).map((now, i) => Math.sign(now.replicas - (moments[i] as Moment).replicas));
   const moves = steps.filter((step) => step !== 0);
   return moves.slice(1).filter((step, i) => step !== moves[i]).length;
@@ -261,7 +261,10 @@ describe('simulated loads', () => {
       fc.property(startMs, percent, replicas, cores(0.05, 20), (start, target, first, load) => {
         const scenario = { startMs: start, percent: target, replicas: first, loadAt: () => load };
         const moments = simulate(scenario, LONG_MS);
-        assert.ok(turns(moments) <= 1, `it went up and down: ${moments.map((one) => one.replicas).join()}`);
+        assert.ok(
+          reversals(moments) <= 1,
+          `it went up and down: ${moments.map((one) => one.replicas).join()}`,
+        );
         const settled = moments.slice(moments.length / 2).map((one) => one.replicas);
         assert.equal(new Set(settled).size, 1);
         const busy = load / (target / 100);
@@ -285,7 +288,10 @@ describe('simulated loads', () => {
         (start, target, first, missing, load) => {
           const scenario = { startMs: start, percent: target, replicas: first, missing, loadAt: () => load };
           const moments = simulate(scenario, LONG_MS);
-          assert.ok(turns(moments) <= 1, `it went up and down: ${moments.map((one) => one.replicas).join()}`);
+          assert.ok(
+            reversals(moments) <= 1,
+            `it went up and down: ${moments.map((one) => one.replicas).join()}`,
+          );
           const most = Math.max(...moments.map((one) => one.replicas));
           assert.ok(most <= Math.max(first, Math.ceil(load / (target / 100))));
         },
@@ -299,7 +305,7 @@ describe('simulated loads', () => {
       fc.property(startMs, percent, cores(0.1, 10), cores(0.1, 10), (start, target, low, high) => {
         const loadAt = (atMs: number): number => (atMs < LONG_MS / 2 ? low : high);
         const moments = simulate({ startMs: start, percent: target, replicas: 1, loadAt }, LONG_MS);
-        assert.ok(turns(moments.slice(moments.length / 2 - 1)) <= 1);
+        assert.ok(reversals(moments.slice(moments.length / 2 - 1)) <= 1);
         const settled = moments.slice((moments.length * 3) / 4).map((one) => one.replicas);
         assert.equal(new Set(settled).size, 1);
       }),
