@@ -8,7 +8,7 @@ import type { Action } from '../../src/manager/state/actions.ts';
 import { forcedStart } from '../../src/raft/force-new-cluster.ts';
 import { lastIndexOf } from './world/disk.ts';
 import { ballast, clusterActions, createNode } from './first-objects.ts';
-import type { Machines } from './faults/membership-checks.ts';
+import type { Machines } from './faults/membership.ts';
 import { ManagerHost, type World } from './world/manager-host.ts';
 import { EPOCH_MS } from './world/virtual-time.ts';
 import { WorkerHost } from './world/worker-host.ts';

@@ -3,8 +3,7 @@ import { DiskFaults } from './disk.ts';
 import type { FaultKind } from '../draws.ts';
 import { healthyNetwork } from '../draws.ts';
 import { injectEngineFault } from './engine.ts';
-import { MembershipFaults } from './membership.ts';
-import type { Machines } from './membership-checks.ts';
+import { type Machines, MembershipFaults } from './membership.ts';
 import type { ManagerHost, World } from '../world/manager-host.ts';
 import type { WorkerHost } from '../world/worker-host.ts';
 

@@ -39,7 +39,7 @@ describe('data directory lock', () => {
     assert.equal((await stat(dataDir)).mode & 0o777, 0o700);
     await assert.rejects(lockDataDir(dataDir), {
       code: 'LOCKED',
-      message: /in use by another swarmd daemon \(pid \d+\); stop that one, or choose another folder/,
+      message: /in use by another swarmd daemon \(pid \d+\); stop that one, or choose another directory/,
       details: { pid: process.pid },
     });
     await lock.release();

@@ -286,7 +286,7 @@ describe('a call to the leader', () => {
 
   it('a manager that is not a member reports that instead of the voter counts', () => {
     const error = noLeaderError(aRaftStatus([], { memberId: 9 }));
-    assert.match(error.message, /not part of the group of managers yet/);
+    assert.match(error.message, /not a member of the Raft cluster/);
   });
 
   it('reports an older leader for requests that only this version supports, and passes other errors on', () => {

@@ -93,9 +93,9 @@ describe('dispatcher: nodes with a keepalive connection', () => {
     const core = aLeaderWithKeepalive();
     assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
       nextMs: 8_000,
-      restMs: 7_000,
-      wantsWatch: false,
-      mayBeShort: true,
+      extraSilenceMs: 7_000,
+      offersKeepalive: false,
+      allowsKeepaliveBytes: true,
     });
     assertLostAt(core, 12_000);
   });
@@ -107,9 +107,9 @@ describe('dispatcher: nodes with a keepalive connection', () => {
     assert.equal(core.nextExpiryMs(0), 7_000);
     assert.deepEqual(core.heartbeat(n0, 's', 6_010), {
       nextMs: 990,
-      restMs: 0,
-      wantsWatch: true,
-      mayBeShort: false,
+      extraSilenceMs: 0,
+      offersKeepalive: true,
+      allowsKeepaliveBytes: false,
     });
     assertLostAt(core, 9_010);
   });
@@ -118,9 +118,9 @@ describe('dispatcher: nodes with a keepalive connection', () => {
     const core = aLeaderWithKeepalive('manager');
     assert.deepEqual(core.heartbeat(n0, 's', 2_000), {
       nextMs: 1_000,
-      restMs: 7_000,
-      wantsWatch: false,
-      mayBeShort: true,
+      extraSilenceMs: 7_000,
+      offersKeepalive: false,
+      allowsKeepaliveBytes: true,
     });
     assertLostAt(core, 12_000);
   });

@@ -257,7 +257,7 @@ describe('dispatcher server: sessions', () => {
     await stopped;
     const outcome = await opening.ended;
     assert.ok(outcome !== 'ended');
-    assert.match(outcome.message, /not the leader any more/);
+    assert.match(outcome.message, /no longer the leader/);
     it.clock.advance(3_600_000);
     await settle();
     assert.deepEqual(
