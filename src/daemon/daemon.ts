@@ -1,7 +1,6 @@
 /**
  * The composition root: one data directory, the API, and membership of at most one cluster at a time. It starts the
  * directory lock, the member and the HTTP server in that order, and stops them in reverse.
- *
  * Invariants:
  * - The same API server stays up when the node joins or leaves a cluster.
  * - Joins and leaves are serialized.

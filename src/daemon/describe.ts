@@ -21,10 +21,7 @@ export const RUNTIME_GRACE_MS = 15_000;
 export const ENGINE_LOST =
   'its container engine has stopped responding, so containers cannot run there; restart the engine';
 
-/**
- * Returns a function that queries every runtime and builds the description. It never rejects, and returns within its
- * timeout.
- */
+/** Returns a function that builds the description from all runtimes. It never rejects, and has a timeout. */
 export function nodeDescriber(
   runtimes: readonly Runtime[],
   capabilities: NetworkCapabilities & { readonly wireguard: { readonly publicKey: string } | null },

@@ -1,6 +1,5 @@
 /**
  * A member's part in `swarmd doctor`: it examines its host and probes the managers and its overlay peers.
- *
  * Invariant: the addresses it probes come from the managers, never from a client of the API. The handlers are served only on
  * connections that this node opened to a manager.
  */

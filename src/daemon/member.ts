@@ -1,7 +1,6 @@
 /**
  * A cluster member: assembles and owns the RPC server, the manager and the worker. It starts the server and the
  * manager, saves the identity, and starts the worker; it stops them in reverse.
- *
  * Invariant: a member whose log can no longer be written reports that once, and never serves a state that may not be
  * durable.
  */

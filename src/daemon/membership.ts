@@ -1,6 +1,5 @@
 /**
  * How a node becomes a member: by creating a cluster, by joining one, or by resuming from its data directory.
- *
  * Invariant: the identity is written only after the cluster has accepted the node; the next attempt removes whatever a
  * failed one left.
  */
@@ -38,9 +37,7 @@ import type { KeyLock } from './identity/key-file.ts';
 import { rejectNewerData } from './data-dir/newer-data.ts';
 import type { NodeOptions, StartMode } from './types.ts';
 
-/**
- * A node's identity, ready to start. `isNew` and `isMoved` mean that the identity or its addresses are not saved yet.
- */
+/** A node's identity, ready to start. `isNew`, `isMoved`: the identity, or its addresses, are not saved yet. */
 export interface Membership {
   readonly identity: Identity;
   readonly credentials: Credentials;

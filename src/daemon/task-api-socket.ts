@@ -20,9 +20,7 @@ export class TaskApiSocket implements TaskApi {
   #listener: Promise<Listener> | null = null;
   #isClosed = false;
 
-  /**
-   * @param started resolves once the daemon knows its cluster. Calls wait for it, or they would see a node without one.
-   */
+  /** @param started resolves once the daemon knows its cluster. Calls wait for it, or they would see none. */
   constructor(dataDir: string, http: HttpServerOptions, started: () => Promise<unknown>) {
     const { endpoint } = http;
     const call: typeof endpoint.call = async (method, params, signal) => {

@@ -1,6 +1,5 @@
 /**
  * The contract between the CLI and the daemon: start options and the handle of a running node.
- *
  * Invariant: a data directory belongs to one node of one cluster, and to one process at a time.
  */
 import type { GenericResources } from '../model/placement/generic-resources.ts';
@@ -82,9 +81,7 @@ export type StartMode =
       readonly token: string;
       readonly remote: { readonly host: string; readonly port: number };
     }
-  /**
-   * Uses the identity in the data directory. Without one, the daemon runs in no cluster until an init or join request.
-   */
+  /** Uses the stored identity. Without one, the daemon runs in no cluster until an init or join request. */
   | { readonly kind: 'resume' }
   /** Uses a manager's identity and makes it the only manager, after the others were lost for good. */
   | { readonly kind: 'force-new-cluster' };

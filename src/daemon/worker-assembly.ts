@@ -1,6 +1,5 @@
 /**
  * Assembles the worker half of a node: runtimes, task networks, the data plane, and the agent that drives them.
- *
  * Invariants:
  * - Components start and stop in dependency order.
  * - Routing updates reach the networks before the data plane, which needs their addresses.

@@ -3,7 +3,6 @@
  *
  * Samples and their history are kept in memory for one term only, so a new leader observes a full window before it
  * scales down.
- *
  * Invariants:
  * - Without autoscaled services there is no timer and no request.
  * - A node is queried for a few tasks at a time.

@@ -1,6 +1,5 @@
 /**
  * The leader's control loop: after a change or a deadline, it runs every planner and proposes the result.
- *
  * Invariants:
  * - Iterations do not overlap, and each planner sees the effects of the planners before it.
  * - An iteration examines only what changed since the last one. The loop repeats until nothing is left to do.
@@ -32,13 +31,9 @@ export interface ControlLoopDependencies {
 const RETRY_MS = 100;
 /** Consecutive rejected plans before a delay, so that a plan that is always rejected cannot fill the log. */
 const REJECTIONS_MAX = 10;
-/**
- * Drift between the wall clock and the monotonic clock, from one iteration to the next, that counts as a clock jump.
- */
+/** Drift between the wall clock and the monotonic clock, between two iterations, that counts as a jump. */
 const JUMP_MS = 1_000;
-/**
- * Longest sleep. It bounds how late a wall-clock deadline fires if the clock is set or the machine suspends meanwhile.
- */
+/** Longest sleep. It bounds how late a deadline fires if the wall clock is set or the machine suspends. */
 const SLEEP_MAX_MS = 60_000;
 /** Delay after a bug: a planner threw, or a plan is too large or rejected repeatedly. */
 const DEFECT_RETRY_MS = 1_000;

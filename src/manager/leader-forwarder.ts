@@ -1,6 +1,5 @@
 /**
  * Routes calls to the leader, and waits for one during an election.
- *
  * Invariants:
  * - A call waits at most `LEADER_WAIT_MS` for a leader.
  * - A call that loses its leader is retried on the next one, for up to `CALL_RETRY_MS`.
@@ -27,10 +26,7 @@ export const CALL_RETRY_MS = 20_000;
 /** Delay before retrying the same leader after it was unreachable or denied being leader. */
 const RETRY_DELAY_MS = 100;
 
-/**
- * A call to run on the leader, locally or over a connection. It must be idempotent: a read, or a change with an
- * idempotency key.
- */
+/** A call to run on the leader, locally or remotely. It must be a read, or carry an idempotency key. */
 export interface AtLeader<T> {
   local(): Promise<T>;
   remote(connection: RpcConnection): Promise<T>;
@@ -113,9 +109,7 @@ export class LeaderForwarder {
     }
   }
 
-  /**
-   * Runs `work` with a signal that also aborts when `leader` loses leadership, so that nothing waits for a dead leader.
-   */
+  /** Runs `work` with a signal that also aborts when `leader` no longer leads, so a dead one is not awaited. */
   async whileLeads<T>(
     leader: RaftMember,
     signal: AbortSignal,

@@ -138,9 +138,7 @@ export class Leadership {
     await this.#rotating;
   }
 
-  /**
-   * Completes a root CA rotation once every node has renewed its certificate. The next node change retries a failure.
-   */
+  /** Completes a root CA rotation once every node has renewed. The next node change retries a failure. */
   #finishRotation(): void {
     if (this.#rotating !== null || this.#abort.signal.aborted) return;
     const { stateMachine, proposer, random, clock, log } = this.#dependencies;

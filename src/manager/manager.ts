@@ -1,7 +1,6 @@
 /**
  * A manager: a Raft node with its replica of the state, the API and, while it leads, the control loop and the
  * dispatcher.
- *
  * Invariants: every change goes through the log. A follower serves reads from its own replica and forwards other calls
  * to the leader; a forwarded call is never forwarded again.
  */
@@ -138,9 +137,7 @@ export class Manager {
     });
   }
 
-  /**
-   * Opens the log and starts the Raft node. Throws LOCKED, CORRUPT or RESOURCE_EXHAUSTED for data directory problems.
-   */
+  /** Opens the log and starts Raft. Throws LOCKED, CORRUPT or RESOURCE_EXHAUSTED about the data directory. */
   static async open(options: ManagerOptions, dependencies: ManagerDependencies): Promise<Manager> {
     const manager = new Manager(options, dependencies);
     await manager.#open();
@@ -292,9 +289,7 @@ export class Manager {
     return takeCheckpoint(this.stateMachine, this.#raft.status());
   }
 
-  /**
-   * Waits, through elections, until the replica has every change acknowledged so far. False if the manager stops first.
-   */
+  /** Waits, through elections, until the replica has all acknowledged changes. False if it stops first. */
   async untilCurrent(): Promise<boolean> {
     const { signal } = this.#stop;
     while (!signal.aborted) {

@@ -1,7 +1,6 @@
 /**
  * A manager's metrics. Counters are updated as events happen; everything else is computed at scrape time from the state
  * and the Raft driver.
- *
  * Invariant: only the leader counts cluster-wide events, so that a sum over all managers counts nothing twice.
  */
 import type { Clock } from '../base/clock.ts';

@@ -18,9 +18,7 @@ export interface LogWriter {
   propose(data: Uint8Array, signal: AbortSignal): Promise<ProposeOutcome>;
 }
 
-/**
- * A {@link Proposer} that stamps each batch with the leader's clock. `onOutcome` receives each outcome and its latency.
- */
+/** A {@link Proposer} that stamps batches with the leader's clock. `onOutcome` gets each outcome and latency. */
 export function logProposer(
   log: LogWriter,
   clock: Clock,
@@ -52,10 +50,7 @@ export function logProposer(
   };
 }
 
-/**
- * Rejects what the cluster's feature level does not allow. The level never falls, so checking before proposing
- * suffices.
- */
+/** Rejects what the cluster's feature level does not allow. The level never falls, so a check here suffices. */
 export function levelChecked(
   proposer: Proposer,
   { store, features }: Pick<StoreStateMachine, 'store' | 'features'>,

@@ -1,6 +1,5 @@
 /**
  * The RPC methods that a manager serves to other nodes, and their authorization.
- *
  * Invariant: a node that was removed from the cluster is denied everything, even with a valid certificate.
  */
 import { SwarmdError } from '../base/errors.ts';

@@ -1,7 +1,6 @@
 /**
  * Relays the sessions of nodes that can reach a follower but not the leader. Over its own connection to the leader, the
  * follower passes on the session and its calls, and passes the leader's calls (logs, stats) back to the node.
- *
  * Invariants: a session is relayed only at the node's request, over one hop, and only while the leader that the node
  * named is in office. Only a manager may act for another node.
  */
@@ -129,9 +128,7 @@ export class SessionRelay {
   }
 }
 
-/**
- * On the leader: unwraps a relayed request, with the context that it would have had if the node had sent it directly.
- */
+/** On the leader: unwraps a relayed request, with the context that a direct one from the node would have. */
 export function unwrapRelayed(
   envelope: unknown,
   { connection: relay, signal }: RpcContext,

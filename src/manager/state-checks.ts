@@ -1,7 +1,6 @@
 /**
  * Detects diverged replicas. Periodically the leader proposes an entry that makes every manager hash one slice of its
  * state, and that carries the leader's digest from the previous check for comparison.
- *
  * Invariants: one check runs at a time; an idle cluster is checked once in full and then costs nothing.
  */
 import type { Clock, Timer } from '../base/clock.ts';

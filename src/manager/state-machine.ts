@@ -1,6 +1,5 @@
 /**
  * The Raft state machine: applies log entries to this replica's store.
- *
  * Invariants: listeners are notified after every applied batch, in order. Once the cluster's feature level exceeds what
  * this program supports, nothing more is applied or written to a snapshot.
  */

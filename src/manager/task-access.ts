@@ -1,7 +1,6 @@
 /**
  * Gives any manager access to the tasks of any node. Logs flow through the leader, to which every worker is connected.
  * For a channel, the leader makes the task's worker connect to the manager that received the request.
- *
  * Invariants: followed logs survive a leader change without losing or repeating lines; a channel lasts as long as its
  * manager and the task's node, whichever manager leads.
  */

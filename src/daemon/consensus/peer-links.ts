@@ -1,7 +1,6 @@
 /**
  * The consensus thread's outgoing connections: directly to each peer's Raft port if the network allows, otherwise
  * through its RPC port.
- *
  * Invariants:
  * - A frame is sent at most once. One that cannot be sent now is dropped, since Raft retransmits.
  * - Peers are authenticated by certificate on both paths.

@@ -1,6 +1,5 @@
 /**
  * One process per data directory: `swarmd.pid` holds the owner's pid, and the owner keeps that file open.
- *
  * Invariants: a lock is live exactly while the process that it names has this very file open, so a crash, a reused pid
  * or a copy of the directory leaves a stale lock, which is taken over. A stale file is removed only under the guard, an
  * abstract socket named after the directory, so of several contenders none removes the lock of another.

@@ -1,6 +1,5 @@
 /**
  * Keeps a copy of a data directory from running beside its original (ADR 35).
- *
  * Invariants: the check comes before the node listens, writes or takes part in consensus; only a daemon that proves the
  * node's id with its certificate counts, so a directory that was moved or restored starts like any other.
  */

@@ -1,6 +1,5 @@
 /**
  * The node's identity in the data directory: ids, addresses and certificate.
- *
  * Invariants: it is written atomically, once the node is a member; only the owner can read the private key; a directory
  * without `identity.json` belongs to no cluster.
  */

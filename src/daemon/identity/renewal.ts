@@ -1,6 +1,5 @@
 /**
  * Renews the node's certificate before it expires, from any reachable manager.
- *
  * Invariants: the private key stays the same; a certificate is used only once it is on disk; a failed renewal is logged
  * and retried.
  */

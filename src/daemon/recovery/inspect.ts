@@ -1,6 +1,5 @@
 /**
  * Offline inspection of a snapshot file or a data directory's Raft log.
- *
  * Invariant: reports contain only names, kinds and sizes, never a key, a token, or the content of a secret or config.
  */
 import { stat } from 'node:fs/promises';
@@ -24,9 +23,7 @@ export interface SnapshotReport extends Omit<SnapshotHeader, 'format'> {
   readonly counts: Readonly<Record<TableName, number>> | null;
 }
 
-/**
- * Throws NOT_FOUND, PERMISSION_DENIED, or CORRUPT if the file is not a snapshot. Damage is shown in the report instead.
- */
+/** Throws NOT_FOUND, PERMISSION_DENIED, or CORRUPT if the file is not a snapshot. Damage is only reported. */
 export async function inspectSnapshot(path: string): Promise<SnapshotReport> {
   const { header, state, checksumOk, checksum } = await readSnapshotFile(path);
   const { format: _format, ...fields } = header;

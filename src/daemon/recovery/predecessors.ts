@@ -1,7 +1,6 @@
 /**
  * Removes the tasks and networks of the nodes that this one replaced on its machine, as after a restore or a new join
  * (ADR 35).
- *
  * Invariants: no task is prepared before those of its runtime are gone, so two copies of a database never share a volume;
  * nothing of a running daemon is touched, and no volume.
  */
@@ -54,9 +53,7 @@ export class Predecessors {
     this.#dependencies = dependencies;
   }
 
-  /**
-   * Wraps `networks` to list former nodes' networks as stale ones of this node, so that the network plan removes them.
-   */
+  /** Wraps `networks` to list former nodes' networks as this node's stale ones, which the plan then removes. */
   claiming(networks: EngineNetworks | null): EngineNetworks | null {
     this.#engineNetworks = networks;
     if (networks === null) return null;

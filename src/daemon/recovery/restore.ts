@@ -1,6 +1,5 @@
 /**
  * Creates a data directory from a snapshot, for the only manager of the restored cluster.
- *
  * Invariants:
  * - The identity is written last, so an interrupted restore leaves no member behind.
  * - The member id and node id are new, so that no old node mistakes this one for a former manager.

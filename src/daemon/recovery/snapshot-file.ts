@@ -93,9 +93,7 @@ export function decodeSnapshotFile(bytes: Buffer, subject = 'the snapshot'): Res
   }
 }
 
-/**
- * Throws NOT_FOUND, PERMISSION_DENIED, or CORRUPT if the file is not a snapshot. The caller must check `checksumOk`.
- */
+/** Throws NOT_FOUND, PERMISSION_DENIED, or CORRUPT if it is not a snapshot. The caller checks `checksumOk`. */
 export async function readSnapshotFile(path: string): Promise<SnapshotFile> {
   let bytes: Buffer;
   try {

@@ -1,6 +1,5 @@
 /**
  * Address allocation within one network, for the duration of one plan and on top of the leases in the view.
- *
  * Invariants:
  * - An address belongs to at most one task, node or service. The network and broadcast addresses are never allocated.
  * - The address of a terminated task is reused only when no other is free, least recently freed first.

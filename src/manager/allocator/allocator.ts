@@ -1,6 +1,5 @@
 /**
  * The allocation planner: subnets for networks, ports and VIPs for services, addresses for tasks and nodes.
- *
  * Invariants:
  * - Everything in use is derived from the view, so a new leader resumes from the store alone.
  * - A task moves from NEW to PENDING once, with all its addresses and its service's ports.

@@ -1,7 +1,6 @@
 /**
  * An incrementally maintained index of the services with networks or published ports. The allocator can skip all
  * others, of which there may be thousands.
- *
  * Invariant: a service that is not in `dirty` has exactly the ports and VIPs that it needs.
  */
 import type { Service } from '../../model/objects.ts';

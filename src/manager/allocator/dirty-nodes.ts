@@ -2,7 +2,6 @@
  * The nodes that the allocator must check. Every change marks the nodes it affects, even a tentative change that is
  * rolled back. The allocator clears a mark only when the view is already correct, never because of an action that it
  * has only planned.
- *
  * Invariant: an unmarked node has exactly the addresses that it needs.
  */
 import type { Task } from '../../model/objects.ts';

@@ -1,6 +1,5 @@
 /**
  * IPv4 arithmetic on plain numbers: CIDR blocks, overlap, and finding a free block in a pool.
- *
  * Invariants: an address is in 0 .. 2^32-1; a block's `first` has no host bits set.
  */
 import { parseIpAddress, parseIpPrefix } from '../../model/network/ip-address.ts';

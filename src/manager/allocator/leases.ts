@@ -1,7 +1,6 @@
 /**
  * An incrementally maintained index of the addresses that tasks, nodes and services use on each network. It keeps the
  * cost of an allocation independent of the number of addresses in use.
- *
  * Invariants:
  * - The index equals one rebuilt from the view, whatever the order of changes.
  * - A task holds its addresses until it terminates. Gateways and VIPs are held as long as their node or service lists

@@ -1,6 +1,5 @@
 /**
  * Allocates subnets and VXLAN network identifiers (VNIs) to networks.
- *
  * Invariants: subnets never overlap, and an allocation never changes. A network that cannot be allocated is retried in
  * every plan, and the reason is passed on to the tasks that wait for it.
  */
@@ -176,9 +175,7 @@ function explicitBlock(text: string, hosts: ReturnType<typeof nodeBlocks>, draft
   return refuse(subnetOverlapText(text, formatBlock(other.block), other.name));
 }
 
-/**
- * Picks the VNI above all those in use, so that a freed one is not reused at once. Past the maximum, the lowest free.
- */
+/** Picks the VNI above all in use, so that a freed one is not reused at once; past the maximum, the lowest free. */
 function chooseVni(network: Network, draft: Draft): number | null {
   if (network.vni !== 0) return network.vni;
   let highest = VNI_FIRST - 1;

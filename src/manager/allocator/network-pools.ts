@@ -1,6 +1,5 @@
 /**
  * The address pools of the networks on which a plan allocates.
- *
  * Invariant: tasks and services leave enough addresses for the gateways of the nodes that allocated tasks may run on. A
  * task whose node gets no gateway would hold its address forever and never start.
  */
@@ -62,9 +61,7 @@ export class NetworkPool {
     return ok(this.#attachment(address));
   }
 
-  /**
-   * Allocates the requested address, or any free one, to a standalone container. Unlike a task, it already has a node.
-   */
+  /** Allocates the requested or any free address to a standalone container, which already has a node. */
   allocateForContainer(requested: string | undefined): Result<NetworkAttachment> {
     const allocated = this.allocateForTask(requested === undefined ? {} : { ipv4Address: requested });
     if (allocated.ok) this.#unplaced--;
@@ -92,10 +89,7 @@ export class NetworkPool {
     this.#unplaced--;
   }
 
-  /**
-   * Whether one more allocation, which adds `tasks` unscheduled tasks, leaves a gateway for every node that may need
-   * one.
-   */
+  /** Whether one more allocation, adding `tasks` unscheduled tasks, leaves enough addresses for gateways. */
   #hasRoom(tasks: 0 | 1): boolean {
     return (
       this.#pool.free >

@@ -1,7 +1,6 @@
 /**
  * Attaches nodes to the networks that their tasks use. On an overlay network the attachment holds the node's gateway
  * address; on other networks it has no address.
- *
  * Invariants:
  * - A gateway never collides with a task's address.
  * - While containers are published through the routing mesh, every overlay-capable node is attached to the ingress

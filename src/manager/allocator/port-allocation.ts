@@ -1,6 +1,5 @@
 /**
  * Allocates the published ports of services. Host-mode ports are checked by the scheduler instead.
- *
  * Invariants:
  * - An ingress port belongs to one service at a time, per protocol.
  * - A service keeps a dynamic port as long as the port's name, protocol, target and mode are unchanged.
@@ -193,9 +192,7 @@ const stickyPort: PortChoice = (service, port, free) => {
   return previous?.publishedPort ?? null;
 };
 
-/**
- * Chooses the lowest free number. Nothing is freed while the chooser is in use, so each search resumes from the last.
- */
+/** Chooses the lowest free number. Nothing is freed meanwhile, so each search resumes from the last. */
 function lowestDynamicPort(): PortChoice {
   const next = new Map<PortProtocol, number>();
   return (_service, { protocol }, free) => {

@@ -1,7 +1,6 @@
 /**
  * Allocates virtual IPs (VIPs): one on each overlay network of a service in VIP mode, and one on the ingress network if
  * the service publishes ports there.
- *
  * Invariants: a VIP survives updates and leader changes, and is freed when its service is removed or leaves the
  * network. A service that lacks a VIP gets a reason.
  */

@@ -23,9 +23,7 @@ interface Expected {
 /** Missed rounds after which a node is dropped. */
 const LATE_PERIODS_MAX = 3;
 
-/**
- * Keepalive bytes allowed at an interval that is new to a node. Few, since a growing cluster soon needs a longer one.
- */
+/** Keepalive bytes allowed at a new interval. Few, since a growing cluster soon needs a longer one. */
 const INITIAL_BYTES_MAX = 8;
 
 export class KeepaliveResponder {

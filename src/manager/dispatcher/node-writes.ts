@@ -1,7 +1,4 @@
-/**
- * The dispatcher's writes to node objects. They are serialized per node, so that a late "down" cannot overwrite a newer
- * "ready".
- */
+/** The dispatcher's writes to nodes, serialized per node so that a late "down" cannot overwrite a newer "ready". */
 import { SwarmdError } from '../../base/errors.ts';
 import type { NodeId } from '../../model/ids.ts';
 import type { ClusterNode } from '../../model/objects.ts';
@@ -42,9 +39,7 @@ export class NodeWrites {
     }
   }
 
-  /**
-   * Writes the result of `change`, unless it is null. Rejects with NOT_FOUND for a removed node, otherwise UNAVAILABLE.
-   */
+  /** Writes the result of `change` unless it is null. Rejects with NOT_FOUND (node removed) or UNAVAILABLE. */
   async update(
     nodeId: NodeId,
     change: (node: ClusterNode) => ClusterNode | null,

@@ -1,6 +1,5 @@
 /**
  * The leader's side of worker sessions: drives the dispatcher core from RPCs, the clock and the change feed.
- *
  * Invariants:
  * - Only the leader serves sessions. They all end with its term, and workers then find the new leader.
  * - A status report is acknowledged only after it is committed.
@@ -317,9 +316,7 @@ export class DispatcherServer {
     return true;
   }
 
-  /**
-   * Closes the keepalive connection of an ended session: it would only prove that the machine is up, not the daemon.
-   */
+  /** Closes an ended session's keepalive connection, which proves only that the machine is up. */
   #closeKeepalive({ id, nodeId, keepalive }: OpenSession): void {
     if (keepalive === null) return;
     keepalive.close();

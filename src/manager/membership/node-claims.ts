@@ -1,7 +1,6 @@
 /**
  * Decides which daemon owns a node identity. The leader rejects copies of a data directory, and reports to a new node
  * which earlier nodes of its machine will never return (ADR 35).
- *
  * Invariant: a daemon keeps its node as long as it responds on its session's connection. The session alone proves
  * nothing, because it outlasts a machine that lost power.
  */
@@ -65,9 +64,7 @@ export async function findHolder(
   return `${view.get('node', nodeId)?.description.hostname ?? 'another machine'} (${hostOf(held.remoteAddress)})`;
 }
 
-/**
- * Throws before a second daemon's session can replace the first one's, and notifies the second daemon so that it exits.
- */
+/** Throws before a second daemon's session can replace the first one's, and makes the second daemon exit. */
 export async function rejectDuplicate(
   sessions: Sessions,
   view: StateView,

@@ -1,6 +1,5 @@
 /**
  * Computes a service's replica count from the resource usage of its tasks.
- *
  * Invariants:
  * 1. Missing data changes nothing: a task without stats counts as idle for scaling up, and as exactly on target for
  *    scaling down.
@@ -33,9 +32,7 @@ export const SAMPLE_GAP_MS = 3 * SAMPLE_INTERVAL_MS;
 export const WARM_UP_MS = 60_000;
 /** By default a service may double every minute, or add this many tasks if that is more. */
 export const SCALE_UP_STEP_MIN = 4;
-/**
- * Tolerated drift between the worker's and the leader's clock from one sample to the next. More means a clock was set.
- */
+/** Tolerated drift between a worker's and the leader's clock across two samples. More means a clock was set. */
 const CLOCK_SLACK_MS = 5_000;
 const MINUTE_MS = 60_000;
 /** Tolerance for floating-point error. */

@@ -1,6 +1,5 @@
 /**
  * Rejects tasks whose node no longer meets their requirements, so that they are replaced.
- *
  * Invariants:
  * - Only the observed state is set. Changing the desired state and replacing the task is the orchestrators' job.
  * - Paused and drained nodes are skipped.

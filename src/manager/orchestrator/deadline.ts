@@ -1,6 +1,5 @@
 /**
  * Deadlines from stored timestamps, tolerant of clock skew between leaders.
- *
  * Invariant: a timestamp from a leader whose clock was ahead delays a deadline by at most one extra period. One that is
  * further in the future counts as long past, so nothing ever waits for a clock to catch up.
  */

@@ -1,6 +1,5 @@
 /**
  * Drains start-first services without losing capacity: a task on a drained node stops once its replacement is up.
- *
  * Invariant: the drain completes in bounded time. The task also stops if its replacement fails, cannot be scheduled, or
  * is not up within `UPDATE_START_DEADLINE_MS`.
  */

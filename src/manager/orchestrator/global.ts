@@ -1,6 +1,5 @@
 /**
  * The orchestrator for global services: one task on each eligible node.
- *
  * Invariants:
  * - A task has slot 0, and its node is set at creation.
  * - The task is shut down on a node that is DOWN, drained, or excluded by constraints or platforms.

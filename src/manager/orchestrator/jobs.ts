@@ -1,6 +1,5 @@
 /**
  * The orchestrator for jobs: tasks that run to completion, a number of times (replicated) or once per node (global).
- *
  * Invariants:
  * - Only tasks of the current iteration count. Older ones are shut down and kept as history.
  * - A slot or node that completed is not run again in the same iteration.

@@ -1,6 +1,5 @@
 /**
  * Rebalancing: moves the tasks of services that opt in to nodes that have returned or joined.
- *
  * Invariants:
  * 1. Moves are start-first: the old task stops only once the new one is up, so the number of running tasks never drops.
  * 2. At the outermost level where source and target differ (a preference's branch, or else the node), the source's task

@@ -1,6 +1,5 @@
 /**
  * The orchestrator for replicated services: keeps the desired number of slots occupied.
- *
  * Invariants: slots are numbered from 1 and the lowest free one is filled first; scaling down removes whole slots, from
  * the end of `keepOrder`; deleting a service removes all its tasks.
  */
@@ -34,10 +33,7 @@ export function planReplicated(view: StateView, context: PlanContext): Plan {
   return finishPlan(builder);
 }
 
-/**
- * Marks the service's tasks for removal, up to the limit. Those changes dirty the service, so the next iteration goes
- * on.
- */
+/** Marks the service's tasks for removal, up to the limit. That dirties the service, so the rest follow. */
 export function removeAllTasks(builder: PlanBuilder, view: StateView, service: Service): void {
   const end = builder.actions.length + TASKS_PER_ITERATION_MAX;
   for (const task of view.tasksOfService(service.id)) {

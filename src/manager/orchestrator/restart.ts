@@ -1,6 +1,5 @@
 /**
  * Applies restart policies: replaces a task that terminated, or whose node is drained or lost.
- *
  * Invariants:
  * 1. A slot gets at most one replacement per plan, and none while it has a newer active task.
  * 2. Only leader timestamps (`meta`) are compared, never `status.at`, which comes from the worker's clock. A task's end
@@ -107,10 +106,7 @@ function predecessor(view: StateView, task: Task, context: PlanContext): Task | 
   return isGone(view, task, context) ? null : task;
 }
 
-/**
- * Creates the replacement: in desired state READY if it must wait for the delay or the old task, otherwise to run at
- * once.
- */
+/** Creates the replacement, with desired state READY if it must wait for the delay or the old task. */
 function replacement(
   builder: PlanBuilder,
   view: StateView,

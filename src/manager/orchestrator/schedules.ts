@@ -1,6 +1,5 @@
 /**
  * Cron schedules for jobs: starts a run when one is due, and stores the time of the next.
- *
  * Invariants:
  * 1. What is due derives only from the stored spec and status, so a new leader continues where the last one stopped.
  * 2. A single change both starts a run and advances the next time, so each due time has at most one run.

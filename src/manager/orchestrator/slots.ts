@@ -1,6 +1,5 @@
 /**
  * Groups a service's tasks by slot (replicated) or node (global).
- *
  * Invariants: a task with desired state REMOVE belongs to no slot; a slot's tasks are ordered oldest first; a slot is
  * occupied while it has an active task, or its last task has finished for good.
  */

@@ -1,6 +1,5 @@
 /**
  * Changes to the replicated state. A batch is one log entry, and applies atomically.
- *
  * Invariant: the result depends only on the store and the batch, so it is the same on every replica.
  */
 import type { NodeId, TaskId } from '../../model/ids.ts';

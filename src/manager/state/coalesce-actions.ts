@@ -1,6 +1,5 @@
 /**
  * Reduces a list of changes to the fewest actions with the same effect.
- *
  * Invariants:
  * - There is at most one action per object.
  * - An existing task is patched field by field, so that a concurrent worker report is not overwritten and does not

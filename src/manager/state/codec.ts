@@ -1,6 +1,5 @@
 /**
  * The MessagePack encoding of batches and checkpoints. Tasks are delta-encoded (task-rows.ts).
- *
  * Invariant: every encoding is self-contained, with no record structures shared in memory, so any later process can
  * read it.
  */

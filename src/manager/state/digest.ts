@@ -1,7 +1,6 @@
 /**
  * Hashes the state, to compare replicas. Objects are immutable, so each one's digest is memoized and a repeated call
  * hashes only what changed.
- *
  * Invariant: the digest is independent of the order of objects and fields, and an undefined field equals a missing one.
  */
 import { createHash, hash } from 'node:crypto';

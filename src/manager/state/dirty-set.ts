@@ -1,6 +1,5 @@
 /**
  * The leader's dirty set: the services and nodes that changed since the last iteration, or whose deadline has come.
- *
  * Invariants: any change that may give a planner work marks its service or node; rolling back a tentative change marks
  * nothing; initially everything is dirty.
  */
@@ -64,10 +63,7 @@ export class DirtySet implements Follower, Scope {
     for (const service of view.all('service')) this.#track(service.id, service);
   }
 
-  /**
-   * Begins an iteration and returns its scope; undefined means everything. The scope is live: later planners see new
-   * marks.
-   */
+  /** Begins an iteration. Returns its scope (undefined: everything), in which later planners see new marks. */
   begin(nowMs: number): Scope | undefined {
     for (const [subject, at] of this.#wakes) {
       if (at > nowMs) continue;

@@ -1,6 +1,5 @@
 /**
  * The cluster's feature level, and what each level allows in the replicated state.
- *
  * Invariants:
  * 1. The level rises only while every manager in the state reports support for the new level, and never falls.
  * 2. A node below the cluster's level does not become a manager.

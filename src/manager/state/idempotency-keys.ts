@@ -10,10 +10,7 @@ import type { Action, Outcome } from './actions.ts';
 export const OUTCOMES_MAX = 10_000;
 /** How long a key is kept. */
 export const OUTCOME_TTL_MS = 3_600_000;
-/**
- * Log entries for which a key is kept regardless of age, since a leader whose clock jumps ahead makes all keys look
- * old.
- */
+/** Log entries for which a key is kept at any age, since a clock that jumps ahead makes all keys look old. */
 export const OUTCOME_ENTRIES_MIN = 10_000;
 
 const KEY = /^[0-9A-Za-z_-]{16,64}$/;

@@ -1,6 +1,5 @@
 /**
  * The replicated store: all cluster objects in memory, changed by batches from the Raft log.
- *
  * Invariants:
  * 1. `apply` is total and deterministic: a batch is applied in full or rejected, identically on every replica.
  * 2. Indexes and derived data always agree with the tables, including during and after a tentative plan.

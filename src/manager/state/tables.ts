@@ -1,6 +1,5 @@
 /**
  * The store's objects, with their indexes and an undo journal.
- *
  * Invariants: the indexes always agree with the rows; a row is in its table exactly while it has an object; every
  * change in the journal can be rolled back.
  */

@@ -3,7 +3,6 @@
  *
  * A row is `[base, members, ...values]`: the position of an earlier task, a bitmask of the members that differ from it
  * (in the order of `taskMembers`), and their values, with `undefined` for an absent member.
- *
  * Invariant: decoding returns what was encoded, and a decoded task shares its unchanged members with its base.
  */
 import { ok, refuse, type Result } from '../../base/result.ts';

@@ -1,6 +1,5 @@
 /**
  * Derives the progress of an update from the marks on the tasks that it created.
- *
  * Invariants:
  * 1. A mark gets `runningAt` when its task is first seen up, and `failedAt` when it counts as a failure. Neither is
  *    ever cleared, so the counts survive leader changes and history reaping.

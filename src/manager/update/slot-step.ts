@@ -43,10 +43,7 @@ export function replaceSlot(
   }
 }
 
-/**
- * Keeps and returns one of several equivalent tasks, and stops the rest. It prefers up, then not terminated, then
- * oldest.
- */
+/** Keeps and returns one task, preferring up, then not terminated, then oldest. Stops the others. */
 function keepBest(builder: PlanBuilder, tasks: readonly Task[]): Task | undefined {
   const ordered = tasks.toSorted(byCreation);
   const best =

@@ -1,6 +1,5 @@
 /**
  * The changes to a service object that start an update or a rollback. `planUpdates` does the rest.
- *
  * Invariants: a spec version is never reused, so equal versions mean equal specs, except for an autoscaled replica
  * count, which survives updates and rollbacks. Only one previous spec is kept.
  */

@@ -1,7 +1,6 @@
 /**
  * Rolling updates and rollbacks of replicated and global services. The only state is `service.updateStatus` and the
  * marks on tasks (`task.update`).
- *
  * Invariants:
  * 1. At most `parallelism` slots have a new task that is still starting, or that settled less than `delay` ago.
  * 2. A paused update creates no tasks until the API resumes it. A completed update or rollback restarts, as the same

@@ -95,20 +95,20 @@ function setUp(call: RpcConnection['call'] | null = null) {
   const suspend = (ms: number): void => {
     asleepMs += ms;
   };
-  return { clock, suspend, renewal, lines, events, current: () => current, log, looks: readCount };
+  return { clock, suspend, renewal, lines, events, current: () => current, log, readCount };
 }
 
 /** Advances time by hours until the next attempt starts or the certificate expires. */
 async function untilDue({
   clock,
-  readCount: looks,
+  readCount,
 }: {
   clock: ManualClock;
   readCount: () => number;
 }): Promise<number> {
   const startMs = clock.nowMs();
-  const before = looks();
-  while (looks() === before && clock.nowMs() - startMs < nodeCertificateLifetimeMs) {
+  const before = readCount();
+  while (readCount() === before && clock.nowMs() - startMs < nodeCertificateLifetimeMs) {
     clock.advance(3 * 3_600_000);
     await new Promise((resolve) => setImmediate(resolve));
   }

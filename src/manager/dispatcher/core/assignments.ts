@@ -1,6 +1,5 @@
 /**
  * Computes a node's assignments from the state.
- *
  * Invariants:
  * - A task is assigned only to the node that it names.
  * - A task has an endpoint exactly while it is running, not unhealthy, meant to run, and on a node that is not down.

@@ -1,7 +1,6 @@
 /**
  * A versioned log of the assignments common to all nodes, stored once rather than per session. It keeps the latest
  * value of each object that some session has not been sent yet.
- *
  * Invariants: versions only increase; sessions at the same version get the identical lists, which can be encoded once.
  */
 import type { AssignmentItem, AssignmentKind, SessionMessage } from '../../../model/session/messages.ts';

@@ -14,9 +14,7 @@ export interface Silence {
   readonly heartbeatMs: number;
   /** Time since the last heartbeat during which the leader itself was stalled. */
   readonly stalledMs: number;
-  /**
-   * The grace period for reconnecting. Heartbeats do not shorten it: they may predate the node's giving up its session.
-   */
+  /** The time to reconnect. Heartbeats do not shorten it: the node may have sent them before it gave up. */
   readonly grace: { readonly fromMs: number; readonly untilMs: number } | null;
 }
 

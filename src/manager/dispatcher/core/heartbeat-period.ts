@@ -20,9 +20,7 @@ export interface NextHeartbeat {
 export const HEARTBEATS_PER_SECOND = 100;
 /** Most periods between heartbeats. Only heartbeats reveal a hung daemon on a machine that answers TCP keepalives. */
 export const HEARTBEAT_PERIODS_MAX = 8;
-/**
- * Shortest period that uses keepalive connections. Losing one takes two seconds to detect; faster heartbeats beat that.
- */
+/** Shortest period with keepalive connections. Their loss shows after 2 s, so faster heartbeats detect more. */
 export const KEEPALIVE_HEARTBEAT_MS_MIN = 1_000;
 /** Number of points per interval to which heartbeats are aligned. */
 const SLOTS_PER_INTERVAL = 4;
@@ -81,9 +79,7 @@ export function nextHeartbeat(nowMs: number, intervalMs: number): number {
 /** Keepalive connections offered per second, so that they do not double the reconnect storm at a new leader. */
 const OFFERS_PER_SECOND = 100;
 
-/**
- * A token bucket for offering keepalive connections. It allows a one-second burst, since heartbeats arrive in groups.
- */
+/** A token bucket for keepalive offers. It allows a one-second burst, since heartbeats arrive in groups. */
 export class KeepaliveOffers {
   #nextMs = 0;
 

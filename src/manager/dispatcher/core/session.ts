@@ -19,10 +19,7 @@ export interface Session {
   hasKeepalive: boolean;
   /** While its heartbeats may be keepalive bytes: how far apart they are, and by when the node sends the next. */
   keepalive: { readonly everyMs: number; readonly dueMs: number } | null;
-  /**
-   * Managers send heartbeats every period: they are few, and a new leader must learn quickly if its predecessor is
-   * down.
-   */
+  /** Managers send every period: they are few, and a new leader must soon know if its predecessor is down. */
   isManager: boolean;
   /** Time since the last heartbeat during which the leader itself was stalled. */
   stalledMs: number;

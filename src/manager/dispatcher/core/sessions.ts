@@ -1,6 +1,5 @@
 /**
  * The dispatcher's pure core: one session per connected node, its liveness, and its unsent assignment changes.
- *
  * Invariants:
  * 1. A node has at most one session; a newer one replaces the older.
  * 2. The first message of a session is a COMPLETE set; each later one has the next sequence number.
@@ -191,9 +190,7 @@ export class DispatcherCore {
     return { nextMs, extraSilenceMs, offersKeepalive, allowsKeepaliveBytes };
   }
 
-  /**
-   * Records a keepalive byte. Returns the current number of periods between the node's heartbeats; 0 without a session.
-   */
+  /** Records a keepalive byte. Returns the periods between the node's heartbeats; 0 without a session. */
   keepaliveReceived(nodeId: NodeId, nowMs: number): number {
     const session = this.#sessions.get(nodeId);
     if (session === undefined) return 0;
@@ -228,17 +225,12 @@ export class DispatcherCore {
     if (this.isAwaited(node.id)) this.#await(node.id, nowMs + reconnectMs);
   }
 
-  /**
-   * Records a session request. The node counts as alive however long the leader takes to register it and open the
-   * session.
-   */
+  /** Records a session request. The node counts as alive however long the leader takes to open the session. */
   requested(nodeId: NodeId, nowMs: number): void {
     this.#await(nodeId, nowMs + WELCOME_TIMEOUT_MS + this.#reconnectMs(true, 0));
   }
 
-  /**
-   * Records a liveness notice, which gives the node time to reconnect. False if `sessionId` is not its current session.
-   */
+  /** Records a liveness notice, which grants time to reconnect. False if the session is not current. */
   alive(nodeId: NodeId, sessionId: string, nowMs: number): boolean {
     if (!this.isCurrent(nodeId, sessionId)) return false;
     this.#await(nodeId, nowMs + NOTICE_INTERVAL_MS + this.#reconnectMs(true, 0));
@@ -289,10 +281,7 @@ export class DispatcherCore {
     return this.#sessions.get(nodeId)?.id === sessionId;
   }
 
-  /**
-   * Ends the session of a restarting daemon and waits for its return. Its routes stay in place, so withdrawals wait
-   * too.
-   */
+  /** Ends a restarting daemon's session and awaits its return. Its routes stay, so withdrawals wait too. */
   restarts(nodeId: NodeId, nowMs: number): void {
     this.#sessions.delete(nodeId);
     this.#awaited.set(nodeId, nowMs + this.#heartbeatMs * RESTART_PERIODS_MAX);

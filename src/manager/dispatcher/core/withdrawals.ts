@@ -3,7 +3,6 @@
  *
  * Withdrawals are versioned. A message that removes endpoints carries the latest version, and the node confirms that
  * version in a heartbeat once its routes are updated. One version covers everything withdrawn since the previous flush.
- *
  * Invariants: a task is released once, when every node present at its withdrawal has confirmed it or left; a node's
  * confirmed version only increases.
  */
