@@ -12,7 +12,7 @@ import type { Logger } from '../base/log.ts';
 import { catchUpLimits, compactionIndex, isBeingSent, keptBehind } from './snapshot/compaction.ts';
 import { configChangeOf } from './core/config-codec.ts';
 import type { RaftCore } from './core/node.ts';
-import type { Progress } from './core/progress.ts';
+import type { Replica } from './core/replica.ts';
 import type { StableLog } from './core/stable-log.ts';
 import { EMPTY_BYTES, type Entry, type Message, type Snapshot } from './core/types.ts';
 import type { MemberTable } from './members.ts';
@@ -108,7 +108,7 @@ export class Applier {
       const { core, members } = this.#deps;
       const change = configChangeOf(entry.data);
       // A snapshot may have come in while this change waited for the disk: its group is in force already.
-      const isCovered = index <= (core.state.log.pendingSnapshotIndex() ?? 0);
+      const isCovered = index <= (core.state.log.pendingSnapshot?.index ?? 0);
       members.apply(change, isCovered ? core.config() : core.applyConfigChange(change), index);
     }
     const proposal = this.#deps.proposals.committed(index, term);
@@ -151,7 +151,7 @@ export class Applier {
     if (!this.#isDue(index) || this.#waitsForTransfer(index)) return;
     const { core, stable, members } = this.#deps;
     const term = stable.term(index);
-    if (term === null || core.state.log.hasPendingSnapshot()) return;
+    if (term === null || core.state.log.pendingSnapshot !== null) return;
     this.#noteSnapshot(index);
     this.#wanted = { index, term, config: core.config(), data: members.encode() };
     this.#pieces = [];
@@ -198,9 +198,9 @@ export class Applier {
   }
 
   /** Those this member feeds; nobody unless it leads. */
-  #followers(): (readonly [number, Progress])[] {
-    const { config, role, tracker } = this.#deps.core.state;
-    return role === 'leader' ? [...tracker.progress].filter(([id]) => id !== config.id) : [];
+  #followers(): Replica[] {
+    const { id, replicas } = this.#deps.core.state;
+    return [...replicas.values()].filter((replica) => replica.id !== id);
   }
 
   async #save(snapshot: Snapshot, state: readonly Uint8Array[]): Promise<void> {
@@ -223,9 +223,9 @@ export class Applier {
   /** How far the followers are behind, and how long snapshots took. */
   measure(): Pick<RaftMetrics, 'followers' | 'snapshots'> {
     const lastIndex = this.#deps.core.state.log.lastIndex();
-    const followers = this.#followers().map(([memberId, { match }]) => ({
-      memberId,
-      lagEntries: lastIndex - match,
+    const followers = this.#followers().map(({ id, matchIndex }) => ({
+      memberId: id,
+      lagEntries: lastIndex - matchIndex,
     }));
     return { followers, snapshots: this.#durations.read() };
   }

@@ -1,7 +1,7 @@
 /** What the core noted, as log lines. */
 import { assertNever } from '../base/assert.ts';
 import type { Logger } from '../base/log.ts';
-import type { Note } from './core/state.ts';
+import type { Note } from './core/types.ts';
 
 /** Logs the core's notes. */
 export function logNotes(log: Logger, notes: readonly Note[]): void {

@@ -15,6 +15,7 @@ import { errorMessage, SwarmdError, toSwarmdError } from '../base/errors.ts';
 import { Applier } from './applier.ts';
 import { decodeFrame, receiverOf, senderOf, type SnapshotChunk } from './transport/codec.ts';
 import { Waiters } from './waiters.ts';
+import { soleVoter } from './core/membership.ts';
 import { RaftCore, type Ready } from './core/node.ts';
 import { APPEND_THREAD, APPLY_THREAD, type Message, NOBODY } from './core/types.ts';
 import { LogWriter } from './storage/log-writer.ts';
@@ -319,13 +320,12 @@ export class RaftDriver {
     this.#publish();
     this.#conditions.poll();
     this.#applier.snapshotIfDue();
-    const { log, tracker } = this.#core.state;
+    const { log, membership } = this.#core.state;
     if (this.#core.hasReady() || this.#proposals.queued > 0) {
       this.#wake();
     } else if (this.#campaignWhenCaughtUp && log.applied === log.committed) {
       this.#campaignWhenCaughtUp = false;
-      const { incoming, outgoing } = tracker.membership;
-      if (incoming.size === 1 && outgoing.size === 0) this.#guard(() => this.#core.campaign());
+      if (soleVoter(membership) !== NOBODY) this.#guard(() => this.#core.campaign());
     }
   }
 
@@ -392,7 +392,7 @@ export class RaftDriver {
       this.#reads.tick(electionTicks);
     }
     const { state } = this.#core;
-    const isAlone = state.tracker.progress.size === 1;
+    const isAlone = state.replicas.size === 1;
     if (state.role === 'leader' && !isAlone && this.#writer.busyMs() > electionTicks * tickMs) {
       this.#deps.log.warn('stepping down: a write to the raft log takes longer than an election timeout');
       this.#core.stepDown();
@@ -408,7 +408,7 @@ export class RaftDriver {
     const whole = this.#receiver.onChunk(chunk, wanted);
     if (whole === null) return;
     const { index } = message.snapshot;
-    const isPending = (): boolean => state.log.pendingSnapshotIndex() === index;
+    const isPending = (): boolean => state.log.pendingSnapshot?.index === index;
     const wasPending = isPending();
     if (!wasPending) this.#writer.keepState(index, whole);
     this.#core.receive(message);

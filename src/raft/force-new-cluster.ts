@@ -11,11 +11,9 @@
  * promise. What they say of the group is followed first, then undone; all whom they name are expelled, too.
  */
 import { SwarmdError } from '../base/errors.ts';
-import { coreDefaults } from './core/config.ts';
 import { configChangeOf, encodeConfigChange, leaveJointChange } from './core/config-codec.ts';
-import { applyChange, type ChangeState, type ConfigChange, restoreConfig } from './core/membership.ts';
-import { configState, isJoint } from './core/tracker.ts';
-import { type ConfigState, EMPTY_CONFIG, type Entry, type HardState } from './core/types.ts';
+import { applyChange, type ConfigChange, isJoint, loadConfig, soleVoter } from './core/membership.ts';
+import { type ConfigState, EMPTY_CONFIG, type Entry, type HardState, NOBODY } from './core/types.ts';
 import { type PeerAddress, decodePeerAddresses, encodePeerAddresses, MemberTable } from './members.ts';
 import type { LogBatch, StoredState } from './storage/interface.ts';
 
@@ -24,13 +22,9 @@ export const FORCED_TERM_LEAP = 2 ** 20;
 
 /** A group as the log tells of it, up to some entry. */
 interface Walk {
-  state: ChangeState;
+  config: ConfigState;
   commit: number;
   readonly contacts: Map<number, PeerAddress>;
-}
-
-function configOf(walk: Walk): ConfigState {
-  return configState(walk.state.membership);
 }
 
 function takeConfigEntry(walk: Walk, entry: Entry): void {
@@ -40,15 +34,14 @@ function takeConfigEntry(walk: Walk, entry: Entry): void {
 }
 
 function takeChange(walk: Walk, change: ConfigChange): void {
-  const result = applyChange({ ...walk.state, limits: coreDefaults, lastIndex: walk.commit }, change);
+  const result = applyChange(walk.config, change);
   // A change that is refused is refused by every member alike, and changes nothing.
-  if (result.ok) walk.state = result.value;
+  if (result.ok) walk.config = result.value;
 }
 
 /** Whether `self` alone decides what is committed. */
 function decidesAlone(walk: Walk, self: number): boolean {
-  const { incoming, outgoing } = walk.state.membership;
-  return outgoing.size === 0 && incoming.size === 1 && incoming.has(self);
+  return self !== NOBODY && soleVoter(walk.config) === self;
 }
 
 /** Follows the log to the last entry that is known to be committed. */
@@ -57,7 +50,7 @@ function walkCommitted(stored: Pick<StoredState, 'snapshot' | 'hardState' | 'ent
   const from = snapshot?.index ?? 0;
   const contacts = snapshot === null ? [] : decodePeerAddresses(snapshot.data);
   const walk: Walk = {
-    state: restoreConfig(coreDefaults, from, snapshot?.config ?? EMPTY_CONFIG),
+    config: loadConfig(snapshot?.config ?? EMPTY_CONFIG),
     commit: Math.max(from, hardState.commit),
     contacts: new Map(contacts.map((contact) => [contact.id, contact])),
   };
@@ -76,9 +69,8 @@ function walkCommitted(stored: Pick<StoredState, 'snapshot' | 'hardState' | 'ent
 export function committedMembers(
   stored: Pick<StoredState, 'snapshot' | 'hardState' | 'entries'>,
 ): MemberTable {
-  const nobody = 0;
-  const walk = walkCommitted(stored, nobody);
-  return new MemberTable(configOf(walk), [...walk.contacts.values()]);
+  const walk = walkCommitted(stored, NOBODY);
+  return new MemberTable(walk.config, [...walk.contacts.values()]);
 }
 
 function idsOf(config: ConfigState): Set<number> {
@@ -87,7 +79,7 @@ function idsOf(config: ConfigState): Set<number> {
 
 /** Follows the log to its end. Returns everyone but `self` of the group that was, or that an entry since names. */
 function walkTail(walk: Walk, tail: readonly Entry[], self: number): number[] {
-  const ids = idsOf(configOf(walk));
+  const ids = idsOf(walk.config);
   for (const entry of tail) {
     walk.commit = entry.index;
     if (entry.kind !== 'config') continue;
@@ -108,9 +100,9 @@ function changesTo(walk: Walk, self: number, expelled: readonly number[]): Confi
   };
   const step = (kind: 'add-voter' | 'remove' | 'update', id: number): void =>
     add({ transition: 'auto', steps: [{ kind, id }], context: leaveJointChange.context });
-  if (isJoint(walk.state.membership)) add(leaveJointChange);
-  if (!walk.state.membership.incoming.has(self)) step('add-voter', self);
-  for (const id of idsOf(configOf(walk))) if (id !== self) step('remove', id);
+  if (isJoint(walk.config)) add(leaveJointChange);
+  if (!walk.config.voters.includes(self)) step('add-voter', self);
+  for (const id of idsOf(walk.config)) if (id !== self) step('remove', id);
   if (changes.length === 0) step('update', self);
   const rows = expelled.map(
     (id): PeerAddress => ({
@@ -130,7 +122,7 @@ export function forcedStart(
   self: number,
 ): (LogBatch & { readonly hardState: HardState }) | null {
   const walk = walkCommitted(stored, self);
-  if (walk.state.membership.incoming.size === 0) {
+  if (walk.config.voters.length === 0) {
     throw new SwarmdError(
       'FAILED_PRECONDITION',
       'this manager joined but never received the state of its cluster, so it cannot go on alone; force the new cluster on a manager that took part',

@@ -6,7 +6,7 @@
  */
 import { SwarmdError } from '../base/errors.ts';
 import type { ConfigChange, ConfigChangeStep } from './core/membership.ts';
-import type { Core } from './core/state.ts';
+import type { Member } from './core/member.ts';
 import { NOBODY } from './core/types.ts';
 import { encodePeerAddresses, isMemberId, type MemberTable } from './members.ts';
 import { noLeader } from './reads.ts';
@@ -21,7 +21,7 @@ export interface PendingAdd {
 /** What the operations need of the running node. */
 export interface MembershipControl {
   readonly adding: Set<PendingAdd>;
-  readonly state: Readonly<Core>;
+  readonly state: Readonly<Member>;
   readonly members: MemberTable;
   assertRunning(): void;
   /** Resolves when `check`, called once a turn, returns true; rejects when it throws. */
@@ -107,11 +107,11 @@ function removedMeanwhile(id: number): SwarmdError {
 
 function caughtUp(control: MembershipControl, id: number, lagEntries: number): boolean {
   assertLeader(control);
-  const progress = control.state.tracker.progress.get(id);
-  if (progress === undefined) throw removedMeanwhile(id);
-  const lag = control.state.log.lastIndex() - progress.match;
+  const replica = control.state.replicas.get(id);
+  if (replica === undefined) throw removedMeanwhile(id);
+  const lag = control.state.log.lastIndex() - replica.matchIndex;
   // A learner that was never heard from has match 0, which in a short log is within the lag.
-  return progress.recentActive && progress.match > 0 && progress.state === 'replicate' && lag <= lagEntries;
+  return replica.active && replica.matchIndex > 0 && replica.mode.kind === 'streaming' && lag <= lagEntries;
 }
 
 /** Removes a member, also one whose addition is still under way. */
@@ -217,9 +217,9 @@ export function transferWhenRemoved(control: MembershipControl): void {
 function furthestVoter(control: MembershipControl): number | null {
   let best: { readonly id: number; readonly rank: number } | null = null;
   for (const member of control.members.list) {
-    const progress = control.state.tracker.progress.get(member.id);
-    if (!member.voter || member.id === control.state.config.id || progress === undefined) continue;
-    const rank = progress.match + (progress.recentActive ? Number.MAX_SAFE_INTEGER / 2 : 0);
+    const replica = control.state.replicas.get(member.id);
+    if (!member.voter || member.id === control.state.config.id || replica === undefined) continue;
+    const rank = replica.matchIndex + (replica.active ? Number.MAX_SAFE_INTEGER / 2 : 0);
     if (best === null || rank > best.rank) best = { id: member.id, rank };
   }
   return best?.id ?? null;

@@ -4,8 +4,7 @@
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import type { ConfigChangeStep } from '../../src/raft/core/membership.ts';
 import type { Ready } from '../../src/raft/core/node.ts';
-import { isPaused, type Progress } from '../../src/raft/core/progress.ts';
-import { configState, type Membership } from '../../src/raft/core/tracker.ts';
+import type { Replicas, WindowLimits } from '../../src/raft/core/replica.ts';
 import {
   APPEND_THREAD,
   APPLY_THREAD,
@@ -50,7 +49,11 @@ const roleNames: Record<Role, string> = {
   leader: 'StateLeader',
 };
 
-const stateNames = { probe: 'StateProbe', replicate: 'StateReplicate', snapshot: 'StateSnapshot' } as const;
+const stateNames = {
+  probing: 'StateProbe',
+  streaming: 'StateReplicate',
+  restoring: 'StateSnapshot',
+} as const;
 
 const stepLetters = { 'add-voter': 'v', 'add-learner': 'l', remove: 'r', update: 'u' } as const;
 
@@ -145,8 +148,7 @@ export function describeReady(ready: Ready): string[] {
 }
 
 /** `voters=(1 2)&&(1) learners=(3) autoleave`. */
-export function describeMembership(membership: Membership): string {
-  const config = configState(membership);
+export function describeMembership(config: ConfigState): string {
   const list = (ids: readonly number[]): string => `(${ids.join(' ')})`;
   let text = `voters=${list(config.voters)}`;
   if (config.votersOutgoing.length > 0) text += `&&${list(config.votersOutgoing)}`;
@@ -155,14 +157,16 @@ export function describeMembership(membership: Membership): string {
   return config.autoLeave ? `${text} autoleave` : text;
 }
 
-/** `StateProbe match=0 next=1 paused`. */
-export function describeProgress(progress: Progress): string {
-  let text = `${stateNames[progress.state]} match=${progress.match} next=${progress.next}`;
-  if (progress.isLearner) text += ' learner';
-  if (isPaused(progress)) text += ' paused';
-  if (progress.pendingSnapshot > 0) text += ` pendingSnap=${progress.pendingSnapshot}`;
-  if (!progress.recentActive) text += ' inactive';
-  if (progress.inflights.count > 0) text += ` inflight=${progress.inflights.count}`;
-  if (progress.inflights.full()) text += '[full]';
-  return text;
+/** One line per member: `2: StateProbe match=0 next=1 paused`. */
+export function describeReplicas(replicas: Replicas, config: ConfigState, limits: WindowLimits): string[] {
+  return [...replicas.values()].map((replica) => {
+    const { id, mode, matchIndex, nextIndex } = replica;
+    let text = `${id}: ${stateNames[mode.kind]} match=${matchIndex} next=${nextIndex}`;
+    if (config.learners.includes(id)) text += ' learner';
+    if (!replica.canSend) text += ' paused';
+    if (mode.kind === 'restoring') text += ` pendingSnap=${mode.index}`;
+    if (!replica.active) text += ' inactive';
+    if (mode.kind === 'streaming' && mode.window.length > 0) text += ` inflight=${mode.window.length}`;
+    return replica.isWindowFull(limits) ? `${text}[full]` : text;
+  });
 }

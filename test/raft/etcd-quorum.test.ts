@@ -1,7 +1,7 @@
 /** etcd's quorum cases: what is committed and how a vote stands, for single and joint majorities. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { jointCommitted, jointVote, majorityCommitted, majorityVote } from '../../src/raft/core/quorum.ts';
+import { quorumValue, tally } from '../../src/raft/core/quorum.ts';
 import { readDataFiles } from '../support/shared-data.ts';
 import { type ScriptCase, parseScript } from './datadriven.ts';
 
@@ -51,11 +51,13 @@ function table(ids: readonly number[], known: ReadonlyMap<number, string>): stri
 function committed(quorum: QuorumCase, place: string): string {
   const { incoming, outgoing, joint, known } = quorum;
   const acked = (id: number): number => Number(known.get(id) ?? 0);
-  const index = joint ? jointCommitted(incoming, outgoing, acked) : majorityCommitted(incoming, acked);
-  assert.equal(jointCommitted(outgoing, incoming, acked), jointCommitted(incoming, outgoing, acked), place);
+  const under = (voters: readonly number[], votersOutgoing: readonly number[]): number =>
+    quorumValue({ voters, votersOutgoing }, acked);
+  const index = under(incoming, outgoing);
+  assert.equal(under(outgoing, incoming), index, `${place}: symmetry`);
   if (!joint) {
-    assert.equal(jointCommitted(incoming, [], acked), index, `${place}: joint with nobody`);
-    assert.equal(jointCommitted(incoming, incoming, acked), index, `${place}: joint with itself`);
+    assert.equal(under([], incoming), index, `${place}: joint with nobody`);
+    assert.equal(under(incoming, incoming), index, `${place}: joint with itself`);
   }
   const ids = joint ? [...new Set([...incoming, ...outgoing])] : [...new Set(incoming)];
   const lines = table(ids, known);
@@ -64,14 +66,10 @@ function committed(quorum: QuorumCase, place: string): string {
 }
 
 function vote(quorum: QuorumCase, place: string): string {
-  const { incoming, outgoing, joint, known } = quorum;
+  const { incoming, outgoing, known } = quorum;
   const votes = new Map([...known].map(([id, answer]) => [id, answer === 'y'] as const));
-  const result = joint ? jointVote(incoming, outgoing, votes) : majorityVote(incoming, votes);
-  assert.equal(
-    jointVote(outgoing, incoming, votes),
-    jointVote(incoming, outgoing, votes),
-    `${place}: symmetry`,
-  );
+  const result = tally({ voters: incoming, votersOutgoing: outgoing }, votes);
+  assert.equal(tally({ voters: outgoing, votersOutgoing: incoming }, votes), result, `${place}: symmetry`);
   return { won: 'VoteWon', lost: 'VoteLost', pending: 'VotePending' }[result];
 }
 

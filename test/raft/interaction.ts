@@ -5,10 +5,9 @@ import { assert, assertDefined } from '../../src/base/assert.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { type CoreConfig, coreDefaults } from '../../src/raft/core/config.ts';
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
-import type { ConfigChange } from '../../src/raft/core/membership.ts';
+import { type ConfigChange, isVoter } from '../../src/raft/core/membership.ts';
 import { RaftCore } from '../../src/raft/core/node.ts';
 import { type LogReader, StableLog } from '../../src/raft/core/stable-log.ts';
-import { members, voterIds } from '../../src/raft/core/tracker.ts';
 import {
   APPEND_THREAD,
   APPLY_THREAD,
@@ -24,8 +23,8 @@ import type { ScriptArgument, ScriptCase } from './datadriven.ts';
 import {
   describeEntries,
   describeMessage,
-  describeProgress,
   describeReady,
+  describeReplicas,
   describeRole,
   messageTypeOf,
   parseSteps,
@@ -122,11 +121,10 @@ export class ScriptedCluster {
         return this.#printStates();
       case 'raft-log':
         return this.#printLog(id);
-      case 'status':
-        for (const [member, progress] of members(this.#node(id).core.state.tracker)) {
-          this.#print(`${member}: ${describeProgress(progress)}`);
-        }
-        return;
+      case 'status': {
+        const { replicas, membership, config } = this.#node(id).core.state;
+        return this.#print(...describeReplicas(replicas, membership, config));
+      }
       default:
         throw new Error(`unknown command ${command}`);
     }
@@ -352,8 +350,8 @@ export class ScriptedCluster {
 
   #printStates(): void {
     for (const { id, core } of this.#nodes) {
-      const { role, term, leader, tracker } = core.state;
-      const voter = voterIds(tracker.membership).includes(id) ? 'Voter' : 'Non-Voter';
+      const { role, term, leader, membership } = core.state;
+      const voter = isVoter(membership, id) ? 'Voter' : 'Non-Voter';
       this.#print(`${id}: ${describeRole(role)} (${voter}) Term:${term} Lead:${leader}`);
     }
   }

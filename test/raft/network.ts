@@ -2,11 +2,12 @@
  * Consensus cores on a perfect network in one call stack: for tests of single rules. Storage is synchronous;
  * what a core persists survives `restart`.
  */
-import { assertDefined } from '../../src/base/assert.ts';
+import { assert, assertDefined } from '../../src/base/assert.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { type CoreConfig, coreDefaults } from '../../src/raft/core/config.ts';
 import { configChangeOf } from '../../src/raft/core/config-codec.ts';
 import type { ConfigChange, ConfigChangeStep } from '../../src/raft/core/membership.ts';
+import type { Leader } from '../../src/raft/core/member.ts';
 import { RaftCore } from '../../src/raft/core/node.ts';
 import { StableLog } from '../../src/raft/core/stable-log.ts';
 import {
@@ -177,6 +178,13 @@ export class Network {
 
   role(id: number): string {
     return this.core(id).state.role;
+  }
+
+  /** The role data of `id`, which must lead. */
+  leading(id: number): Leader {
+    const { roleState } = this.core(id).state;
+    assert(roleState.kind === 'leader', `member ${id} leads`);
+    return roleState;
   }
 
   term(id: number): number {

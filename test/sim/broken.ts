@@ -88,7 +88,7 @@ function patch<T extends object, K extends keyof T & string>(
 export function breakCode(broken: BrokenVariant | null): () => void {
   switch (broken) {
     case 'commit-old-term':
-      return patch(RaftLog.prototype, 'maybeCommit', () => commitAnyTerm);
+      return patch(RaftLog.prototype, 'commitIfTerm', () => commitAnyTerm);
     case 'commit-undurable':
       return patch(RaftCore.prototype, 'propose', (propose) => {
         return function (this: RaftCore, payloads) {
@@ -101,7 +101,7 @@ export function breakCode(broken: BrokenVariant | null): () => void {
         };
       });
     case 'vote-any-log':
-      return patch(RaftLog.prototype, 'isUpToDate', () => () => true);
+      return patch(RaftLog.prototype, 'isAheadOf', () => () => false);
     case 'stale-reads':
       return patch(RaftNode.prototype, 'readIndex', (readIndex) => {
         return function (this: RaftNode, signal) {
@@ -180,7 +180,7 @@ function breakCluster(broken: BrokenVariant | null): () => void {
 /** A leader that counts replicas for entries of earlier terms too: figure 8 of the Raft paper. */
 function commitAnyTerm(this: RaftLog, index: number): boolean {
   if (index <= this.committed || index > this.lastIndex()) return false;
-  this.commitTo(index);
+  this.commit(index);
   return true;
 }
 

@@ -1,90 +1,100 @@
 /**
- * What followers and candidates do with each message.
+ * The follower: it accepts the leader's entries, heartbeats and snapshots, and forwards requests to the leader.
+ *
+ * Invariant: an acknowledgement names only an index up to which the log is known to equal the leader's.
  */
-import { becomeLeader, campaign, hup, poll } from './election.ts';
-import type { StepOutcome } from './leader.ts';
-import { broadcastAppend, handleAppend, handleHeartbeat, handleSnapshot } from './replication.ts';
-import { becomeFollower, type Core, send } from './state.ts';
-import { type Message, NOBODY } from './types.ts';
+import { startElection } from './election.ts';
+import type { Follower, Member } from './member.ts';
+import { loadConfig } from './membership.ts';
+import { type Message, NOBODY, type Outcome, type Snapshot } from './types.ts';
 
-/** Handles a message as follower. */
-export function stepFollower(core: Core, received: Message): StepOutcome {
+/** Handles a message of the current term, or one without a term. */
+export function receiveAsFollower(member: Member, follower: Follower, received: Message): Outcome {
+  const { leader } = follower;
   switch (received.type) {
-    case 'append':
-    case 'heartbeat':
-    case 'snapshot':
-      core.electionElapsed = 0;
-      core.leader = received.from;
-      takeFromLeader(core, received);
-      return 'ok';
     case 'propose':
-      if (core.leader === NOBODY || core.config.disableProposalForwarding) return 'dropped';
-      send(core, { ...received, to: core.leader });
-      return 'ok';
+      if (leader === NOBODY || member.config.disableProposalForwarding) return 'dropped';
+      member.send('propose', leader, received);
+      break;
     case 'read-index':
-    case 'transfer-leader':
-      // A transfer is decided by the term's leader, so the request gets this node's term like any message.
-      if (core.leader !== NOBODY) send(core, { ...received, to: core.leader });
-      return 'ok';
-    case 'forget-leader':
-      // With lease reads the leader relies on being remembered.
-      if (core.config.readOnly !== 'lease') core.leader = NOBODY;
-      return 'ok';
-    case 'timeout-now':
-      // Handed over by the leader itself: no pre-vote, and its lease does not count.
-      hup(core, 'transfer');
-      return 'ok';
+      // Thesis §6.4: only the leader knows whether a commit index is current.
+      if (leader !== NOBODY) member.send('read-index', leader, received);
+      break;
     case 'read-index-response':
-      core.readStates.push({ index: received.index, context: received.context });
-      return 'ok';
+      member.readStates.push({ index: received.index, context: received.context });
+      break;
+    case 'transfer-leader':
+      if (leader !== NOBODY) member.send('transfer-leader', leader, { from: received.from });
+      break;
+    case 'timeout-now':
+      startElection(member, 'transfer');
+      break;
+    case 'forget-leader':
+      // Lease reads rely on followers not voting before the lease ends (thesis §6.4.1).
+      if (member.config.readOnly !== 'lease') follower.leader = NOBODY;
+      break;
     default:
-      return 'ok';
+  }
+  return 'ok';
+}
+
+/** Handles an append, heartbeat or snapshot of the current term. Its sender won that term's election (Raft §5.2). */
+export function onLeaderMessage(member: Member, received: Message): void {
+  const { from, snapshot } = received;
+  if (member.roleState.kind === 'follower') member.roleState.leader = from;
+  else member.follow(from);
+  member.idleTicks = 0;
+  if (received.type === 'append') {
+    onAppend(member, received);
+  } else if (received.type === 'heartbeat') {
+    member.log.commit(received.commit);
+    // On a heartbeat, `reject` means that the leader needs no response.
+    if (!received.reject) member.send('heartbeat-response', from, { context: received.context });
+  } else {
+    if (snapshot !== null) onSnapshot(member, snapshot);
+    member.sendWhenDurable('append-response', from, { index: member.log.committed });
   }
 }
 
-/** Handles a message as candidate or pre-candidate. */
-export function stepCandidate(core: Core, received: Message): StepOutcome {
-  switch (received.type) {
-    case 'propose':
-      return 'dropped';
-    case 'append':
-    case 'heartbeat':
-    case 'snapshot':
-      // Of this term, so somebody else won it.
-      becomeFollower(core, received.term, received.from);
-      takeFromLeader(core, received);
-      return 'ok';
-    case 'vote-response':
-    case 'pre-vote-response':
-      onVote(core, received);
-      return 'ok';
-    default:
-      return 'ok';
+/** The AppendEntries receiver of Raft figure 2. */
+function onAppend(member: Member, request: Message): void {
+  const { log } = member;
+  const { from, index, logTerm, entries } = request;
+  if (index < log.committed) {
+    // The preceding entry may be compacted, but committed entries match every later leader's (§5.4.3).
+    member.sendWhenDurable('append-response', from, { index: log.committed });
+    return;
   }
+  if (log.term(index) !== logTerm) {
+    // §5.3: without the preceding entry, nothing is known about the prefix. The hint says where to try next.
+    const rejectHint = log.lastPossibleMatch(Math.min(index, log.lastIndex()), logTerm);
+    const hintTerm = log.term(rejectHint) ?? 0;
+    member.sendWhenDurable('append-response', from, { index, reject: true, rejectHint, logTerm: hintTerm });
+    return;
+  }
+  // §5.3: only a conflict truncates the log. A delayed append must not delete entries acknowledged since.
+  const firstNew = entries.findIndex((entry) => log.term(entry.index) !== entry.term);
+  if (firstNew >= 0) log.append(firstNew === 0 ? entries : entries.slice(firstNew));
+  // Entries past this append may be left from an earlier term, so they are neither committed nor acknowledged.
+  const matched = index + entries.length;
+  log.commit(Math.min(request.commit, matched));
+  member.sendWhenDurable('append-response', from, { index: matched });
 }
 
-function takeFromLeader(core: Core, received: Message): void {
-  if (received.type === 'append') handleAppend(core, received);
-  else if (received.type === 'heartbeat') handleHeartbeat(core, received);
-  else handleSnapshot(core, received);
-}
-
-function onVote(core: Core, received: Message): void {
-  // An answer to the other kind of vote is a leftover.
-  const expected = core.role === 'pre-candidate' ? 'pre-vote-response' : 'vote-response';
-  if (received.type !== expected) return;
-  // A refusal may tell of commits that this log holds already. Among them may be the removal of the very
-  // member that refuses: without it this candidate would need its vote forever.
-  if (received.reject) core.log.maybeCommit(received.commit, received.logTerm);
-  const result = poll(core, received.from, !received.reject);
-  if (result === 'won') {
-    if (core.role === 'pre-candidate') {
-      campaign(core, 'election');
-    } else {
-      becomeLeader(core);
-      broadcastAppend(core);
-    }
-  } else if (result === 'lost') {
-    becomeFollower(core, core.term, NOBODY);
+/** The InstallSnapshot receiver of Raft figure 13. Afterwards the commit index is at least the snapshot's. */
+function onSnapshot(member: Member, snapshot: Snapshot): void {
+  const { log, notes } = member;
+  const { index, term, config } = snapshot;
+  if (index <= log.committed) {
+    notes.push({ kind: 'snapshot-ignored', index, reason: 'it brings nothing new' });
+  } else if (log.term(index) === term) {
+    // The log already has this prefix, and the entries after it may have been acknowledged: keep them.
+    log.commit(index);
+    notes.push({ kind: 'snapshot-ignored', index, reason: 'the log holds its last entry' });
+  } else {
+    log.replaceWith(snapshot);
+    // The snapshot may predate this member's addition; a later entry then adds it.
+    member.membership = loadConfig(config);
+    notes.push({ kind: 'config-switched', config }, { kind: 'snapshot-restored', index, term });
   }
 }

@@ -1,154 +1,211 @@
-/**
- * What a leader does with each message.
- */
-import { acknowledgeRead } from './read-index.ts';
+/** The leader: proposals, followers' responses, timers, leadership transfer and membership changes. */
+import { assertDefined } from '../../base/assert.ts';
+import { configChangeOf, encodeConfigChange, leaveJointChange } from './config-codec.ts';
 import {
-  acknowledge,
-  becomeProbe,
-  becomeReplicate,
-  canBumpCommit,
-  decrease,
-  type Progress,
-} from './progress.ts';
-import { answerReads, releasePostponedReads, requestRead } from './reads.ts';
-import { guardConfigChanges } from './reconfigure.ts';
-import {
-  appendEntries,
-  broadcastAppend,
-  broadcastHeartbeat,
-  maybeCommit,
-  sendAppend,
-} from './replication.ts';
-import { abortTransfer, becomeFollower, type Core, send } from './state.ts';
-import { quorumActive, voteResult } from './tracker.ts';
-import { type Message, message, NOBODY } from './types.ts';
+  onReadRequest,
+  onRoundAcknowledged,
+  releaseConfirmedReads,
+  resumeDeferredReads,
+} from './linearizable-reads.ts';
+import type { Leader, Member } from './member.ts';
+import { type ConfigChange, isJoint, isVoter, leavesJoint, memberIds } from './membership.ts';
+import { hasQuorum } from './quorum.ts';
+import { Replica, replicasAfterChange } from './replica.ts';
+import { advanceCommit, replicate, replicateToAll, sendHeartbeats } from './replication.ts';
+import { trace, traceChange } from './trace.ts';
+import { EMPTY_BYTES, type Entry, type Message, NOBODY, type Outcome, payloadBytes } from './types.ts';
 
-/** Whether a proposal was taken; a dropped one leaves no trace. */
-export type StepOutcome = 'ok' | 'dropped';
+type Proposal = Pick<Entry, 'kind' | 'data'>;
 
-/** Handles a message as leader. */
-export function stepLeader(core: Core, received: Message): StepOutcome {
-  switch (received.type) {
-    case 'beat':
-      broadcastHeartbeat(core);
-      return 'ok';
-    case 'check-quorum':
-      checkQuorum(core);
-      return 'ok';
-    case 'propose':
-      return propose(core, received);
-    case 'read-index':
-      requestRead(core, received);
-      return 'ok';
-    default:
-      break;
+const NO_OP: Proposal = { kind: 'normal', data: EMPTY_BYTES };
+
+/** Takes office after winning an election. */
+export function startLeading(member: Member): void {
+  const lastIndex = member.log.lastIndex();
+  // Raft §5.3: assume that every log matches, and let rejections correct that.
+  const ids = memberIds(member.membership);
+  const replicas = new Map(ids.map((id) => [id, new Replica(id, lastIndex + 1, id === member.id)]));
+  // The log was written before this member's own vote was.
+  assertDefined(replicas.get(member.id), 'a leader is a member').onAccepted(
+    lastIndex,
+    member.log.firstIndex(),
+  );
+  const leader: Leader = {
+    kind: 'leader',
+    replicas,
+    ticksSinceHeartbeat: 0,
+    ticksSinceCheck: 0,
+    transferee: NOBODY,
+    // Any inherited entry may be a configuration change.
+    configBarrier: lastIndex,
+    backlogBytes: 0,
+    reads: { deferred: [], unconfirmed: [], lastRound: 0, acknowledged: new Map() },
+  };
+  member.enter(leader);
+  // Raft §8: inherited entries commit only through an entry of this term, so add one at once.
+  propose(member, leader, [NO_OP]);
+}
+
+export function tickLeader(member: Member, leader: Leader): void {
+  const { config } = member;
+  if (++leader.ticksSinceCheck >= config.electionTicks) {
+    leader.ticksSinceCheck = 0;
+    if (config.checkQuorum && !checkQuorum(member, leader)) return;
+    // Thesis §3.10: a transfer blocks proposals, so it gets one election timeout.
+    cancelTransfer(member, leader);
   }
-  const progress = core.tracker.progress.get(received.from);
-  if (progress === undefined) return 'ok';
-  if (received.type === 'append-response') onAppendResponse(core, received, progress);
-  else if (received.type === 'heartbeat-response') onHeartbeatResponse(core, received, progress);
-  else if (received.type === 'snapshot-status') onSnapshotStatus(received, progress);
-  else if (received.type === 'unreachable' && progress.state === 'replicate') becomeProbe(progress);
-  else if (received.type === 'transfer-leader') onTransfer(core, received, progress);
+  if (++leader.ticksSinceHeartbeat >= config.heartbeatTicks) {
+    leader.ticksSinceHeartbeat = 0;
+    sendHeartbeats(member, leader);
+  }
+}
+
+/** Thesis §6.2: a leader without a quorum steps down, so that clients look elsewhere. Returns whether it still leads. */
+function checkQuorum(member: Member, { replicas }: Leader): boolean {
+  if (!hasQuorum(member.membership, (id) => replicas.get(id)?.active === true)) {
+    member.notes.push({ kind: 'quorum-lost', term: member.term });
+    member.follow(NOBODY);
+    return false;
+  }
+  for (const replica of replicas.values()) replica.active = replica.id === member.id;
+  return true;
+}
+
+/** Handles a message of the current term, or one without a term. */
+export function receiveAsLeader(member: Member, leader: Leader, received: Message): Outcome {
+  const { type } = received;
+  if (type === 'propose') return propose(member, leader, received.entries);
+  if (type === 'read-index') onReadRequest(member, leader, received);
+  const replica = leader.replicas.get(received.from);
+  if (replica === undefined) return 'ok';
+  if (type === 'append-response') onAppendResponse(member, leader, replica, received);
+  else if (type === 'heartbeat-response') onHeartbeatResponse(member, leader, replica, received.context);
+  else if (type === 'transfer-leader') startTransfer(member, leader, replica);
   return 'ok';
 }
 
-function checkQuorum(core: Core): void {
-  if (!quorumActive(core.tracker)) {
-    core.notes.push({ kind: 'quorum-lost', term: core.term });
-    becomeFollower(core, core.term, NOBODY);
-  }
-  for (const [id, progress] of core.tracker.progress) {
-    if (id !== core.config.id) progress.recentActive = false;
-  }
-}
-
-function propose(core: Core, received: Message): StepOutcome {
-  // Removed from the group, or handing over: an entry taken now would likely be lost or delay the handover.
-  if (!core.tracker.progress.has(core.config.id) || core.transferee !== NOBODY) return 'dropped';
-  const pendingBefore = core.pendingConfigIndex;
-  if (!appendEntries(core, guardConfigChanges(core, received.entries))) {
-    core.pendingConfigIndex = pendingBefore;
+/** Appends and replicates all of `proposals`, or none. */
+function propose(member: Member, leader: Leader, proposals: readonly Proposal[]): Outcome {
+  const { log, term } = member;
+  // Thesis §3.10: the target of a transfer can catch up only if the log stops growing.
+  if (leader.transferee !== NOBODY) return 'dropped';
+  // Thesis §4.2.2: a removed leader only finishes what it has started.
+  if (!leader.replicas.has(member.id)) return 'dropped';
+  const { configBarrier, backlogBytes } = leader;
+  const entries = proposals.map((proposal, position): Entry => {
+    const index = log.lastIndex() + 1 + position;
+    const { kind, data } =
+      proposal.kind === 'config' ? admitChange(member, leader, proposal, index) : proposal;
+    return { term, index, kind, data };
+  });
+  const bytes = payloadBytes(entries);
+  // Backpressure. Empty entries and a single oversized proposal pass, or they could never be committed.
+  if (bytes > 0 && backlogBytes > 0 && backlogBytes + bytes > member.config.maxUncommittedBytes) {
+    leader.configBarrier = configBarrier;
     return 'dropped';
   }
-  broadcastAppend(core);
+  leader.backlogBytes += bytes;
+  for (const { kind } of entries) if (kind === 'normal') trace(member, 'Replicate');
+  log.append(entries);
+  // Thesis §10.2.1: the leader writes in parallel with its followers, and acknowledges its copy as they do.
+  member.sendWhenDurable('append-response', member.id, { index: log.lastIndex() });
+  replicateToAll(member, leader, 'always');
   return 'ok';
 }
 
-function onAppendResponse(core: Core, received: Message, progress: Progress): void {
-  progress.recentActive = true;
-  if (received.reject) {
-    onReject(core, received, progress);
+function onAppendResponse(member: Member, leader: Leader, replica: Replica, response: Message): void {
+  const { log } = member;
+  replica.active = true;
+  if (response.reject) {
+    const { rejectHint, logTerm } = response;
+    const hint = logTerm > 0 ? log.lastPossibleMatch(rejectHint, logTerm) : rejectHint;
+    if (replica.onRejected(response.index, hint)) replicate(member, replica, 'always');
     return;
   }
-  const isNews = acknowledge(progress, received.index);
-  // An answer that moves nothing may still end a probe: the follower's log matches.
-  if (!isNews && !(progress.match === received.index && progress.state === 'probe')) return;
-  if (progress.state === 'probe') {
-    becomeReplicate(progress);
-  } else if (progress.state === 'snapshot') {
-    // Enough arrived to continue from the log, by this snapshot or another one.
-    if (progress.match + 1 >= core.log.firstIndex()) {
-      becomeProbe(progress);
-      becomeReplicate(progress);
-    }
+  if (!replica.onAccepted(response.index, log.firstIndex())) return;
+  if (advanceCommit(member, leader)) {
+    resumeDeferredReads(member, leader);
+    replicateToAll(member, leader, 'always');
+  } else if (replica.commitSent < Math.min(log.committed, replica.nextIndex - 1)) {
+    // The member can apply more than it knows; do not make it wait for a heartbeat.
+    replicate(member, replica, 'always');
+  }
+  while (replicate(member, replica, 'if-entries'));
+  if (replica.id === leader.transferee && replica.matchIndex === log.lastIndex())
+    member.send('timeout-now', replica.id);
+}
+
+/** Raft §5.5: the leader retries indefinitely. Heartbeat responses are its retry timer. */
+function onHeartbeatResponse(member: Member, leader: Leader, replica: Replica, round: number): void {
+  replica.active = true;
+  replica.stopWaiting();
+  const mayLag = replica.matchIndex < member.log.lastIndex() || replica.mode.kind === 'probing';
+  if (mayLag) replicate(member, replica, 'always');
+  // The target ignores `timeout-now` while it has a configuration change to apply, so repeat it.
+  else if (replica.id === leader.transferee) member.send('timeout-now', replica.id);
+  if (round !== 0) onRoundAcknowledged(member, leader, replica.id, round);
+}
+
+/** Thesis §3.10: brings the target's log up to date, then has it start an election. Naming the leader cancels. */
+function startTransfer(member: Member, leader: Leader, target: Replica): void {
+  if (target.id === leader.transferee || !isVoter(member.membership, target.id)) return;
+  cancelTransfer(member, leader);
+  if (target.id === member.id) return;
+  leader.transferee = target.id;
+  leader.ticksSinceCheck = 0;
+  if (target.matchIndex === member.log.lastIndex()) {
+    member.send('timeout-now', target.id);
   } else {
-    progress.inflights.freeUpTo(received.index);
-  }
-  const isPeer = received.from !== core.config.id;
-  if (maybeCommit(core)) {
-    releasePostponedReads(core);
-    broadcastAppend(core);
-  } else if (isPeer && canBumpCommit(progress, core.log.committed)) {
-    sendAppend(core, received.from);
-  }
-  // The window has room now: fill it.
-  while (isPeer && sendAppend(core, received.from, false));
-  if (received.from === core.transferee && progress.match === core.log.lastIndex()) {
-    send(core, message('timeout-now', received.from));
+    target.stopWaiting();
+    replicate(member, target, 'always');
   }
 }
 
-function onReject(core: Core, received: Message, progress: Progress): void {
-  let hint = received.rejectHint;
-  // The follower named the term at its hint: skip our entries of later terms too.
-  if (received.logTerm > 0) hint = core.log.findConflictByTerm(hint, received.logTerm).index;
-  if (!decrease(progress, received.index, hint)) return;
-  if (progress.state === 'replicate') becomeProbe(progress);
-  sendAppend(core, received.from);
+export function cancelTransfer(member: Member, leader: Leader): void {
+  if (leader.transferee !== NOBODY) member.notes.push({ kind: 'transfer-aborted', to: leader.transferee });
+  leader.transferee = NOBODY;
 }
 
-function onHeartbeatResponse(core: Core, received: Message, progress: Progress): void {
-  progress.recentActive = true;
-  progress.paused = false;
-  // Also a follower whose window is full gets an empty append: its answer shows whether messages were lost.
-  if (progress.match < core.log.lastIndex() || progress.state === 'probe') sendAppend(core, received.from);
-  // It does not stand before it has applied the last change of members: ask it again.
-  else if (received.from === core.transferee) send(core, message('timeout-now', received.from));
-  if (core.config.readOnly !== 'safe' || received.context === 0) return;
-  const won = (acks: ReadonlyMap<number, boolean>): boolean => voteResult(core.tracker, acks) === 'won';
-  answerReads(core, acknowledgeRead(core.reads, received.from, received.context, won));
+/** Why `change` cannot be proposed now, or null. Thesis §4.1: overlapping changes could produce disjoint quorums. */
+export function changeConflict({ roleState, log, membership }: Member, change: ConfigChange): string | null {
+  if (roleState.kind === 'leader' && roleState.configBarrier > log.applied)
+    return 'another change is not applied yet';
+  if (isJoint(membership) === leavesJoint(change)) return null;
+  return isJoint(membership)
+    ? 'the joint configuration must be left first'
+    : 'there is no joint configuration to leave';
 }
 
-function onSnapshotStatus(received: Message, progress: Progress): void {
-  if (progress.state !== 'snapshot') return;
-  if (received.reject) progress.pendingSnapshot = 0;
-  becomeProbe(progress);
-  // Arrived: wait for its acknowledgement. Failed: wait for a heartbeat before trying again.
-  progress.paused = true;
-}
-
-function onTransfer(core: Core, received: Message, progress: Progress): void {
-  const to = received.from;
-  if (progress.isLearner || to === core.transferee) return;
-  abortTransfer(core);
-  if (to === core.config.id) return;
-  core.electionElapsed = 0;
-  core.transferee = to;
-  if (progress.match === core.log.lastIndex()) {
-    send(core, message('timeout-now', to));
-  } else {
-    progress.paused = false;
-    sendAppend(core, to);
+/** Returns what to append at `index`. A conflicting change becomes a no-op, so the rest of its batch keeps its indexes. */
+function admitChange(member: Member, leader: Leader, proposal: Proposal, index: number): Proposal {
+  const change = configChangeOf(proposal.data);
+  const reason = member.config.disableConfigValidation ? null : changeConflict(member, change);
+  if (reason !== null) {
+    member.notes.push({ kind: 'config-refused', reason });
+    return NO_OP;
   }
+  leader.configBarrier = index;
+  traceChange(member, change.steps);
+  return proposal;
+}
+
+/** Adapts to the configuration that `change` has just produced. */
+export function onMembershipChanged(member: Member, leader: Leader, change: ConfigChange): void {
+  const { membership } = member;
+  leader.replicas = replicasAfterChange(leader.replicas, membership, change.steps, member.log.lastIndex());
+  if (!isVoter(membership, member.id)) {
+    // Thesis §4.2.2: the change is committed, so the remaining voters can elect a leader without this one.
+    if (member.config.stepDownOnRemoval) member.follow(NOBODY);
+    return;
+  }
+  // Entries and reads may have been waiting for a member that no longer votes.
+  replicateToAll(member, leader, advanceCommit(member, leader) ? 'always' : 'if-entries');
+  releaseConfirmedReads(member, leader);
+  if (!isVoter(membership, leader.transferee)) cancelTransfer(member, leader);
+}
+
+/** Thesis §4.3: once a joint configuration is applied, proposes to leave it. A dropped proposal is retried next time. */
+export function leaveJointIfDue(member: Member, leader: Leader): void {
+  if (!member.membership.autoLeave || member.log.applied < leader.configBarrier) return;
+  propose(member, leader, [{ kind: 'config', data: encodeConfigChange(leaveJointChange) }]);
 }

@@ -1,31 +1,44 @@
 /**
- * The whole log: its durable part, its volatile tail, and how far it is committed and applied.
+ * The replicated log: a durable prefix that the driver owns, followed by a tail that is not yet known to be on disk.
  *
- * Invariants: applied <= applying <= committed <= lastIndex; a committed entry is never replaced; nothing is
- * handed to the applier while a snapshot waits to be installed.
+ * Invariants:
+ * - applied <= handed to the applier <= committed <= last index.
+ * - A committed entry is never replaced (Raft §5.4).
+ * - The tail overrides the durable log from its first index on, and a pending snapshot overrides everything before it.
  */
 import { assert, assertDefined } from '../../base/assert.ts';
+import type { CoreConfig } from './config.ts';
 import type { LogReader } from './stable-log.ts';
-import { type Entry, entriesBytes, limitEntries, type Snapshot } from './types.ts';
-import { Unstable } from './unstable.ts';
+import { type Entry, entriesBytes, limitEntries, NO_ENTRIES, type Snapshot } from './types.ts';
 
-/** The log as the protocol sees it. */
+type LogOptions = Pick<CoreConfig, 'asyncStorage' | 'maxApplyingBytes'>;
+
 export class RaftLog {
-  readonly #stable: LogReader;
-  readonly #unstable: Unstable;
-  readonly #maxApplyingBytes: number;
+  readonly #durable: LogReader;
+  readonly #options: LogOptions;
+  #tail: Entry[] = [];
+  /** Index of the first tail entry. Everything before it is durable or covered by the pending snapshot. */
+  #tailStart: number;
+  /** Index of the first entry not yet handed to the log writer. */
+  #nextToWrite: number;
+  #pendingSnapshot: Snapshot | null = null;
+  #snapshotToWrite: Snapshot | null = null;
   #committed: number;
-  #applying: number;
   #applied: number;
-  #applyingBytes = 0;
-  #applyingPaused = false;
+  /** Index of the first entry not yet handed to the applier. */
+  #nextToApply: number;
+  #bytesAtApplier = 0;
+  /** Set when the size limit cut a batch. The next batch waits for the applier, or it would be tiny. */
+  #applierSaturated = false;
 
-  constructor(stable: LogReader, maxApplyingBytes: number) {
-    this.#stable = stable;
-    this.#unstable = new Unstable(stable.lastIndex() + 1);
-    this.#maxApplyingBytes = maxApplyingBytes;
-    this.#committed = stable.firstIndex() - 1;
-    this.#applying = this.#committed;
+  constructor(durable: LogReader, options: LogOptions) {
+    this.#durable = durable;
+    this.#options = options;
+    this.#tailStart = durable.lastIndex() + 1;
+    this.#nextToWrite = this.#tailStart;
+    // Only applied entries are ever compacted.
+    this.#nextToApply = durable.firstIndex();
+    this.#committed = this.#nextToApply - 1;
     this.#applied = this.#committed;
   }
 
@@ -33,216 +46,171 @@ export class RaftLog {
     return this.#committed;
   }
 
-  get applying(): number {
-    return this.#applying;
-  }
-
   get applied(): number {
     return this.#applied;
   }
 
+  /** A snapshot from the leader that the driver has not finished installing. */
+  get pendingSnapshot(): Snapshot | null {
+    return this.#pendingSnapshot;
+  }
+
+  /** Whether every entry is known to be on disk. */
+  get isDurable(): boolean {
+    return this.#tail.length === 0;
+  }
+
   firstIndex(): number {
-    const snapshot = this.#unstable.snapshot;
-    return snapshot === null ? this.#stable.firstIndex() : snapshot.index + 1;
+    return this.#pendingSnapshot === null ? this.#durable.firstIndex() : this.#pendingSnapshot.index + 1;
   }
 
   lastIndex(): number {
-    return this.#unstable.lastIndex() ?? this.#stable.lastIndex();
+    return this.#tailStart + this.#tail.length - 1;
   }
 
   lastTerm(): number {
     return assertDefined(this.term(this.lastIndex()), 'the last entry has a term');
   }
 
-  /** The term at `index`; null when compacted or not there. */
+  /** The term at `index`, or null if that entry is compacted or past the end. */
   term(index: number): number | null {
-    const volatileTerm = this.#unstable.term(index);
-    if (volatileTerm !== null) return volatileTerm;
-    if (index + 1 < this.firstIndex() || index > this.lastIndex()) return null;
-    return this.#stable.term(index);
+    if (index >= this.#tailStart) return this.#tail[index - this.#tailStart]?.term ?? null;
+    const snapshot = this.#pendingSnapshot;
+    if (snapshot === null || index > snapshot.index) return this.#durable.term(index);
+    return index === snapshot.index ? snapshot.term : null;
   }
 
-  matchTerm(index: number, term: number): boolean {
-    return this.term(index) === term;
+  /** Entries `first` to `last` inclusive, cut to `maxBytes`. A non-empty range yields at least one entry. */
+  read(first: number, last: number, maxBytes: number): readonly Entry[] {
+    if (first > last) return NO_ENTRIES;
+    assert(first >= this.firstIndex() && last <= this.lastIndex(), 'entries are read where they are held');
+    const start = this.#tailStart;
+    if (first >= start) return limitEntries(this.#tail.slice(first - start, last + 1 - start), maxBytes);
+    const durable = this.#durable.entries(first, Math.min(last + 1, start), maxBytes);
+    if (last < start || first + durable.length < start) return durable;
+    return limitEntries(durable.concat(this.#tail.slice(0, last + 1 - start)), maxBytes);
   }
 
-  /** Whether a candidate whose log ends with (`index`, `term`) may lead. @see Raft §5.4.1 */
-  isUpToDate(index: number, term: number): boolean {
+  /** The newest snapshot, for a follower that needs compacted entries; null if none is available. */
+  newestSnapshot(): Snapshot | null {
+    return this.#pendingSnapshot ?? this.#durable.snapshot();
+  }
+
+  /** Raft §5.4.1: whether this log is more up-to-date than one that ends at (`index`, `term`). */
+  isAheadOf(index: number, term: number): boolean {
     const lastTerm = this.lastTerm();
-    return term > lastTerm || (term === lastTerm && index >= this.lastIndex());
+    return lastTerm === term ? this.lastIndex() > index : lastTerm > term;
   }
 
   /**
-   * Takes a leader's entries after (`previousIndex`, `previousTerm`) and its commit index.
-   * Returns the last index that now equals the leader's, or null when the logs do not match there.
+   * The highest index, at most `index`, at which this log can match one that has `term` at `index`. Terms never
+   * decrease along a log, so entries of later terms cannot match. Finding the common prefix thus takes one round trip
+   * per term instead of one per entry (Raft §5.3). The search stops at compacted entries.
    */
-  maybeAppend(
-    previousIndex: number,
-    previousTerm: number,
-    entries: readonly Entry[],
-    leaderCommit: number,
-  ): number | null {
-    if (!this.matchTerm(previousIndex, previousTerm)) return null;
-    const lastNew = previousIndex + entries.length;
-    const fresh = entries.findIndex((entry) => !this.matchTerm(entry.index, entry.term));
-    if (fresh >= 0) {
-      const tail = fresh === 0 ? entries : entries.slice(fresh);
-      assert((tail[0] as Entry).index > this.#committed, 'a leader never contradicts a committed entry');
-      this.append(tail);
-    }
-    this.commitTo(Math.min(leaderCommit, lastNew));
-    return lastNew;
+  lastPossibleMatch(index: number, term: number): number {
+    let at = index;
+    while (at > 0 && (this.term(at) ?? 0) > term) at--;
+    return at;
   }
 
-  /** Appends entries, replacing uncommitted ones from the first of them on; returns the last index. */
-  append(entries: readonly Entry[]): number {
-    const first = entries[0];
-    if (first !== undefined) {
-      assert(first.index > this.#committed, 'a committed entry is never replaced');
-      this.#unstable.truncateAndAppend(entries);
-    }
-    return this.lastIndex();
+  /** Appends consecutive entries, first deleting any at or after their first index. */
+  append(entries: readonly Entry[]): void {
+    const first = entries[0]?.index;
+    if (first === undefined) return;
+    assert(first > this.#committed, 'a committed entry is never replaced');
+    assert(first <= this.lastIndex() + 1, 'appended entries leave no gap');
+    this.#tailStart = Math.min(this.#tailStart, first);
+    this.#nextToWrite = Math.min(this.#nextToWrite, first);
+    const kept = first - this.#tailStart;
+    if (kept < this.#tail.length) this.#tail.length = kept;
+    for (const entry of entries) this.#tail.push(entry);
   }
 
-  /**
-   * The highest index at or below `index` whose term is at most `term`, with its term (0 when unknown):
-   * where two logs may first agree. Skips whole terms, so a probe needs one round a term, not one an entry.
-   */
-  findConflictByTerm(index: number, term: number): { readonly index: number; readonly term: number } {
-    for (let at = index; at > 0; at--) {
-      const ours = this.term(at);
-      if (ours === null) return { index: at, term: 0 };
-      if (ours <= term) return { index: at, term: ours };
-    }
-    return { index: 0, term: 0 };
+  /** Raft §7: discards the whole log in favour of a snapshot, which holds only committed entries. */
+  replaceWith(snapshot: Snapshot): void {
+    this.#tail = [];
+    this.#tailStart = snapshot.index + 1;
+    this.#nextToWrite = this.#tailStart;
+    this.#committed = snapshot.index;
+    this.#pendingSnapshot = snapshot;
+    this.#snapshotToWrite = snapshot;
   }
 
-  /** Raises the commit index, never past the end and never back. */
-  commitTo(index: number): void {
+  /** Raises the commit index to `index`; a lower index is ignored. */
+  commit(index: number): void {
     if (index <= this.#committed) return;
-    assert(
-      index <= this.lastIndex(),
-      `commit ${index} is past the end ${this.lastIndex()}: the log was lost`,
-    );
+    const last = this.lastIndex();
+    assert(index <= last, `commit ${index} is past the end ${last}: the log was lost`);
     this.#committed = index;
   }
 
-  /** Commits up to `index` if its entry is of `term`: a leader counts replicas for its own term only (§5.4.2). */
-  maybeCommit(index: number, term: number): boolean {
-    if (term === 0 || index <= this.#committed || !this.matchTerm(index, term)) return false;
-    this.commitTo(index);
+  /** Commits up to `index` only if that entry has `term`. Returns whether the commit index rose. */
+  commitIfTerm(index: number, term: number): boolean {
+    if (index <= this.#committed || term === 0 || this.term(index) !== term) return false;
+    this.#committed = index;
     return true;
   }
 
-  /** Replaces the log by a snapshot. */
-  restore(snapshot: Snapshot): void {
-    this.#committed = snapshot.index;
-    this.#unstable.restore(snapshot);
+  hasWrites(): boolean {
+    return this.#snapshotToWrite !== null || this.#nextToWrite <= this.lastIndex();
   }
 
-  // Persistence.
-
-  nextUnstableEntries(): readonly Entry[] {
-    return this.#unstable.nextEntries();
+  /** Returns each new entry once, for the log writer. */
+  takeEntriesToWrite(): readonly Entry[] {
+    const entries = this.#tail.slice(this.#nextToWrite - this.#tailStart);
+    this.#nextToWrite = this.lastIndex() + 1;
+    return entries;
   }
 
-  hasNextUnstableEntries(): boolean {
-    return this.#unstable.hasNextEntries();
+  /** Returns a received snapshot once, for the log writer. */
+  takeSnapshotToWrite(): Snapshot | null {
+    const snapshot = this.#snapshotToWrite;
+    this.#snapshotToWrite = null;
+    return snapshot;
   }
 
-  /** Whether any entry is not durable yet, handed to the writer or not. */
-  hasUnstableEntries(): boolean {
-    return this.#unstable.hasEntries();
+  /** Records that entries up to (`index`, `term`) are on disk, unless that entry was replaced during the write. */
+  markWritten(index: number, term: number): void {
+    if (index < this.#tailStart || this.term(index) !== term) return;
+    this.#tail = this.#tail.slice(index + 1 - this.#tailStart);
+    this.#tailStart = index + 1;
+    this.#nextToWrite = Math.max(this.#nextToWrite, this.#tailStart);
   }
 
-  nextUnstableSnapshot(): Snapshot | null {
-    return this.#unstable.nextSnapshot();
+  /** Records that the snapshot at `index` is installed. A newer one stays pending. */
+  markInstalled(index: number): void {
+    if (this.#pendingSnapshot?.index !== index) return;
+    this.#pendingSnapshot = null;
+    this.#snapshotToWrite = null;
   }
 
-  hasPendingSnapshot(): boolean {
-    return this.#unstable.snapshot !== null;
+  hasEntriesToApply(): boolean {
+    if (this.#applierSaturated || this.#bytesAtApplier >= this.#options.maxApplyingBytes) return false;
+    return this.#pendingSnapshot === null && this.#nextToApply <= this.#lastToApply();
   }
 
-  /** Index of the received snapshot that is not installed yet, or null. */
-  pendingSnapshotIndex(): number | null {
-    return this.#unstable.snapshot?.index ?? null;
+  /** Returns each committed entry once, in order, with at most `maxApplyingBytes` outstanding. */
+  takeEntriesToApply(): readonly Entry[] {
+    if (!this.hasEntriesToApply()) return NO_ENTRIES;
+    const last = this.#lastToApply();
+    const entries = this.read(this.#nextToApply, last, this.#options.maxApplyingBytes - this.#bytesAtApplier);
+    this.#nextToApply += entries.length;
+    this.#bytesAtApplier += entriesBytes(entries);
+    this.#applierSaturated = this.#nextToApply <= last;
+    return entries;
   }
 
-  acceptUnstable(): void {
-    this.#unstable.acceptInProgress();
-  }
-
-  stableTo(index: number, term: number): void {
-    this.#unstable.stableTo(index, term);
-  }
-
-  stableSnapshotTo(index: number): void {
-    this.#unstable.stableSnapshotTo(index);
-  }
-
-  /** The snapshot to send to a follower that needs one, or null when there is none now. */
-  snapshot(): Snapshot | null {
-    return this.#unstable.snapshot ?? this.#stable.snapshot();
-  }
-
-  // Applying.
-
-  /** Committed entries for the applier; `allowUnstable` when the caller persists before it applies. */
-  nextCommittedEntries(allowUnstable: boolean): readonly Entry[] {
-    if (!this.hasNextCommittedEntries(allowUnstable)) return [];
-    const high = this.#maxAppliable(allowUnstable) + 1;
-    return this.slice(this.#applying + 1, high, this.#maxApplyingBytes - this.#applyingBytes);
-  }
-
-  hasNextCommittedEntries(allowUnstable: boolean): boolean {
-    if (this.#applyingPaused || this.hasPendingSnapshot()) return false;
-    return this.#applying < this.#maxAppliable(allowUnstable);
-  }
-
-  acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
-    assert(index <= this.#committed, 'only committed entries are applied');
-    this.#applying = index;
-    this.#applyingBytes += bytes;
-    // Pausing also when a size limit cut the batch keeps the next one from being a crumb.
-    this.#applyingPaused =
-      this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(allowUnstable);
-  }
-
-  appliedTo(index: number, bytes: number): void {
-    assert(index <= this.#committed && index >= this.#applied, 'applied moves forward, up to committed');
+  /** Records that everything up to `index` is applied, which frees `bytes` of the applier's budget. */
+  markApplied(index: number, bytes: number): void {
+    assert(index >= this.#applied && index <= this.#committed, 'applied moves forward, up to committed');
     this.#applied = index;
-    this.#applying = Math.max(this.#applying, index);
-    this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes);
-    this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes;
+    this.#nextToApply = Math.max(this.#nextToApply, index + 1);
+    this.#bytesAtApplier = Math.max(0, this.#bytesAtApplier - bytes);
+    this.#applierSaturated = false;
   }
 
-  // Reading.
-
-  /** Entries from `index` to the end, cut to `maxBytes`; null when some of them are compacted. */
-  entriesFrom(index: number, maxBytes: number): readonly Entry[] | null {
-    if (index > this.lastIndex()) return [];
-    if (index < this.firstIndex()) return null;
-    return this.slice(index, this.lastIndex() + 1, maxBytes);
-  }
-
-  /** Entries `low <= index < high`, all of them held, cut to `maxBytes` (at least one). */
-  slice(low: number, high: number, maxBytes: number): readonly Entry[] {
-    assert(low >= this.firstIndex() && high <= this.lastIndex() + 1, 'entries are read where they are held');
-    if (low >= high) return [];
-    const offset = this.#unstable.offset;
-    if (low >= offset) return limitEntries(this.#unstable.slice(low, high), maxBytes);
-    const border = Math.min(high, offset);
-    const durable = this.#stable.entries(low, border, maxBytes);
-    if (high <= offset || durable.length < border - low) return durable;
-    const bytes = entriesBytes(durable);
-    if (bytes >= maxBytes) return durable;
-    const tail = limitEntries(this.#unstable.slice(offset, high), maxBytes - bytes);
-    // The first volatile entry alone may be too large: the durable ones go without it.
-    if (tail.length === 1 && entriesBytes(tail) > maxBytes - bytes) return durable;
-    return [...durable, ...tail];
-  }
-
-  #maxAppliable(allowUnstable: boolean): number {
-    return allowUnstable ? this.#committed : Math.min(this.#committed, this.#unstable.offset - 1);
+  /** The state machine must not get ahead of the local disk. A synchronous driver writes before it applies. */
+  #lastToApply(): number {
+    return this.#options.asyncStorage ? Math.min(this.#committed, this.#tailStart - 1) : this.#committed;
   }
 }

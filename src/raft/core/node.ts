@@ -1,43 +1,44 @@
 /**
- * The face of the core towards a driver: messages and ticks go in, ready sets come out.
+ * The consensus core's interface to its driver: ticks, requests and messages go in, and {@link Ready} batches of work
+ * come out. The core performs no I/O and reads no clock. ADR 41 lists what this design takes from etcd.
  *
- * A ready set lists what to persist, send and apply. With synchronous storage the driver does all of it and
- * calls `advance`; with asynchronous storage the set carries `storage-append` and `storage-apply` messages
- * whose responses the driver delivers when each is done, and several sets may be under way.
+ * "Raft §n" in this directory cites the extended Raft paper, and "thesis §n" Diego Ongaro's dissertation.
  *
- * Invariants: entries, hard state and snapshot of a set are persisted in the order of the sets; messages of
- * type `storage-append` carry every answer that must wait for that write.
+ * With synchronous storage, the driver completes each batch and calls `advance`. With asynchronous storage, a batch
+ * includes `storage-append` and `storage-apply` messages; the driver runs each kind in order and delivers their
+ * `responses` on completion, so several batches can be in progress.
  */
 import { assert } from '../../base/assert.ts';
 import type { Random } from '../../base/random.ts';
 import { checkConfig, type CoreConfig } from './config.ts';
 import { encodeConfigChange } from './config-codec.ts';
-import type { StepOutcome } from './leader.ts';
+import { dispatch } from './dispatch.ts';
+import { startElection, tickElectionTimer } from './election.ts';
+import { cancelTransfer, changeConflict, onMembershipChanged, tickLeader } from './leader.ts';
 import { RaftLog } from './log.ts';
-import { type ConfigChange, restoreConfig } from './membership.ts';
-import { newReadQueue } from './read-index.ts';
-import { applyConfigChange, configChangeRefusal } from './reconfigure.ts';
+import { Member } from './member.ts';
+import { applyChange, type ConfigChange, isMember, loadConfig } from './membership.ts';
 import type { LogReader } from './stable-log.ts';
-import { abortTransfer, becomeFollower, committedInCurrentTerm, type Core, type Note } from './state.ts';
-import { step, tick } from './step.ts';
-import { trace } from './trace.ts';
-import { configState, newTracker } from './tracker.ts';
+import { trace, traceSwitch } from './trace.ts';
 import {
   APPEND_THREAD,
   APPLY_THREAD,
   type ConfigState,
-  entriesBytes,
   type Entry,
   type HardState,
   type Message,
   message,
+  type MessageFields,
   NOBODY,
+  type Note,
+  type Outcome,
   type ReadState,
   type Snapshot,
   type SoftState,
+  type WireMessageType,
 } from './types.ts';
 
-/** What a driver has to do. Null fields did not change. */
+/** A batch of work for the driver. Null fields are unchanged since the previous batch. */
 export interface Ready {
   readonly softState: SoftState | null;
   readonly hardState: HardState | null;
@@ -46,323 +47,255 @@ export interface Ready {
   readonly snapshot: Snapshot | null;
   readonly committedEntries: readonly Entry[];
   readonly messages: readonly Message[];
-  /** Whether the write must be durable before anything that follows from it leaves this node. */
+  /** Whether the write needs an fsync. A commit index alone does not, since it can be relearned (thesis §3.8). */
   readonly mustSync: boolean;
 }
 
-/** What a restart begins with. */
+/** The stored state that a member starts from. */
 export interface InitialState {
   readonly hardState: HardState;
   readonly config: ConfigState;
 }
 
-/** Why a message from outside was not taken. */
-export type ReceiveOutcome = StepOutcome | 'local-message' | 'unknown-peer';
+/** `local-message`: a peer sent a storage message. `unknown-peer`: a response came from outside the configuration. */
+export type ReceiveOutcome = Outcome | 'local-message' | 'unknown-peer';
 
-const responseTypes: ReadonlySet<string> = new Set([
-  'append-response',
-  'vote-response',
-  'pre-vote-response',
-  'heartbeat-response',
-  'read-index-response',
-  'unreachable',
-]);
-const localTypes: ReadonlySet<string> = new Set([
-  'hup',
-  'beat',
-  'check-quorum',
-  'unreachable',
-  'snapshot-status',
-  'storage-append',
-  'storage-append-response',
-  'storage-apply',
-  'storage-apply-response',
-]);
-
-function sameHardState(a: HardState, b: HardState): boolean {
-  return a.term === b.term && a.vote === b.vote && a.commit === b.commit;
-}
-
-/** One member's consensus. Not reentrant; every method is synchronous and total. */
+/** One member's Raft state machine. All methods are synchronous, and none is reentrant. */
 export class RaftCore {
-  readonly #core: Core;
-  #previousSoft: SoftState;
-  #previousHard: HardState;
-  /** With synchronous storage: what `advance` delivers to the core itself. */
-  #onAdvance: Message[] = [];
+  /** For reading only, except in tests. */
+  readonly state: Member;
+  #reportedSoft: SoftState;
+  #reportedHard: HardState;
+  /** With synchronous storage: the completions that `advance` delivers. */
+  #completions: Message[] = [];
 
   constructor(config: CoreConfig, stable: LogReader, initial: InitialState, random: Random) {
     checkConfig(config);
-    const limits = {
-      maxInflightMessages: config.maxInflightMessages,
-      maxInflightBytes: config.maxInflightBytes,
-    };
-    const log = new RaftLog(stable, config.maxApplyingBytes);
-    const tracker = newTracker(limits);
-    const restored = restoreConfig(limits, log.lastIndex(), initial.config);
-    tracker.membership = restored.membership;
-    tracker.progress = restored.progress;
-    log.commitTo(initial.hardState.commit);
-    if (config.applied > 0) log.appliedTo(config.applied, 0);
-    this.#core = {
-      config,
-      random,
-      log,
-      tracker,
-      term: initial.hardState.term,
-      vote: initial.hardState.vote,
-      role: 'follower',
-      leader: NOBODY,
-      isLearner: tracker.progress.get(config.id)?.isLearner ?? false,
-      transferee: NOBODY,
-      pendingConfigIndex: 0,
-      uncommittedBytes: 0,
-      electionElapsed: 0,
-      heartbeatElapsed: 0,
-      electionDueTicks: config.electionTicks,
-      reads: newReadQueue(),
-      postponedReads: [],
-      readStates: [],
-      messages: [],
-      afterAppend: [],
-      notes: [],
-    };
-    trace(this.#core, 'InitState');
-    becomeFollower(this.#core, this.#core.term, NOBODY);
-    this.#previousSoft = this.softState();
-    this.#previousHard = this.hardState();
-  }
-
-  /** The state, to look at. Changing it is forbidden (tests may). */
-  get state(): Core {
-    return this.#core;
+    const log = new RaftLog(stable, config);
+    log.commit(initial.hardState.commit);
+    if (config.applied > 0) log.markApplied(config.applied, 0);
+    this.state = new Member(config, log, initial.hardState, loadConfig(initial.config), random);
+    trace(this.state, 'InitState');
+    this.state.follow(NOBODY);
+    this.#reportedSoft = this.softState();
+    this.#reportedHard = this.hardState();
   }
 
   softState(): SoftState {
-    return { leader: this.#core.leader, role: this.#core.role };
+    return { leader: this.state.leader, role: this.state.role };
   }
 
   hardState(): HardState {
-    return { term: this.#core.term, vote: this.#core.vote, commit: this.#core.log.committed };
+    return { term: this.state.term, vote: this.state.vote, commit: this.state.log.committed };
   }
 
-  /** The configuration in force. */
+  /** The latest applied configuration. */
   config(): ConfigState {
-    return configState(this.#core.tracker.membership);
+    return this.state.membership;
   }
 
-  /** Takes the notes made since the last call. */
+  /** Returns the events to log since the last call. */
   takeNotes(): readonly Note[] {
-    const { notes } = this.#core;
-    this.#core.notes = [];
-    return notes;
+    return this.state.notes.splice(0);
   }
 
   tick(): void {
-    tick(this.#core);
+    const { state } = this;
+    if (state.roleState.kind === 'leader') tickLeader(state, state.roleState);
+    else tickElectionTimer(state);
   }
 
-  /** Campaigns now, without waiting for the election timeout. */
+  /** Starts an election without waiting for the timeout. */
   campaign(): void {
-    step(this.#core, message('hup', this.#core.config.id));
+    startElection(this.state);
   }
 
   /** Proposes payloads as consecutive entries, all or none. */
-  propose(payloads: readonly Uint8Array[]): StepOutcome {
-    const entries = payloads.map((data) => ({ term: 0, index: 0, kind: 'normal', data }) as const);
-    return step(
-      this.#core,
-      message('propose', this.#core.config.id, { from: this.#core.config.id, entries }),
-    );
+  propose(payloads: readonly Uint8Array[]): Outcome {
+    return this.#request('propose', {
+      entries: payloads.map((data) => ({ term: 0, index: 0, kind: 'normal', data })),
+    });
   }
 
-  /** Proposes a configuration change. One that may not be made now becomes an empty entry: ask first. */
-  proposeConfigChange(change: ConfigChange): StepOutcome {
-    const entry = { term: 0, index: 0, kind: 'config', data: encodeConfigChange(change) } as const;
-    return step(
-      this.#core,
-      message('propose', this.#core.config.id, { from: this.#core.config.id, entries: [entry] }),
-    );
+  /** Proposes a configuration change. Check {@link configChangeRefusal} first: a conflicting change becomes a no-op. */
+  proposeConfigChange(change: ConfigChange): Outcome {
+    const data = encodeConfigChange(change);
+    return this.#request('propose', { entries: [{ term: 0, index: 0, kind: 'config', data }] });
   }
 
   /**
-   * Why a configuration change should not be proposed now, or null. Stricter than what the core itself drops:
-   * a change must also wait for the leader's first commit (the single-server bug of 2015).
+   * Why `change` should not be proposed now, or null. A leader must first commit an entry of its term, or its change
+   * could compete with an uncommitted one of an earlier leader (Ongaro's 2015 correction to thesis §4.1).
    */
   configChangeRefusal(change: ConfigChange): string | null {
-    if (!committedInCurrentTerm(this.#core)) return 'nothing of this term is committed yet';
-    return configChangeRefusal(this.#core, change);
+    if (!this.state.hasCommittedInTerm) return 'nothing of this term is committed yet';
+    return changeConflict(this.state, change);
   }
 
-  /** Applies a committed `config` entry; returns the configuration now in force. */
+  /** Puts a committed change into effect and returns the configuration. Call it for every `config` entry, in order. */
   applyConfigChange(change: ConfigChange): ConfigState {
-    return applyConfigChange(this.#core, change);
+    const { state } = this;
+    const result = applyChange(state.membership, change);
+    if (!result.ok) {
+      // Validation is deterministic, so every member skips the same change.
+      state.notes.push({ kind: 'config-refused', reason: result.reason });
+      return state.membership;
+    }
+    traceSwitch(state, result.value.voters);
+    state.membership = result.value;
+    state.notes.push({ kind: 'config-switched', config: result.value });
+    if (state.roleState.kind === 'leader') onMembershipChanged(state, state.roleState, change);
+    // A candidate that has lost its seat must not win with the votes still in flight.
+    else if (state.role !== 'follower' && !state.isElectable) state.follow(NOBODY);
+    return result.value;
   }
 
-  /** Takes a message from a peer, or a storage response. */
+  /** Handles a message from a peer, or a response from storage. */
   receive(received: Message): ReceiveOutcome {
-    const isFromStorage = received.from === APPEND_THREAD || received.from === APPLY_THREAD;
-    if (localTypes.has(received.type) && !isFromStorage) return 'local-message';
-    const isKnown = isFromStorage || this.#core.tracker.progress.has(received.from);
-    if (responseTypes.has(received.type) && !isKnown) return 'unknown-peer';
-    return step(this.#core, received);
+    const { type, from } = received;
+    if (from !== APPEND_THREAD && from !== APPLY_THREAD) {
+      if (type.startsWith('storage-')) return 'local-message';
+      // Requests from non-members are served: the sender may have a newer configuration (thesis §4.1).
+      if (!isMember(this.state.membership, from) && type.endsWith('-response')) return 'unknown-peer';
+    }
+    return dispatch(this.state, received);
   }
 
-  /** Asks for a read index; `context` must never be used twice. The answer comes as a read state. */
+  /** Requests a read index, which arrives in `readStates`. `context` must never be reused. */
   readIndex(context: number): void {
-    step(this.#core, message('read-index', this.#core.config.id, { context }));
+    this.#request('read-index', { context });
   }
 
-  /** Asks that `to` become leader. */
   transferLeadership(to: number): void {
-    step(this.#core, message('transfer-leader', this.#core.config.id, { from: to }));
+    this.#request('transfer-leader', { from: to });
   }
 
-  /** Forgets the leader, without leaving its term, so that another may be elected at once. */
+  /** Ends the leader's lease on this follower, so that it can vote at once. The term is unchanged. */
   forgetLeader(): void {
-    step(this.#core, message('forget-leader', this.#core.config.id));
+    this.#request('forget-leader', {});
   }
 
-  /** Steps down although the term is still its own, for a reason the driver sees (a disk that hangs). */
+  /** Gives up leadership for a reason that only the driver can see, such as a stalled disk. */
   stepDown(): void {
-    if (this.#core.role !== 'leader') return;
-    abortTransfer(this.#core);
-    becomeFollower(this.#core, this.#core.term, NOBODY);
+    const { state } = this;
+    if (state.roleState.kind !== 'leader') return;
+    cancelTransfer(state, state.roleState);
+    state.follow(NOBODY);
   }
 
-  /** Says that messages to `id` were likely lost. */
+  /** Reports that messages to `id` were probably lost. */
   reportUnreachable(id: number): void {
-    step(this.#core, message('unreachable', this.#core.config.id, { from: id }));
+    this.state.replicas.get(id)?.onStreamBroken();
   }
 
-  /** Says how sending a snapshot to `id` ended. */
+  /** Reports the end of a snapshot transfer to `id`. */
   reportSnapshot(id: number, outcome: 'sent' | 'failed'): void {
-    const reject = outcome === 'failed';
-    step(this.#core, message('snapshot-status', this.#core.config.id, { from: id, reject }));
+    this.state.replicas.get(id)?.onSnapshotEnded(outcome === 'sent');
   }
 
-  /** Whether {@link ready} has anything to say. */
+  /** Whether {@link ready} would return any work. */
   hasReady(): boolean {
-    const core = this.#core;
-    const soft = this.#previousSoft;
-    return (
-      core.leader !== soft.leader ||
-      core.role !== soft.role ||
-      !sameHardState(this.hardState(), this.#previousHard) ||
-      core.messages.length > 0 ||
-      core.afterAppend.length > 0 ||
-      core.readStates.length > 0 ||
-      core.log.nextUnstableSnapshot() !== null ||
-      core.log.hasNextUnstableEntries() ||
-      core.log.hasNextCommittedEntries(!core.config.asyncStorage)
-    );
+    const { outbox, heldOutbox, readStates, log } = this.state;
+    if (outbox.length > 0 || heldOutbox.length > 0 || readStates.length > 0) return true;
+    return this.#softChanged() || this.#hardChanged() || log.hasWrites() || log.hasEntriesToApply();
   }
 
-  /** Takes what is to be done. */
+  /** Returns the work that has accumulated since the last call. */
   ready(): Ready {
-    assert(this.#onAdvance.length === 0, 'advance is called after each ready set');
-    const ready = this.#collect();
-    trace(this.#core, 'Ready');
-    this.#accept(ready);
+    assert(this.#completions.length === 0, 'advance is called after each ready set');
+    const { state } = this;
+    const { log, outbox: messages, heldOutbox: held } = state;
+    const entries = log.takeEntriesToWrite();
+    const ready: Ready = {
+      softState: this.#softChanged() ? this.softState() : null,
+      hardState: this.#hardChanged() ? this.hardState() : null,
+      readStates: state.readStates,
+      entries,
+      snapshot: log.takeSnapshotToWrite(),
+      committedEntries: log.takeEntriesToApply(),
+      messages,
+      mustSync: entries.length > 0 || this.#termOrVoteChanged(),
+    };
+    this.#reportedSoft = ready.softState ?? this.#reportedSoft;
+    this.#reportedHard = ready.hardState ?? this.#reportedHard;
+    state.outbox = [];
+    state.heldOutbox = [];
+    state.readStates = [];
+    if (state.config.asyncStorage) {
+      addStorageRequests(state, ready, held, messages);
+    } else {
+      // A synchronous driver writes before it sends, so held messages for peers can go with the batch.
+      for (const each of held) (each.to === state.id ? this.#completions : messages).push(each);
+      addWriteCompletion(state, ready, this.#completions);
+      if (ready.committedEntries.length > 0) this.#completions.push(applyCompletion(state, ready));
+    }
+    trace(state, 'Ready');
     return ready;
   }
 
-  /** Synchronous storage only: everything in the last ready set was persisted, sent and applied. */
+  /** With synchronous storage: reports that the last batch was written, sent and applied. */
   advance(): void {
-    assert(!this.#core.config.asyncStorage, 'asynchronous storage answers by messages');
-    const steps = this.#onAdvance;
-    this.#onAdvance = [];
-    for (const each of steps) step(this.#core, each);
+    assert(!this.state.config.asyncStorage, 'asynchronous storage answers by messages');
+    for (const completion of this.#completions.splice(0)) dispatch(this.state, completion);
   }
 
-  #collect(): Ready {
-    const core = this.#core;
-    const { asyncStorage, id } = core.config;
-    const hard = this.hardState();
-    const hardChanged = !sameHardState(hard, this.#previousHard);
-    const softChanged = core.leader !== this.#previousSoft.leader || core.role !== this.#previousSoft.role;
-    const entries = core.log.nextUnstableEntries();
-    const base: Ready = {
-      softState: softChanged ? this.softState() : null,
-      hardState: hardChanged ? hard : null,
-      readStates: core.readStates,
-      entries,
-      snapshot: core.log.nextUnstableSnapshot(),
-      committedEntries: core.log.nextCommittedEntries(!asyncStorage),
-      messages: core.messages,
-      mustSync:
-        entries.length > 0 || hard.term !== this.#previousHard.term || hard.vote !== this.#previousHard.vote,
-    };
-    const messages = [...core.messages];
-    if (asyncStorage) {
-      if (hardChanged || entries.length > 0 || base.snapshot !== null || core.afterAppend.length > 0) {
-        messages.push(this.#appendMessage(base));
-      }
-      if (base.committedEntries.length > 0) messages.push(this.#applyMessage(base.committedEntries));
-    } else {
-      messages.push(...core.afterAppend.filter((each) => each.to !== id));
-    }
-    return { ...base, messages };
+  /** Handles a local request like one from a peer, so that a follower can forward it. */
+  #request(type: WireMessageType, fields: MessageFields): Outcome {
+    const { id } = this.state;
+    return dispatch(this.state, message(type, id, fields, { id, term: 0 }));
   }
 
-  #accept(ready: Ready): void {
-    const core = this.#core;
-    const { asyncStorage, id } = core.config;
-    if (ready.softState !== null) this.#previousSoft = ready.softState;
-    if (ready.hardState !== null) this.#previousHard = ready.hardState;
-    if (!asyncStorage) {
-      this.#onAdvance = core.afterAppend.filter((each) => each.to === id);
-      if (this.#needsAppendResponse(ready)) this.#onAdvance.push(this.#appendResponse(ready));
-      if (ready.committedEntries.length > 0)
-        this.#onAdvance.push(this.#applyResponse(ready.committedEntries));
-    }
-    core.readStates = [];
-    core.messages = [];
-    core.afterAppend = [];
-    core.log.acceptUnstable();
-    const last = ready.committedEntries.at(-1);
-    if (last !== undefined) {
-      core.log.acceptApplying(last.index, entriesBytes(ready.committedEntries), !asyncStorage);
-    }
+  #softChanged(): boolean {
+    return this.state.leader !== this.#reportedSoft.leader || this.state.role !== this.#reportedSoft.role;
   }
 
-  #needsAppendResponse(ready: Ready): boolean {
-    // Also without new entries: an earlier write may carry an answer that a change of term made void.
-    return this.#core.log.hasUnstableEntries() || ready.snapshot !== null;
+  #hardChanged(): boolean {
+    return this.#termOrVoteChanged() || this.state.log.committed !== this.#reportedHard.commit;
   }
 
-  #appendMessage(ready: Ready): Message {
-    const responses = [...this.#core.afterAppend];
-    if (this.#needsAppendResponse(ready)) responses.push(this.#appendResponse(ready));
-    return message('storage-append', APPEND_THREAD, {
-      from: this.#core.config.id,
-      term: ready.hardState?.term ?? 0,
-      vote: ready.hardState?.vote ?? NOBODY,
-      commit: ready.hardState?.commit ?? 0,
-      entries: ready.entries,
-      snapshot: ready.snapshot,
-      responses,
-    });
+  #termOrVoteChanged(): boolean {
+    return this.state.term !== this.#reportedHard.term || this.state.vote !== this.#reportedHard.vote;
   }
+}
 
-  #appendResponse(ready: Ready): Message {
-    const { log, term, config } = this.#core;
-    const hasEntries = log.hasUnstableEntries();
-    return message('storage-append-response', config.id, {
-      from: APPEND_THREAD,
-      term,
-      index: hasEntries ? log.lastIndex() : 0,
-      logTerm: hasEntries ? log.lastTerm() : 0,
-      snapshot: ready.snapshot,
-    });
+/** Adds the requests for the log writer and the applier to `messages`. The write releases the `held` messages. */
+function addStorageRequests(member: Member, ready: Ready, held: Message[], messages: Message[]): void {
+  const { hardState, entries, snapshot, committedEntries } = ready;
+  const from = member.id;
+  if (hardState !== null || entries.length > 0 || snapshot !== null || held.length > 0) {
+    addWriteCompletion(member, ready, held);
+    const { term, vote, commit } = hardState ?? UNCHANGED;
+    messages.push(
+      message('storage-append', APPEND_THREAD, {
+        from,
+        term,
+        vote,
+        commit,
+        entries,
+        snapshot,
+        responses: held,
+      }),
+    );
   }
+  if (committedEntries.length > 0) {
+    const responses = [applyCompletion(member, ready)];
+    messages.push(message('storage-apply', APPLY_THREAD, { from, entries: committedEntries, responses }));
+  }
+}
 
-  #applyMessage(entries: readonly Entry[]): Message {
-    const responses = [this.#applyResponse(entries)];
-    return message('storage-apply', APPLY_THREAD, { from: this.#core.config.id, entries, responses });
-  }
+/** How a `storage-append` message says that there is no hard state to write. */
+const UNCHANGED: HardState = { term: 0, vote: NOBODY, commit: 0 };
 
-  #applyResponse(entries: readonly Entry[]): Message {
-    return message('storage-apply-response', this.#core.config.id, { from: APPLY_THREAD, entries });
-  }
+/** The completion covers the whole tail, not only this batch: a change of term voids the completions in flight. */
+function addWriteCompletion({ id, term, log }: Member, { snapshot }: Ready, responses: Message[]): void {
+  if (log.isDurable && snapshot === null) return;
+  const index = log.isDurable ? 0 : log.lastIndex();
+  const logTerm = log.isDurable ? 0 : log.lastTerm();
+  responses.push(
+    message('storage-append-response', id, { from: APPEND_THREAD, term, index, logTerm, snapshot }),
+  );
+}
+
+function applyCompletion({ id }: Member, ready: Ready): Message {
+  return message('storage-apply-response', id, { from: APPLY_THREAD, entries: ready.committedEntries });
 }

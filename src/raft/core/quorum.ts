@@ -1,60 +1,39 @@
 /**
- * Majorities, single and joint: what is committed, and how a vote stands.
+ * Quorum arithmetic. Commits, elections, read confirmation and the leader's liveness check all use it.
  *
- * Invariant: a joint decision needs a majority of both halves; an empty half always agrees.
- * @see Raft dissertation §4.3
+ * During a joint configuration every decision needs a majority of the old voters and one of the new voters, so that
+ * neither set can decide alone (thesis §4.3).
  */
+import type { ConfigState } from './types.ts';
 
-/** How a vote stands: `pending` may still become either. */
-export type VoteResult = 'won' | 'lost' | 'pending';
+type Voters = Pick<ConfigState, 'voters' | 'votersOutgoing'>;
 
-/** The index that a majority of `voters` has acknowledged; Infinity for no voters (it restricts nothing). */
-export function majorityCommitted(voters: Iterable<number>, ackedIndex: (id: number) => number): number {
-  const acked: number[] = [];
-  for (const id of voters) acked.push(ackedIndex(id));
-  const count = acked.length;
-  if (count === 0) return Number.POSITIVE_INFINITY;
-  if (count === 1) return acked[0] as number;
-  acked.sort((a, b) => a - b);
-  // Position of the smallest index among the largest majority.
-  return acked[count - (Math.floor(count / 2) + 1)] as number;
+/** The highest non-negative value that a quorum has reached. An empty voter set imposes no limit. */
+export function quorumValue(config: Voters, valueOf: (id: number) => number): number {
+  return Math.min(majorityValue(config.voters, valueOf), majorityValue(config.votersOutgoing, valueOf));
 }
 
-/** How a vote among `voters` stands; `votes` maps a member to its answer, absent while unknown. */
-export function majorityVote(voters: Iterable<number>, votes: ReadonlyMap<number, boolean>): VoteResult {
-  let count = 0;
-  let granted = 0;
-  let missing = 0;
+/** Whether the voters that satisfy `agrees` form a quorum. */
+export function hasQuorum(config: Voters, agrees: (id: number) => boolean): boolean {
+  return quorumValue(config, (id) => (agrees(id) ? 1 : 0)) > 0;
+}
+
+/** The result of an election so far. It is lost once the voters that have not rejected cannot form a quorum. */
+export function tally(config: Voters, votes: ReadonlyMap<number, boolean>): 'won' | 'lost' | 'pending' {
+  if (hasQuorum(config, (id) => votes.get(id) === true)) return 'won';
+  return hasQuorum(config, (id) => votes.get(id) !== false) ? 'pending' : 'lost';
+}
+
+/** Counts instead of sorting: there are few voters, and this runs for every acknowledgement. */
+function majorityValue(voters: readonly number[], valueOf: (id: number) => number): number {
+  if (voters.length === 0) return Number.POSITIVE_INFINITY;
+  let best = 0;
   for (const id of voters) {
-    count++;
-    const vote = votes.get(id);
-    if (vote === undefined) missing++;
-    else if (vote) granted++;
+    const value = valueOf(id);
+    if (value <= best) continue;
+    let reached = 0;
+    for (const other of voters) if (valueOf(other) >= value) reached++;
+    if (2 * reached > voters.length) best = value;
   }
-  if (count === 0) return 'won';
-  const needed = Math.floor(count / 2) + 1;
-  if (granted >= needed) return 'won';
-  return granted + missing >= needed ? 'pending' : 'lost';
-}
-
-/** The index committed under both halves. */
-export function jointCommitted(
-  incoming: Iterable<number>,
-  outgoing: Iterable<number>,
-  ackedIndex: (id: number) => number,
-): number {
-  return Math.min(majorityCommitted(incoming, ackedIndex), majorityCommitted(outgoing, ackedIndex));
-}
-
-/** How a vote under both halves stands. */
-export function jointVote(
-  incoming: Iterable<number>,
-  outgoing: Iterable<number>,
-  votes: ReadonlyMap<number, boolean>,
-): VoteResult {
-  const a = majorityVote(incoming, votes);
-  const b = majorityVote(outgoing, votes);
-  if (a === b) return a;
-  if (a === 'lost' || b === 'lost') return 'lost';
-  return 'pending';
+  return best;
 }

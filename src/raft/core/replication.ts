@@ -1,184 +1,66 @@
-/**
- * Replication: how a leader feeds its followers, and how a follower takes what it is fed.
- *
- * Invariants: a leader commits by counting replicas only for entries of its own term; a follower never accepts
- * entries whose predecessor it does not hold; an acknowledgement names only what the log holds.
- * @see Raft §5.3, §5.4.2, §7
- */
-import { restoreConfig } from './membership.ts';
-import { acknowledge, becomeSnapshot, isPaused, type Progress, sentCommit, sentEntries } from './progress.ts';
-import { newestContext } from './read-index.ts';
-import { becomeFollower, type Core, send } from './state.ts';
+/** What the leader sends to bring other logs up to its own, and the commit rule (Raft §5.3, §5.4.2, §7). */
+import type { Leader, Member } from './member.ts';
+import { quorumValue } from './quorum.ts';
+import type { Replica } from './replica.ts';
 import { trace } from './trace.ts';
-import { members, quorumMatch } from './tracker.ts';
-import { type Entry, type Message, message, NOBODY, payloadBytes, type Snapshot } from './types.ts';
+import { NO_ENTRIES } from './types.ts';
 
-/** Sends what the follower lacks, or an empty append when it lacks nothing; false when it must wait. */
-export function sendAppend(core: Core, to: number, sendIfEmpty = true): boolean {
-  const progress = core.tracker.progress.get(to);
-  if (progress === undefined || isPaused(progress)) return false;
-  const previous = progress.next - 1;
-  const previousTerm = core.log.term(previous);
-  if (previousTerm === null) return sendSnapshot(core, to, progress);
-  let entries: readonly Entry[] | null = [];
-  // When the window is full an empty append still goes, so that lost messages are noticed.
-  if (progress.state !== 'replicate' || !progress.inflights.full()) {
-    entries = core.log.entriesFrom(progress.next, core.config.maxMessageBytes);
-  }
-  if (entries === null) return sendSnapshot(core, to, progress);
-  if (entries.length === 0 && !sendIfEmpty) return false;
-  const commit = core.log.committed;
-  send(core, message('append', to, { index: previous, logTerm: previousTerm, entries, commit }));
-  sentEntries(progress, entries.length, payloadBytes(entries));
-  sentCommit(progress, commit);
+/**
+ * Sends the next append, or a snapshot if the entries are compacted. Returns whether anything was sent.
+ *
+ * `always` sends an append even without entries: it carries the commit index, and its rejection reveals lost appends.
+ */
+export function replicate(member: Member, replica: Replica, when: 'always' | 'if-entries'): boolean {
+  if (replica.id === member.id || !replica.canSend) return false;
+  const { log, config } = member;
+  const index = replica.nextIndex - 1;
+  const logTerm = log.term(index);
+  if (logTerm === null) return offerSnapshot(member, replica);
+  const entries = replica.isWindowFull(config)
+    ? NO_ENTRIES
+    : log.read(replica.nextIndex, log.lastIndex(), config.maxMessageBytes);
+  if (entries.length === 0 && when === 'if-entries') return false;
+  member.send('append', replica.id, { index, logTerm, entries, commit: log.committed });
+  replica.onAppendSent(entries, log.committed, config);
   return true;
 }
 
-function sendSnapshot(core: Core, to: number, progress: Progress): boolean {
-  // A snapshot is dear: not for a follower that may be gone.
-  if (!progress.recentActive) return false;
-  const snapshot = core.log.snapshot();
+export function replicateToAll(member: Member, leader: Leader, when: 'always' | 'if-entries'): void {
+  for (const replica of leader.replicas.values()) replicate(member, replica, when);
+}
+
+/** A snapshot is expensive, so it goes only to a member that has responded recently. */
+function offerSnapshot(member: Member, replica: Replica): boolean {
+  const snapshot = replica.active ? member.log.newestSnapshot() : null;
   if (snapshot === null) return false;
-  send(core, message('snapshot', to, { snapshot }));
-  becomeSnapshot(progress, snapshot.index);
+  member.send('snapshot', replica.id, { snapshot });
+  replica.onSnapshotSent(snapshot.index);
   return true;
 }
 
-/** Sends every follower what it lacks. */
-export function broadcastAppend(core: Core): void {
-  for (const [id] of members(core.tracker)) {
-    if (id !== core.config.id) sendAppend(core, id);
+/** Raft §5.2: heartbeats prevent elections. They repeat the latest unconfirmed read round, in case it was lost. */
+export function sendHeartbeats(member: Member, leader: Leader): void {
+  const { log, config } = member;
+  const context = leader.reads.unconfirmed.at(-1)?.round ?? 0;
+  for (const replica of leader.replicas.values()) {
+    const { id, matchIndex } = replica;
+    if (id === member.id) continue;
+    // A heartbeat has no consistency check, so it may commit only what is known to match.
+    const commit = Math.min(log.committed, matchIndex);
+    const isCurrent = replica.active && replica.mode.kind === 'streaming' && matchIndex === log.lastIndex();
+    const needsNoResponse = config.quietHeartbeats && isCurrent && context === 0 && id !== leader.transferee;
+    member.send('heartbeat', id, { commit, context, reject: needsNoResponse });
+    replica.commitSent = commit;
   }
-}
-
-/** Sends a heartbeat to every follower; `context` asks them to confirm this leader for a batch of reads. */
-export function broadcastHeartbeat(core: Core, context: number = newestContext(core.reads)): void {
-  for (const [id, progress] of members(core.tracker)) {
-    if (id === core.config.id) continue;
-    // Never past what the follower is known to hold: its tail may still differ.
-    const commit = Math.min(progress.match, core.log.committed);
-    const reject = context === 0 && core.config.quietHeartbeats && knowsAllOf(core, id, progress);
-    send(core, message('heartbeat', id, { commit, context, reject }));
-    sentCommit(progress, commit);
-  }
-}
-
-/** Whether an answer of this follower would change nothing: it was heard of, and holds the whole log. */
-function knowsAllOf(core: Core, id: number, { recentActive, state, match }: Progress): boolean {
-  return recentActive && state === 'replicate' && match === core.log.lastIndex() && id !== core.transferee;
-}
-
-/** Commits what a quorum holds; true when that moved. */
-export function maybeCommit(core: Core): boolean {
-  const moved = core.log.maybeCommit(quorumMatch(core.tracker), core.term);
-  trace(core, 'Commit');
-  return moved;
 }
 
 /**
- * Appends to the leader's own log, giving entries their place; false when too much is uncommitted.
- * The leader counts its own copy only when it is durable, by an acknowledgement to itself.
+ * Commits the highest index that a quorum has stored, and returns whether the commit index rose. Raft §5.4.2: that
+ * entry must be of the current term, since one of an earlier term can be overwritten even if a majority has it.
  */
-export function appendEntries(core: Core, drafts: readonly Pick<Entry, 'kind' | 'data'>[]): boolean {
-  const after = core.log.lastIndex();
-  const entries = drafts.map((draft, position) => ({
-    term: core.term,
-    index: after + 1 + position,
-    kind: draft.kind,
-    data: draft.data,
-  }));
-  if (!reserveUncommitted(core, payloadBytes(entries))) return false;
-  for (const { kind } of entries) if (kind === 'normal') trace(core, 'Replicate');
-  const last = core.log.append(entries);
-  send(core, message('append-response', core.config.id, { index: last }));
-  return true;
-}
-
-function reserveUncommitted(core: Core, bytes: number): boolean {
-  // A single large proposal on an idle leader, and empty entries, always go.
-  if (
-    core.uncommittedBytes > 0 &&
-    bytes > 0 &&
-    core.uncommittedBytes + bytes > core.config.maxUncommittedBytes
-  ) {
-    return false;
-  }
-  core.uncommittedBytes += bytes;
-  return true;
-}
-
-/** Frees the room that applied entries held. */
-export function releaseUncommitted(core: Core, bytes: number): void {
-  // A new leader did not count the entries it inherited.
-  core.uncommittedBytes = Math.max(0, core.uncommittedBytes - bytes);
-}
-
-/** Takes a leader's entries, and answers. */
-export function handleAppend(core: Core, request: Message): void {
-  const to = request.from;
-  if (request.index < core.log.committed) {
-    send(core, message('append-response', to, { index: core.log.committed }));
-    return;
-  }
-  const last = core.log.maybeAppend(request.index, request.logTerm, request.entries, request.commit);
-  if (last !== null) {
-    send(core, message('append-response', to, { index: last }));
-    return;
-  }
-  const from = Math.min(request.index, core.log.lastIndex());
-  const hint = core.log.findConflictByTerm(from, request.logTerm);
-  send(
-    core,
-    message('append-response', to, {
-      index: request.index,
-      reject: true,
-      rejectHint: hint.index,
-      logTerm: hint.term,
-    }),
-  );
-}
-
-/** Takes a heartbeat, and answers with its context if that is wanted. */
-export function handleHeartbeat(core: Core, request: Message): void {
-  core.log.commitTo(request.commit);
-  if (request.reject) return;
-  send(core, message('heartbeat-response', request.from, { context: request.context }));
-}
-
-/** Takes a snapshot if it brings anything, and answers with where the log then stands. */
-export function handleSnapshot(core: Core, request: Message): void {
-  const { snapshot } = request;
-  const restored = snapshot !== null && restore(core, snapshot);
-  const index = restored ? core.log.lastIndex() : core.log.committed;
-  send(core, message('append-response', request.from, { index }));
-}
-
-function restore(core: Core, snapshot: Snapshot): boolean {
-  const ignore = (reason: string): boolean => {
-    core.notes.push({ kind: 'snapshot-ignored', index: snapshot.index, reason });
-    return false;
-  };
-  if (snapshot.index <= core.log.committed) return ignore('it brings nothing new');
-  if (core.role !== 'follower') {
-    becomeFollower(core, core.term + 1, NOBODY);
-    return ignore('this node is not a follower');
-  }
-  const { config } = snapshot;
-  if (core.log.matchTerm(snapshot.index, snapshot.term)) {
-    // The log holds that entry already, so everything before it is committed: no need to drop anything.
-    core.log.commitTo(snapshot.index);
-    return ignore('the log holds its last entry');
-  }
-  core.log.restore(snapshot);
-  const { tracker } = core;
-  const state = restoreConfig(tracker.limits, core.log.lastIndex(), config);
-  tracker.membership = state.membership;
-  tracker.progress = state.progress;
-  // Taken before this member was added, it does not name it, as an empty log does not: an entry after it will.
-  const own = tracker.progress.get(core.config.id);
-  core.isLearner = own?.isLearner ?? false;
-  if (own !== undefined) acknowledge(own, own.next - 1);
-  core.notes.push({ kind: 'config-switched', config });
-  core.notes.push({ kind: 'snapshot-restored', index: snapshot.index, term: snapshot.term });
-  return true;
+export function advanceCommit(member: Member, { replicas }: Leader): boolean {
+  const stored = quorumValue(member.membership, (id) => replicas.get(id)?.matchIndex ?? 0);
+  const advanced = member.log.commitIfTerm(stored, member.term);
+  trace(member, 'Commit');
+  return advanced;
 }

@@ -7,8 +7,7 @@
  * @see https://github.com/etcd-io/raft/tree/main/tla
  */
 import type { ConfigChangeStep } from './membership.ts';
-import type { Core } from './state.ts';
-import type { Message, MessageType, Role } from './types.ts';
+import type { ConfigState, Message, MessageType, Role } from './types.ts';
 
 /** The kinds of event. The last two are in the specification; etcd and this core tell of snapshots as appends. */
 export const traceNames = [
@@ -69,6 +68,17 @@ export interface TraceEvent {
 /** Takes events as they happen. */
 export type Tracer = (event: TraceEvent) => void;
 
+/** The part of a member's state that events describe. */
+interface Traced {
+  readonly config: { readonly id: number; readonly tracer: Tracer | null };
+  readonly term: number;
+  readonly vote: number;
+  readonly role: Role;
+  readonly membership: ConfigState;
+  readonly log: { readonly committed: number; lastIndex(): number };
+  readonly replicas: ReadonlyMap<number, { readonly matchIndex: number; readonly nextIndex: number }>;
+}
+
 const roles: Readonly<Record<Role, string>> = {
   follower: 'StateFollower',
   candidate: 'StateCandidate',
@@ -93,32 +103,27 @@ const actions: Partial<Record<ConfigChangeStep['kind'], string>> = {
   remove: 'RemoveServer',
 };
 
-function tell(core: Core, name: TraceName, more: Pick<TraceEvent, 'msg' | 'prop'> = {}): void {
-  const { config, tracker, term, vote, log, role } = core;
-  const { incoming, outgoing } = tracker.membership;
+function emit(member: Traced, name: TraceName, more: Pick<TraceEvent, 'msg' | 'prop'> = {}): void {
+  const { config, membership, term, vote, log, role } = member;
   config.tracer?.({
     name,
     nid: String(config.id),
     state: { term, vote: String(vote), commit: log.committed },
     role: roles[role],
     log: log.lastIndex(),
-    conf: [texts(incoming), texts(outgoing)],
+    conf: [membership.voters.map(String), membership.votersOutgoing.map(String)],
     ...more,
   });
 }
 
-function texts(ids: Iterable<number>): string[] {
-  return [...ids].sort((a, b) => a - b).map(String);
-}
-
 /** Tells of something that concerns this member alone. */
-export function trace(core: Core, name: TraceName): void {
-  if (core.config.tracer !== null) tell(core, name);
+export function trace(member: Traced, name: TraceName): void {
+  if (member.config.tracer !== null) emit(member, name);
 }
 
 /** Tells of a message, sent or received. */
-export function traceMessage(core: Core, way: 'Send' | 'Receive', message: Message): void {
-  if (core.config.tracer === null) return;
+export function traceMessage(member: Traced, direction: 'Send' | 'Receive', message: Message): void {
+  if (member.config.tracer === null) return;
   const known = messages[message.type];
   if (known === undefined) return;
   const { snapshot, term, from, to, commit, reject, rejectHint } = message;
@@ -137,23 +142,23 @@ export function traceMessage(core: Core, way: 'Send' | 'Receive', message: Messa
     reject,
     rejectHint,
   };
-  const progress = way === 'Send' && message.type === 'append' ? core.tracker.progress.get(from) : undefined;
-  const prop = progress === undefined ? {} : { prop: { match: progress.match, next: progress.next } };
-  tell(core, `${way}${known.what}` as TraceName, { msg, ...prop });
+  const own = direction === 'Send' && message.type === 'append' ? member.replicas.get(from) : undefined;
+  const prop = own === undefined ? {} : { prop: { match: own.matchIndex, next: own.nextIndex } };
+  emit(member, `${direction}${known.what}` as TraceName, { msg, ...prop });
 }
 
 /** Tells of a change that a leader is about to append. */
-export function traceChange(core: Core, steps: readonly ConfigChangeStep[]): void {
-  if (core.config.tracer === null) return;
+export function traceChange(member: Traced, steps: readonly ConfigChangeStep[]): void {
+  if (member.config.tracer === null) return;
   const changes = steps.flatMap(({ kind, id }) => {
     const action = actions[kind];
     return action === undefined ? [] : [{ nid: String(id), action }];
   });
-  if (changes.length > 0) tell(core, 'ChangeConf', { prop: { cc: { changes, newconf: [] } } });
+  if (changes.length > 0) emit(member, 'ChangeConf', { prop: { cc: { changes, newconf: [] } } });
 }
 
 /** Tells of a configuration with these voters that is about to take effect. */
-export function traceSwitch(core: Core, voters: Iterable<number>): void {
-  if (core.config.tracer !== null)
-    tell(core, 'ApplyConfChange', { prop: { cc: { newconf: texts(voters) } } });
+export function traceSwitch(member: Traced, voters: readonly number[]): void {
+  if (member.config.tracer !== null)
+    emit(member, 'ApplyConfChange', { prop: { cc: { newconf: voters.map(String) } } });
 }

@@ -73,17 +73,25 @@ export interface SoftState {
   readonly role: Role;
 }
 
-/** Requests from this node's own driver; never on the wire. */
+/** Messages between the core and its driver's storage; never on the wire. */
 export type LocalMessageType =
-  | 'hup'
-  | 'beat'
-  | 'check-quorum'
-  | 'unreachable'
-  | 'snapshot-status'
   | 'storage-append'
   | 'storage-append-response'
   | 'storage-apply'
   | 'storage-apply-response';
+
+/** Whether a proposal was accepted. A dropped one is not in the log and is safe to retry. */
+export type Outcome = 'ok' | 'dropped';
+
+/** An event for the driver to log; the core itself never logs. */
+export type Note =
+  | { readonly kind: 'became'; readonly role: Role; readonly term: number; readonly leader: number }
+  | { readonly kind: 'quorum-lost'; readonly term: number }
+  | { readonly kind: 'config-switched'; readonly config: ConfigState }
+  | { readonly kind: 'config-refused'; readonly reason: string }
+  | { readonly kind: 'snapshot-restored'; readonly index: number; readonly term: number }
+  | { readonly kind: 'snapshot-ignored'; readonly index: number; readonly reason: string }
+  | { readonly kind: 'transfer-aborted'; readonly to: number };
 
 /** What members say to each other. */
 export type WireMessageType =
@@ -135,20 +143,24 @@ export interface Message {
 /** The `context` of a vote that a leader asked for by handing over. */
 export const FORCED_CAMPAIGN = 1;
 
-const NO_ENTRIES: readonly Entry[] = [];
+export const NO_ENTRIES: readonly Entry[] = [];
 const NO_MESSAGES: readonly Message[] = [];
+const NO_SENDER = { id: NOBODY, term: 0 };
 
-/** A message with every field not given at its zero. */
+export type MessageFields = Partial<Omit<Message, 'type' | 'to'>>;
+
+/** Creates a message. `from` and `term` default to the sender's, and every other field to zero or empty. */
 export function message(
   type: MessageType,
   to: number,
-  fields: Partial<Omit<Message, 'type' | 'to'>> = {},
+  fields: MessageFields = {},
+  sender: { readonly id: number; readonly term: number } = NO_SENDER,
 ): Message {
   return {
     type,
     to,
-    from: fields.from ?? NOBODY,
-    term: fields.term ?? 0,
+    from: fields.from ?? sender.id,
+    term: fields.term ?? sender.term,
     logTerm: fields.logTerm ?? 0,
     index: fields.index ?? 0,
     commit: fields.commit ?? 0,

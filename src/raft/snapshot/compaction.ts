@@ -5,7 +5,7 @@
  * it (or lacks while it answers) is not dropped before it got it; otherwise a follower would never catch up with a
  * leader that writes faster than it receives. Both are bounded: a follower that takes too long is sent a newer one.
  */
-import type { Progress } from '../core/progress.ts';
+import type { Replica } from '../core/replica.ts';
 import type { LogReader } from '../core/stable-log.ts';
 
 /** Bounds of what is kept for followers that are catching up. */
@@ -16,27 +16,15 @@ export const catchUpLimits = {
   keptBytes: 256 * 1024 * 1024,
 } as const;
 
-/** Members other than this one, by id. */
-type Peers = Iterable<readonly [id: number, progress: Progress]>;
-
-/** Whether the snapshot at `index` is on its way to a follower. */
-export function isBeingSent(peers: Peers, index: number): boolean {
-  for (const [, { state, pendingSnapshot }] of peers) {
-    if (state === 'snapshot' && pendingSnapshot === index) return true;
-  }
-  return false;
+/** Whether the snapshot at `index` is being sent to a follower. */
+export function isBeingSent(followers: readonly Replica[], index: number): boolean {
+  return followers.some(({ mode }) => mode.kind === 'restoring' && mode.index === index);
 }
 
-/** The last entry that a follower has, or will have when its snapshot arrived. */
-function standing(progress: Progress): number {
-  switch (progress.state) {
-    case 'snapshot':
-      return progress.pendingSnapshot;
-    case 'probe':
-      return Math.max(progress.match, progress.next - 1);
-    case 'replicate':
-      return progress.match;
-  }
+/** The last index that a follower has, is assumed to have, or will have once its snapshot arrives. */
+function expectedIndex({ mode, matchIndex, nextIndex }: Replica): number {
+  if (mode.kind === 'restoring') return mode.index;
+  return mode.kind === 'probing' ? Math.max(matchIndex, nextIndex - 1) : matchIndex;
 }
 
 /**
@@ -64,15 +52,15 @@ export function keptBehind(
  */
 export function compactionIndex(
   log: Pick<LogReader, 'firstIndex' | 'entries'>,
-  peers: Peers,
+  followers: readonly Replica[],
   wanted: number,
   keptBytesMax: number = catchUpLimits.keptBytes,
 ): number {
   const first = log.firstIndex();
   let index = wanted;
-  for (const [, progress] of peers) {
-    const has = standing(progress);
-    const isServed = progress.recentActive || progress.state === 'snapshot';
+  for (const follower of followers) {
+    const has = expectedIndex(follower);
+    const isServed = follower.active || follower.mode.kind === 'restoring';
     if (isServed && has >= first - 1 && has < index) index = has;
   }
   if (index >= wanted) return wanted;

@@ -5,7 +5,7 @@
  * becomes a transfer; a receiver that may not know how to answer is told the members' addresses first.
  */
 import { encodePeerAddressList, encodeMessage } from './codec.ts';
-import type { Core } from '../core/state.ts';
+import type { Member } from '../core/member.ts';
 import type { Message } from '../core/types.ts';
 import type { MemberTable } from '../members.ts';
 import type { SnapshotSender } from '../snapshot/transfer.ts';
@@ -45,12 +45,17 @@ export function withoutCovered(messages: readonly Message[]): readonly Message[]
 
 /** The outgoing mail of one node. */
 export class MessageSender {
-  readonly #state: Readonly<Core>;
+  readonly #state: Readonly<Member>;
   readonly #members: MemberTable;
   readonly #transport: RaftTransport;
   readonly #sender: SnapshotSender;
 
-  constructor(state: Readonly<Core>, members: MemberTable, transport: RaftTransport, sender: SnapshotSender) {
+  constructor(
+    state: Readonly<Member>,
+    members: MemberTable,
+    transport: RaftTransport,
+    sender: SnapshotSender,
+  ) {
     this.#state = state;
     this.#members = members;
     this.#transport = transport;
@@ -78,8 +83,7 @@ export class MessageSender {
   /** Who lacks a change of the group cannot know from its own log where the sender is: a joiner, or who was away. */
   #needsContacts(sent: Message): boolean {
     if (sent.type === 'vote' || sent.type === 'pre-vote') return true;
-    if (this.#state.role !== 'leader') return false;
-    const match = this.#state.tracker.progress.get(sent.to)?.match;
+    const match = this.#state.replicas.get(sent.to)?.matchIndex;
     return match !== undefined && match < this.#members.index;
   }
 

@@ -127,7 +127,7 @@ describe('§7 sending snapshots', () => {
     network.heal();
     network.tick(1, 3);
     assert.deepEqual(network.texts(3), ['behind the snapshot']);
-    assert.equal(network.core(1).state.tracker.progress.get(3)?.state, 'replicate');
+    assert.equal(network.core(1).state.replicas.get(3)?.mode.kind, 'streaming');
   });
 
   test('a follower that has what it brings only moves its commit index, and keeps its log', () => {

@@ -97,27 +97,24 @@ describe('regressions: commitment', () => {
 
   test('append-aba: the late acknowledgement of a replaced write counted for the same entry written anew', () => {
     const network = new Network();
-    const { core } = network.add(1, voters(1, 2, 3), { asyncStorage: true });
+    const { core, stable } = network.add(1, voters(1, 2, 3), { asyncStorage: true });
     const append = (term: number, leader: number, entryTerm: number): Message => {
       core.receive(from(leader, 'append', 1, { term, entries: [entry(entryTerm, 1)] }));
       return writeOf(core.ready().messages);
     };
     const deliver = (write: Message): void => {
+      stable.append(write.entries);
       for (const response of write.responses) if (response.to === 1) core.receive(response);
     };
     const first = append(1, 2, 1);
     const second = append(2, 3, 2);
     const third = append(3, 2, 1);
     deliver(first);
-    assert.equal(
-      core.state.log.hasUnstableEntries(),
-      true,
-      'the disk will hold the entry of term 2 in between',
-    );
+    assert.equal(core.state.log.isDurable, false, 'the disk will hold the entry of term 2 in between');
     deliver(second);
-    assert.equal(core.state.log.hasUnstableEntries(), true);
+    assert.equal(core.state.log.isDurable, false);
     deliver(third);
-    assert.equal(core.state.log.hasUnstableEntries(), false);
+    assert.equal(core.state.log.isDurable, true);
   });
 
   test('dragonboat-249: the state was ahead of the log after a crash, as entries were applied before they were durable', () => {

@@ -33,9 +33,9 @@ describe('regressions: membership', () => {
     network.passes = (sent) => sent.type !== 'append' && sent.to !== 1 && sent.from !== 1;
     network.elect(2);
     assert.equal(network.role(2), 'leader');
-    const { log, pendingConfigIndex } = network.core(2).state;
+    const { log } = network.core(2).state;
     assert.ok(
-      pendingConfigIndex <= log.applied,
+      network.leading(2).configBarrier <= log.applied,
       'everything it inherited is applied: that is not what holds it back',
     );
     assert.equal(

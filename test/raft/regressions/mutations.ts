@@ -34,57 +34,47 @@ const inDisks = provedIn('disks.test.ts');
 /** Every defect. */
 export const mutations: readonly Mutation[] = [
   // Any entry on a majority is committed, whatever its term.
-  inCommitment('fig8', 'core/log.ts', ' || !this.matchTerm(index, term)) return false;', ') return false;'),
+  inCommitment('fig8', 'core/log.ts', ' || this.term(index) !== term) return false;', ') return false;'),
   // The leader counts its own copy when it is appended, not when it is durable.
   inCommitment(
     'etcd-14370',
-    'core/replication.ts',
-    "send(core, message('append-response', core.config.id, { index: last }));",
-    'const own = core.tracker.progress.get(core.config.id); if (own) { acknowledge(own, last); maybeCommit(core); }',
+    'core/leader.ts',
+    "member.sendWhenDurable('append-response', member.id, { index: log.lastIndex() });",
+    'leader.replicas.get(member.id)?.onAccepted(log.lastIndex(), 0); advanceCommit(member, leader);',
   ),
   // What is not known to be committed does not count when votes are asked for: as good as rolled back.
   inCommitment(
     'ccf-5674',
     'core/log.ts',
-    'const lastTerm = this.lastTerm();\n    return term > lastTerm || (term === lastTerm && index >= this.lastIndex());',
-    'const lastTerm = this.term(this.#committed);\n    return term > lastTerm || (term === lastTerm && index >= this.#committed);',
+    'const lastTerm = this.lastTerm();\n    return lastTerm === term ? this.lastIndex() > index',
+    'const lastTerm = this.term(this.#committed);\n    return lastTerm === term ? this.#committed > index',
   ),
-  inCommitment(
-    'ravendb-13612',
-    'core/replication.ts',
-    "send(core, message('append-response', to, { index: last }));",
-    "send(core, message('append-response', to, { index: core.log.lastIndex() }));",
-  ),
+  inCommitment('ravendb-13612', 'core/follower.ts', '{ index: matched }', '{ index: log.lastIndex() }'),
   // A write acknowledged in an older term counts.
   inCommitment(
     'append-aba',
-    'core/step.ts',
-    '} else if (received.term !== 0 && received.term < core.term) {',
-    "} else if (received.term !== 0 && received.term < core.term && received.type !== 'storage-append-response') {",
+    'core/dispatch.ts',
+    'if (term === member.term) member.log.markWritten',
+    'member.log.markWritten',
   ),
-  inCommitment(
-    'dragonboat-249',
-    'core/node.ts',
-    'committedEntries: core.log.nextCommittedEntries(!asyncStorage),',
-    'committedEntries: core.log.nextCommittedEntries(true),',
-  ),
+  inCommitment('dragonboat-249', 'core/log.ts', 'return this.#options.asyncStorage ?', 'return false ?'),
   inCommitment(
     'dragonboat-393',
-    'core/state.ts',
-    "draft.type === 'append-response' ||\n    draft.type === 'vote-response' ||",
-    "(draft.type === 'append-response' && draft.to === core.config.id) ||\n    draft.type === 'vote-response' ||",
+    'core/member.ts',
+    'this.#queue(this.heldOutbox,',
+    "this.#queue(type === 'append-response' && to !== this.id ? this.outbox : this.heldOutbox,",
   ),
   inCommitment(
     'etcd-14143',
-    'core/state.ts',
-    "draft.type === 'append-response' ||\n    draft.type === 'vote-response' ||",
-    "(draft.type === 'append-response' && draft.to === core.config.id) ||\n    draft.type === 'vote-response' ||",
+    'core/member.ts',
+    'this.#queue(this.heldOutbox,',
+    "this.#queue(type === 'append-response' && to !== this.id ? this.outbox : this.heldOutbox,",
   ),
   inCommitment(
     'dragonboat-254',
     'core/replication.ts',
-    'const commit = Math.min(progress.match, core.log.committed);',
-    'const commit = core.log.committed;',
+    'Math.min(log.committed, matchIndex)',
+    'log.committed',
   ),
   inCommitment(
     'redisraft-14',
@@ -94,9 +84,9 @@ export const mutations: readonly Mutation[] = [
   ),
   inCommitment(
     'redisraft-28',
-    'core/state.ts',
-    "draft.type === 'append-response' ||\n    draft.type === 'vote-response' ||",
-    "draft.type === 'append-response' ||\n    (draft.type === 'vote-response' && draft.to === core.config.id) ||",
+    'core/member.ts',
+    'this.#queue(this.heldOutbox,',
+    "this.#queue(type === 'vote-response' && to !== this.id ? this.outbox : this.heldOutbox,",
   ),
   inCommitment(
     'etcd-13766',
@@ -113,50 +103,50 @@ export const mutations: readonly Mutation[] = [
 
   inReads(
     'etcd-7331',
-    'core/reads.ts',
-    '} else if (!committedInCurrentTerm(core)) {',
-    '} else if (core.term < 0) {',
+    'core/linearizable-reads.ts',
+    'if (!member.hasCommittedInTerm) {',
+    'if (!member.hasCommittedInTerm && soleVoter(member.membership) === member.id) {',
   ),
   inReads(
     'redisraft-18',
-    'core/reads.ts',
-    'if (isAlone && committedInCurrentTerm(core)) {',
-    'if (isAlone) {',
+    'core/linearizable-reads.ts',
+    'if (!member.hasCommittedInTerm) {',
+    'if (!member.hasCommittedInTerm && soleVoter(member.membership) !== member.id) {',
   ),
   // The round of heartbeats is named by the reader's own number, which a repeated request brings again.
-  inReads('etcd-20418', 'core/read-index.ts', 'queue.lastContext++;', 'queue.lastContext = request.context;'),
   inReads(
-    'raft-rs-368',
-    'core/reconfigure.ts',
-    "takeConfirmed(core.reads, (acks) => voteResult(tracker, acks) === 'won'),",
-    '[],',
+    'etcd-20418',
+    'core/linearizable-reads.ts',
+    'reads.lastRound++;',
+    'reads.lastRound = request.context;',
   ),
-  inReads('d-engine-381', 'core/reads.ts', "if (core.config.readOnly === 'lease') {", 'if (core.term > 0) {'),
+  inReads('raft-rs-368', 'core/leader.ts', 'releaseConfirmedReads(member, leader);', ''),
+  inReads(
+    'd-engine-381',
+    'core/linearizable-reads.ts',
+    "member.config.readOnly === 'lease'",
+    'member.term > 0',
+  ),
   inReads(
     'stale reads by default',
     'core/follower.ts',
-    "case 'read-index':\n    case 'transfer-leader':",
-    "case 'read-index':\n      core.readStates.push({ index: core.log.committed, context: received.context });\n      return 'ok';\n    case 'transfer-leader':",
+    "if (leader !== NOBODY) member.send('read-index', leader, received);",
+    'member.readStates.push({ index: member.log.committed, context: received.context });',
   ),
   inReads('stale reads by default', 'core/config.ts', "readOnly: 'safe',", "readOnly: 'lease',"),
 
   inElections(
     'etcd-8243',
-    'core/step.ts',
-    'send(core, message(type, received.from, { term: received.term }));',
-    'send(core, message(type, received.from, { term: core.term }));',
+    'core/election.ts',
+    'member.sendWhenDurable(response, from, { term });',
+    'member.sendWhenDurable(response, from);',
   ),
-  inElections(
-    'etcd-8501',
-    'core/step.ts',
-    "} else if (type === 'pre-vote') {",
-    '} else if (core.term < 0) {',
-  ),
+  inElections('etcd-8501', 'core/dispatch.ts', "if (type === 'pre-vote') {", 'if (member.term < 0) {'),
   inElections(
     'etcd-10355',
-    'core/state.ts',
-    "core.tracker.votes = new Map();\n  core.leader = NOBODY;\n  core.role = 'pre-candidate';",
-    "core.tracker.votes = new Map();\n  core.role = 'pre-candidate';",
+    'core/election.ts',
+    'return member.leader !== NOBODY &&',
+    "return (member.leader !== NOBODY || member.role === 'pre-candidate') &&",
   ),
 
   inTransfer(
@@ -166,19 +156,24 @@ export const mutations: readonly Mutation[] = [
     'const { state, members } = control;\n  const self',
   ),
   // The successor asks for a pre-vote first, in the old term.
-  inTransfer('hashicorp-487', 'core/follower.ts', "hup(core, 'transfer');", "hup(core, 'pre-election');"),
+  inTransfer(
+    'hashicorp-487',
+    'core/follower.ts',
+    "startElection(member, 'transfer');",
+    "startElection(member, 'pre-vote');",
+  ),
   inTransfer(
     'hashicorp-570',
     'core/election.ts',
-    "const context = campaignKind === 'transfer' ? FORCED_CAMPAIGN : 0;",
-    'const context = FORCED_CAMPAIGN;',
+    "ballot === 'transfer' ? FORCED_CAMPAIGN : 0",
+    'FORCED_CAMPAIGN',
   ),
-  inTransfer('hashicorp-581', 'core/leader.ts', ' || core.transferee !== NOBODY) return', ') return'),
+  inTransfer('hashicorp-581', 'core/leader.ts', "if (leader.transferee !== NOBODY) return 'dropped';", ''),
 
   inConfiguration(
     'single-server change of 2015',
     'core/node.ts',
-    "if (!committedInCurrentTerm(this.#core)) return 'nothing of this term is committed yet';",
+    "if (!this.state.hasCommittedInTerm) return 'nothing of this term is committed yet';",
     '',
   ),
   inConfiguration(
@@ -190,46 +185,46 @@ export const mutations: readonly Mutation[] = [
   // A change counts from the moment it is proposed.
   inConfiguration(
     'redisraft-17',
-    'core/reconfigure.ts',
-    'core.pendingConfigIndex = core.log.lastIndex() + position + 1;',
-    'applyConfigChange(core, configChangeOf(draft.data));',
+    'core/leader.ts',
+    'leader.configBarrier = index;',
+    'member.membership = { ...member.membership, voters: member.membership.voters.filter((id) => id !== change.steps[0].id) }; onMembershipChanged(member, leader, change);',
   ),
   inConfiguration(
     'redisraft-44',
     'core/election.ts',
-    ' || hasUnappliedConfigChange(core)) return;',
-    ') return;',
+    "if (unapplied.some((entry) => entry.kind === 'config')) return;",
+    '',
   ),
   inConfiguration(
     'etcd-12359: a voter without',
-    'core/step.ts',
-    'core.log.maybeCommit(received.commit, received.rejectHint);',
+    'core/election.ts',
+    'member.log.commitIfTerm(request.commit, request.rejectHint);',
     '',
   ),
   inConfiguration(
     'etcd-12359: the refusal',
-    'core/follower.ts',
-    'if (received.reject) core.log.maybeCommit(received.commit, received.logTerm);',
+    'core/election.ts',
+    'if (response.reject) member.log.commitIfTerm(response.commit, response.logTerm);',
     '',
   ),
   // Found here, by random schedules.
   inConfiguration(
     'a candidate that learned',
-    'core/reconfigure.ts',
-    "if (core.role !== 'follower' && !promotable(core)) becomeFollower(core, core.term, NOBODY);",
+    'core/node.ts',
+    "else if (state.role !== 'follower' && !state.isElectable) state.follow(NOBODY);",
     '',
   ),
   inConfiguration(
     'camunda-57386: members refused',
-    'core/step.ts',
-    'const type = isPre ?',
-    'if (core.isLearner) return;\n  const type = isPre ?',
+    'core/election.ts',
+    'const { from, term } = request;',
+    'if (member.isLearner) return;\n  const { from, term } = request;',
   ),
   inConfiguration(
     'camunda-57386: members refused',
-    'core/step.ts',
-    'const type = isPre ?',
-    'if (!core.tracker.progress.has(received.from)) return;\n  const type = isPre ?',
+    'core/election.ts',
+    'const { from, term } = request;',
+    'if (!memberIds(member.membership).includes(request.from)) return;\n  const { from, term } = request;',
   ),
   inConfiguration(
     'camunda-57386: a restart',
@@ -239,9 +234,9 @@ export const mutations: readonly Mutation[] = [
   ),
   inConfiguration(
     'logcabin-205',
-    'core/state.ts',
-    'return own !== undefined && !own.isLearner && !core.log.hasPendingSnapshot();',
-    'return own?.isLearner !== true && !core.log.hasPendingSnapshot();',
+    'core/member.ts',
+    'return isVoter(this.membership, this.id) &&',
+    'return !this.isLearner &&',
   ),
   inConfiguration(
     'matrixone-23281',
@@ -252,15 +247,15 @@ export const mutations: readonly Mutation[] = [
 
   inSnapshots(
     'willemt-118: an old append',
-    'core/replication.ts',
-    'if (request.index < core.log.committed) {',
-    'if (core.term < 0) {',
+    'core/follower.ts',
+    'if (index < log.committed) {',
+    'if (member.term < 0) {',
   ),
   inSnapshots(
     'willemt-118: a snapshot was refused',
-    'core/replication.ts',
-    'if (core.log.matchTerm(snapshot.index, snapshot.term)) {',
-    'if (core.log.lastIndex() >= snapshot.index) {',
+    'core/follower.ts',
+    '} else if (log.term(index) === term) {',
+    '} else if (log.lastIndex() >= index) {',
   ),
   inSnapshots(
     'etcd-18055',
@@ -292,8 +287,8 @@ export const mutations: readonly Mutation[] = [
   inDisks(
     'hashicorp-612',
     'core/leader.ts',
-    "if (progress.match < core.log.lastIndex() || progress.state === 'probe') sendAppend(core, received.from);",
-    '',
+    "if (mayLag) replicate(member, replica, 'always');",
+    'if (mayLag) {}',
   ),
   inDisks(
     'redisraft-43',

@@ -101,7 +101,7 @@ describe('regressions: reads', () => {
     network.change(1, [{ kind: 'remove', id: 2 }]);
     assert.deepEqual(network.core(1).config().voters, [1]);
     assert.deepEqual(network.peer(1).reads, [{ index: 1, context: 1 }], 'the leader is the majority now');
-    assert.equal(network.core(1).state.reads.pending.length, 0);
+    assert.equal(network.leading(1).reads.unconfirmed.length, 0);
   });
 
   test('stale reads by default: without asking for it, any member answered from its own state (etcd 0.4.1)', async () => {

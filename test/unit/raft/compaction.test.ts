@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { compactionIndex, isBeingSent } from '../../../src/raft/snapshot/compaction.ts';
-import { newProgress, type Progress } from '../../../src/raft/core/progress.ts';
+import { Replica, type ReplicationMode } from '../../../src/raft/core/replica.ts';
 import { StableLog } from '../../../src/raft/core/stable-log.ts';
 import { SimCluster } from '../../raft/cluster.ts';
 
@@ -54,11 +54,8 @@ describe('a log that is cut all the time', () => {
 });
 
 describe('what followers still need', () => {
-  const limits = { maxInflightMessages: 1, maxInflightBytes: 0 };
-  const follower = (fields: Partial<Progress>): Progress => ({
-    ...newProgress({ match: 0, next: 1, isLearner: false, recentActive: true, ...limits }),
-    ...fields,
-  });
+  const follower = (fields: Partial<Replica>): Replica => Object.assign(new Replica(2, 1, true), fields);
+  const streaming: ReplicationMode = { kind: 'streaming', window: [], windowBytes: 0, waiting: false };
   const log = StableLog.empty();
   log.append(
     Array.from({ length: 100 }, (_, i) => ({
@@ -69,27 +66,27 @@ describe('what followers still need', () => {
     })),
   );
   log.compact(20);
-  const upTo = (progress: Progress, keptBytes?: number): number =>
-    compactionIndex(log, [[2, progress]], 90, keptBytes);
+  const upTo = (replica: Replica, keptBytes?: number): number =>
+    compactionIndex(log, [replica], 90, keptBytes);
 
   test('is kept while they answer and can be served from the log', () => {
-    assert.equal(upTo(follower({ state: 'replicate', match: 60, next: 70 })), 60);
-    assert.equal(upTo(follower({ state: 'probe', match: 0, next: 51 })), 50);
-    assert.equal(upTo(follower({ state: 'snapshot', pendingSnapshot: 40, recentActive: false })), 40);
-    assert.equal(upTo(follower({ state: 'replicate', match: 95, next: 96 })), 90);
+    assert.equal(upTo(follower({ mode: streaming, matchIndex: 60, nextIndex: 70 })), 60);
+    assert.equal(upTo(follower({ matchIndex: 0, nextIndex: 51 })), 50);
+    assert.equal(upTo(follower({ mode: { kind: 'restoring', index: 40 }, active: false })), 40);
+    assert.equal(upTo(follower({ mode: streaming, matchIndex: 95, nextIndex: 96 })), 90);
   });
 
   test('is dropped when they are silent, need a snapshot anyway, or it is too much', () => {
-    assert.equal(upTo(follower({ state: 'replicate', match: 60, recentActive: false })), 90);
-    assert.equal(upTo(follower({ state: 'replicate', match: 10, next: 11 })), 90);
-    assert.equal(upTo(follower({ state: 'replicate', match: 60, next: 70 }), 299), 90);
-    assert.equal(upTo(follower({ state: 'replicate', match: 60, next: 70 }), 300), 60);
+    assert.equal(upTo(follower({ mode: streaming, matchIndex: 60, active: false })), 90);
+    assert.equal(upTo(follower({ mode: streaming, matchIndex: 10, nextIndex: 11 })), 90);
+    assert.equal(upTo(follower({ mode: streaming, matchIndex: 60, nextIndex: 70 }), 299), 90);
+    assert.equal(upTo(follower({ mode: streaming, matchIndex: 60, nextIndex: 70 }), 300), 60);
   });
 
   test('a snapshot is being sent when a follower waits for that very one', () => {
-    const peers = [[2, follower({ state: 'snapshot', pendingSnapshot: 40 })]] as const;
+    const peers = [follower({ mode: { kind: 'restoring', index: 40 } })];
     assert.equal(isBeingSent(peers, 40), true);
     assert.equal(isBeingSent(peers, 45), false);
-    assert.equal(isBeingSent([[2, follower({ state: 'probe' })]], 0), false);
+    assert.equal(isBeingSent([follower({})], 0), false);
   });
 });

@@ -3,14 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import { configChangeOf } from '../../../src/raft/core/config-codec.ts';
-import {
-  applyChange,
-  type ChangeState,
-  type ConfigChangeStep,
-  restoreConfig,
-} from '../../../src/raft/core/membership.ts';
-import { jointCommitted, jointVote, majorityCommitted, majorityVote } from '../../../src/raft/core/quorum.ts';
-import { configState } from '../../../src/raft/core/tracker.ts';
+import { applyChange, type ConfigChangeStep, loadConfig } from '../../../src/raft/core/membership.ts';
+import { quorumValue, tally } from '../../../src/raft/core/quorum.ts';
 import { EMPTY_BYTES, EMPTY_CONFIG } from '../../../src/raft/core/types.ts';
 import { entry, from, group, type Network, voters } from '../../raft/network.ts';
 
@@ -207,7 +201,6 @@ describe('properties', () => {
     kind: fc.constantFrom('add-voter' as const, 'add-learner' as const, 'remove' as const),
     id: fc.integer({ min: 1, max: 6 }),
   });
-  const limits = { maxInflightMessages: 1, maxInflightBytes: 0 };
 
   test('any row of changes keeps quorums overlapping and can be stored and read back', () => {
     const change = fc.record({
@@ -216,24 +209,21 @@ describe('properties', () => {
     });
     fc.assert(
       fc.property(fc.array(change, { maxLength: 20 }), (changes) => {
-        let state: ChangeState = restoreConfig(limits, 0, voters(1));
+        let config = voters(1);
         for (const each of changes) {
-          const base = { ...state, limits, lastIndex: 3 };
-          const result = applyChange(base, { ...each, context: EMPTY_BYTES });
+          const result = applyChange(config, { ...each, context: EMPTY_BYTES });
           if (!result.ok) continue;
-          const [before, after] = [state.membership, result.value.membership];
           // A quorum of the new group and one of the old always share a member: both cannot be won apart.
           for (let mask = 0; mask < 64; mask++) {
             const ids = [1, 2, 3, 4, 5, 6];
             const mine = new Map(ids.map((id) => [id, (mask >> (id - 1)) % 2 === 1] as const));
             const rest = new Map(ids.map((id) => [id, (mask >> (id - 1)) % 2 === 0] as const));
-            const old = jointVote(before.incoming, before.outgoing, mine);
-            const fresh = jointVote(after.incoming, after.outgoing, rest);
+            const old = tally(config, mine);
+            const fresh = tally(result.value, rest);
             assert.ok(!(old === 'won' && fresh === 'won'));
           }
-          state = result.value;
-          const stored = configState(state.membership);
-          assert.deepEqual(configState(restoreConfig(limits, 9, stored).membership), stored);
+          config = result.value;
+          assert.deepEqual(loadConfig(config), config);
         }
       }),
     );
@@ -248,8 +238,13 @@ describe('properties', () => {
         const ackOf = (id: number): number => acked[id] ?? 0;
         for (let index = 1; index <= 9; index++) {
           const votes = new Map(ids.map((id) => [id, ackOf(id) >= index] as const));
-          assert.equal(majorityCommitted(ids, ackOf) >= index, majorityVote(ids, votes) === 'won');
-          assert.equal(jointCommitted(ids, other, ackOf) >= index, jointVote(ids, other, votes) === 'won');
+          for (const config of [voters(...ids), { voters: ids, votersOutgoing: other }]) {
+            const isMajority = (set: readonly number[]): boolean =>
+              set.length === 0 || set.filter((id) => ackOf(id) >= index).length > set.length / 2;
+            const expected = isMajority(config.voters) && isMajority(config.votersOutgoing);
+            assert.equal(quorumValue(config, ackOf) >= index, expected);
+            assert.equal(tally(config, votes) === 'won', expected);
+          }
         }
       }),
     );

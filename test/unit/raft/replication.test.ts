@@ -40,7 +40,7 @@ describe('replication', () => {
     for (const response of first?.responses ?? []) {
       if (response.to === 1) core.receive(response);
     }
-    assert.equal(core.state.log.hasUnstableEntries(), true, 'the new entry still waits for its own write');
+    assert.equal(core.state.log.isDurable, false, 'the new entry still waits for its own write');
     const second = core.ready().messages.find((sent) => sent.type === 'storage-append');
     assert.deepEqual(second?.entries, [entry(2, 1, 'new')]);
   });
@@ -130,15 +130,15 @@ describe('replication', () => {
     network.settle();
     assert.equal(network.role(2), 'leader');
     const { core } = network.peer(2);
-    const progress = core.state.tracker.progress.get(3);
-    const probed = (progress?.next ?? 0) - 1;
+    const replica = core.state.replicas.get(3);
+    const probed = (replica?.nextIndex ?? 0) - 1;
     const { term } = core.state;
     const reject = (index: number): void =>
       void core.receive(from(3, 'append-response', 2, { term, index, reject: true, rejectHint: 0 }));
     reject(probed - 2);
-    assert.deepEqual([progress?.state, progress?.next], ['probe', probed + 1]);
+    assert.deepEqual([replica?.mode.kind, replica?.nextIndex], ['probing', probed + 1]);
     reject(probed);
-    assert.ok((progress?.next ?? 0) <= probed, 'the answer to the probe that is out counts');
+    assert.ok((replica?.nextIndex ?? 0) <= probed, 'the answer to the probe that is out counts');
   });
 
   test('heartbeats are answered only where the leader learns something by it', () => {
@@ -200,14 +200,14 @@ describe('replication', () => {
     assert.equal(network.core(1).propose([new Uint8Array(1)]), 'dropped');
     network.heal();
     network.tick(1, 3);
-    assert.equal(network.core(1).state.uncommittedBytes, 0);
+    assert.equal(network.leading(1).backlogBytes, 0);
     assert.equal(network.core(1).propose([new Uint8Array(1)]), 'ok');
   });
 
   test('proposals need a leader', () => {
     const network = group(3);
     assert.equal(network.core(2).propose([bytes('x')]), 'dropped');
-    assert.equal(network.core(1).receive(message('hup', 1)), 'local-message');
+    assert.equal(network.core(1).receive(message('storage-apply-response', 1, { from: 2 })), 'local-message');
     assert.equal(network.core(1).receive(from(9, 'append-response', 1, { term: 1 })), 'unknown-peer');
   });
 
@@ -317,7 +317,7 @@ describe('snapshots', () => {
     const snapshot = { index: 3, term: 1, config: voters(1, 2, 3), data: new Uint8Array(0) };
     core.receive(from(1, 'snapshot', 2, { term: 1, snapshot }));
     assert.equal(core.state.log.committed, 6);
-    assert.equal(core.state.log.hasPendingSnapshot(), false);
+    assert.equal(core.state.log.pendingSnapshot, null);
   });
 
   test('without this member are taken, and it does not stand for election until the log names it', () => {
@@ -347,13 +347,13 @@ describe('snapshots', () => {
     network.compact(1);
     network.passes = (sent) => sent.type !== 'snapshot';
     network.tick(1, 2);
-    const state = (): string | undefined => network.core(1).state.tracker.progress.get(3)?.state;
-    assert.equal(state(), 'snapshot');
+    const state = (): string | undefined => network.core(1).state.replicas.get(3)?.mode.kind;
+    assert.equal(state(), 'restoring');
     network.core(1).reportSnapshot(3, 'failed');
-    assert.equal(state(), 'probe');
+    assert.equal(state(), 'probing');
     network.heal();
     network.tick(1, 3);
-    assert.equal(state(), 'replicate');
+    assert.equal(state(), 'streaming');
     assert.equal(network.peer(3).stable.snapshot()?.index, 6);
   });
 });

@@ -5,8 +5,8 @@
  * Invariants: the term never decreases; one vote a term; messages that promise something durable wait in
  * `afterAppend` until the driver persisted what they promise.
  */
-import { assert } from '../../base/assert.ts';
-import { type Random, randomBelow } from '../../base/random.ts';
+import { assert } from '../../../src/base/assert.ts';
+import { type Random, randomBelow } from '../../../src/base/random.ts';
 import type { CoreConfig } from './config.ts';
 import type { RaftLog } from './log.ts';
 import { newReadQueue, type ReadQueue } from './read-index.ts';

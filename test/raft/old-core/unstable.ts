@@ -5,7 +5,7 @@
  * an acknowledgement counts only when it names the term of the entry still at its index (a writer may finish
  * late, after the entry was replaced: the ABA problem of asynchronous writes).
  */
-import { assert, assertDefined } from '../../base/assert.ts';
+import { assert, assertDefined } from '../../../src/base/assert.ts';
 import type { Entry, Snapshot } from './types.ts';
 
 /** The volatile tail of the log. */

@@ -1,7 +1,7 @@
 /**
  * The leader's side of linearizable reads: postponed until it may answer, confirmed by a quorum, answered.
  */
-import { assert } from '../../base/assert.ts';
+import { assert } from '../../../src/base/assert.ts';
 import { addRead, type PendingRead } from './read-index.ts';
 import { broadcastHeartbeat } from './replication.ts';
 import { committedInCurrentTerm, type Core, send } from './state.ts';

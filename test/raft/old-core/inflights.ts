@@ -4,7 +4,7 @@
  * Invariants: last indexes in the window ascend; the count never exceeds the message limit. The byte limit is
  * soft: the message that crosses it is still taken, and the window is full from then on.
  */
-import { assert } from '../../base/assert.ts';
+import { assert } from '../../../src/base/assert.ts';
 
 interface Inflight {
   readonly lastIndex: number;
