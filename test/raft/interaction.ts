@@ -114,7 +114,12 @@ export class ScriptedCluster {
       case 'forget-leader':
         return this.#node(id).core.forgetLeader();
       case 'compact':
-        return this.#node(id).stable.compact(ids[1] ?? 0);
+        this.#node(id).stable.compact(ids[1] ?? 0);
+        return this.#printLog(id);
+      case 'transfer-leadership':
+        return this.#node(Number(valueOf(args, 'from'))).core.transferLeadership(Number(valueOf(args, 'to')));
+      case 'report-unreachable':
+        return this.#node(id).core.reportUnreachable(this.#node(ids[1] ?? 0).id);
       case 'send-snapshot':
         return this.#sendSnapshot(id, ids[1] ?? 0);
       case 'raft-state':
